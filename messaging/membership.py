@@ -11,11 +11,10 @@ quorum, or because a member missed the view.
                               <----------    Flushed
     Install(ballot, ...)      ---------->    delivers the rest of the old view, reports what will never be, installs
 
-A ballot is a `ViewId`. Its sequence is higher than any that this node has seen, and is never used twice, because a
-range is reserved on disk before it is used. A member answers only ballots that are higher than all it has answered
-before. Nobody installs a view that one of its members has not accepted. Heartbeats carry the installed view, so the
-others notice a member that missed the last step. The next agreement includes it again, as a member that comes from
-another view.
+A ballot is a `ViewId` that is never used twice (`messaging.view_numbers`). A member answers only ballots that are
+higher than all it has answered before. Nobody installs a view that one of its members has not accepted. Heartbeats
+carry the installed view, so the others notice a member that missed the last step. The next agreement includes it again,
+as a member that comes from another view.
 
 A node can prevent an agreement: it does not answer `ATTEMPTS` proposals, or it should lead and does not. The others
 then ignore this node for a while. So everybody's matrix shows that it is not heard, and all expect a view without it.
@@ -52,12 +51,10 @@ from messaging.outbox import Outbox
 from messaging.penalties import Penalties
 from messaging.quorum import Roll, Wish
 from messaging.types import Member, View, ViewId
+from messaging.view_numbers import ViewNumbers
 from messaging.voters import Voters
 
 ATTEMPTS = 3
-SEQUENCE_RESERVE = 1000
-"""How many view numbers are reserved on disk at once, so that a view change need not wait for a disk."""
-
 FLUSH_MS = 5000
 """Time limit for bringing all members to the same messages."""
 
@@ -120,13 +117,7 @@ class Membership:
         self._matrix = matrix
         self._ordering = ordering
         self._out = outbox
-        self._sequence = durable.sequence_ceiling
-        self._ceiling = durable.sequence_ceiling
-        self._promised = ViewId(self._sequence, 0)
-        self._stored_ceiling: int | None = None
-        """The limit of view numbers on this node's disk, if the present limit could not be written."""
-        self._first_ms: int | None = None
-        """Time of the first call of `evaluate`, shortly after `me.incarnation` was taken from the clock."""
+        self._numbers = ViewNumbers(me, durable)
         self._proposal: Proposal | None = None
         self._promise: Promise | None = None
         self._held: Propose | None = None
@@ -138,7 +129,7 @@ class Membership:
         self._penalties = Penalties()
         self._goodbyes: dict[int, int] = {}
 
-    # --- what others ask of it
+    # --- interface
 
     @property
     def view_id(self) -> ViewId:
@@ -210,8 +201,7 @@ class Membership:
 
     def disk_has(self, stored: Durable | None) -> None:
         """Note which state is on this node's disk. None: the newest state could be written."""
-        known, self._stored_ceiling = self._stored_ceiling, None if stored is None else stored.sequence_ceiling
-        if known is None and self._stored_ceiling is not None and self._proposal is not None:
+        if self._numbers.disk_has(stored) and self._proposal is not None:
             self._abandon()  # the next incarnation could use this ballot again: propose another one
             self.moved = True
         if self.voters.disk_has(stored):
@@ -251,8 +241,8 @@ class Membership:
     def evaluate(self, now_ms: int) -> None:
         """Act on the present matrix and time. Call this after every change of either."""
         self.moved = self._matrix.dirty = False
-        if self._first_ms is None:
-            self._first_ms = now_ms
+        if self._numbers.first_ms is None:
+            self._numbers.first_ms = now_ms
         if self.phase is Phase.LEFT:
             return
         self._time_out(now_ms)
@@ -271,11 +261,10 @@ class Membership:
                 self._abandon()
         if self.phase is Phase.ACCEPTED and self._promise and not self._may_install(self._promise.ballot):
             self._abandon()
+        # Another leader has to wait: the promised view may be installed already, and would lose this member.
         free = self._promise is None or self._promise.ballot.leader == leader
         if free and self._held and self._held.members == members and self._held.ballot.leader == leader:
-            self._accept(
-                self._held, now_ms
-            )  # another leader waits: the promised view may stand already, and would lose this member
+            self._accept(self._held, now_ms)
         if self.phase is not Phase.IDLE or leader != self._me.node_id:
             self._dispute_due_ms = None
         if self.phase is not Phase.IDLE:
@@ -358,8 +347,8 @@ class Membership:
         if members != self.view.members:
             return True
         if any(row.view_id != self.view.view_id for row in part.values()):
-            # For a while the others may still be installing it, and what they say of themselves is older than what
-            # they said when they accepted. Later, they have missed it.
+            # At first the others may still be installing the view, and their rows are older than their acceptance.
+            # After `_stragglers_due_ms` they have missed the view.
             return self._stragglers_due_ms is None
         if frozenset(node_id for node_id, row in part.items() if row.flags & RowFlag.ATTACHED) != self.view.group:
             return True
@@ -368,7 +357,7 @@ class Membership:
         quorate = self.voters.verdict({node_id: row.flags for node_id, row in part.items()}).quorate
         if quorate != self.view.quorate:
             return True
-        # Windows end at each node by its own clock: when it is time is the leader's to say.
+        # Each node ends a window by its own clock, so only the leader's window counts.
         leads = self._me.node_id == members[0].node_id
         left = frozenset(self._goodbyes)
         return quorate and leads and self.voters.would_change(self.view, self.view_id, frozenset(part), left)
@@ -394,42 +383,17 @@ class Membership:
     # --- leading
 
     def _next_ballot(self, members: tuple[Member, ...], now_ms: int) -> ViewId:
-        """Return a ballot that no other incarnation of this node uses.
-
-        If the disk cannot store the limit of view numbers, the next incarnation begins too low. So the numbers then
-        come from the clock.
-        """
-        self._begin_to_count(members)
-        self._sequence = max(self._sequence, self._promised.sequence) + 1
-        if self._stored_ceiling is not None and self._sequence > self._stored_ceiling:
-            age_ms = now_ms - (now_ms if self._first_ms is None else self._first_ms)
-            self._sequence = max(self._sequence, self._me.incarnation + age_ms)
-        self._reserve(self._sequence)
-        return ViewId(self._sequence, self._me.node_id)
-
-    def _begin_to_count(self, members: tuple[Member, ...]) -> None:
-        """Choose the first sequence number of a node that remembers none.
-
-        Its disk may have been lost, and a node that is out of reach may still be in a view that this one led. If every
-        node takes part, the new view gets a higher number than all of theirs. Otherwise the clock gives a number that
-        is higher than any that was used, because an incarnation takes seconds and reserves `SEQUENCE_RESERVE` numbers
-        at a time.
-        """
-        if not self._ceiling and len(members) < len(self._names):
-            self._sequence = max(self._sequence, self._me.incarnation)
-
-    def _reserve(self, sequence: int) -> None:
-        """Store a limit above this view number, so that no later incarnation of this node begins below it."""
-        if sequence > self._ceiling:
-            self._ceiling = sequence + SEQUENCE_RESERVE
+        """Return a ballot that no other incarnation of this node uses."""
+        if self._numbers.propose(now_ms, whole=len(members) >= len(self._names)):
             self._persist()
+        return self._numbers.promised
 
     def _persist(self) -> None:
-        self._out.persist(self.voters.durable(self._ceiling, seen_all=self.seen_all))
+        self._out.persist(self.voters.durable(self._numbers.ceiling, seen_all=self.seen_all))
 
     def _propose(self, members: tuple[Member, ...], part: Mapping[int, Row], now_ms: int) -> None:
-        self._sequence = max(self._sequence, *(row.view_id.sequence for row in part.values()))
-        ballot = self._promised = self._next_ballot(members, now_ms)
+        self._numbers.saw(max(row.view_id.sequence for row in part.values()))
+        ballot = self._next_ballot(members, now_ms)
         self.phase = Phase.LEADING
         proposal = self._proposal = Proposal(ballot, members, now_ms + self.round_ms, self._attempt)
         for member in members:
@@ -451,7 +415,7 @@ class Membership:
         proposal = self._proposal
         if proposal is None or message.ballot != proposal.ballot or message.promised < message.ballot:
             return
-        self._sequence = max(self._sequence, message.promised.sequence)
+        self._numbers.saw(message.promised.sequence)
         self._abandon()
 
     def _check_accepts(self, proposal: Proposal, now_ms: int) -> None:
@@ -523,23 +487,21 @@ class Membership:
         """Hold the proposal of a leader until this node expects the same view (see `evaluate`)."""
         if message.ballot.leader != sender or self._me not in message.members or self.phase is Phase.LEFT:
             return
-        if message.ballot <= self._promised:
-            self._out.send(sender, Refuse(message.ballot, self._promised))
+        if message.ballot <= self._numbers.promised:
+            self._out.send(sender, Refuse(message.ballot, self._numbers.promised))
         elif self._held is None or message.ballot > self._held.ballot or sender != self._held.ballot.leader:
             self._held = message
 
     def _accept(self, propose: Propose, now_ms: int) -> None:
         self._held = None
-        if propose.ballot <= self._promised:
-            self._out.send(propose.ballot.leader, Refuse(propose.ballot, self._promised))
+        if propose.ballot <= self._numbers.promised:
+            self._out.send(propose.ballot.leader, Refuse(propose.ballot, self._numbers.promised))
             return
         if self._proposal is not None:
             self._abandon()
         self._awaiting_since_ms = None
-        self._promised = propose.ballot
-        self._begin_to_count(propose.members)
-        # On disk with the accept: the install that follows need not wait.
-        self._reserve(max(self._sequence, propose.ballot.sequence))
+        if self._numbers.accept(propose.ballot, whole=len(propose.members) >= len(self._names)):
+            self._persist()  # now, so that the installation need not wait for the disk
         self.phase = Phase.ACCEPTED
         wait_ms = FLUSH_MS + FOLLOWER_ROUNDS * self.round_ms
         self._promise = Promise(propose.ballot, propose.members, now_ms + wait_ms)
@@ -628,7 +590,7 @@ class Membership:
         if self.view is None:
             return
         self._abandon()
-        ballot = self._promised = self._next_ballot((self._me,), now_ms)
+        ballot = self._next_ballot((self._me,), now_ms)
         own = self._matrix.own
         verdict = self.voters.verdict({self._me.node_id: own.flags})
         received = self._ordering.freeze()
@@ -653,7 +615,7 @@ def _round_ms(config: MessagingConfig) -> int:
 
 
 def _flushes(accepts: Mapping[int, Accept]) -> list[Flush]:
-    """Return an entry for each previous view: the members that come from it, and the last message that any of them has."""
+    """Return for each previous view the members that come from it, and the last message that any of them has."""
     together: dict[ViewId, list[int]] = {}
     for node_id in sorted(accepts):
         together.setdefault(accepts[node_id].previous, []).append(node_id)

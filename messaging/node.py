@@ -1,8 +1,8 @@
 """One node of the messaging layer, without I/O: events in, effects out.
 
-`Node` connects the failure detector, the matrix, the agreement on views, the order of messages, the channels to the
-peers and the session of the local crm. The daemon and the simulator run this same class. `handle` takes one event and
-the time, and returns the effects in their order. `due_ms` is the time for the next `TimerFired`.
+`Node` connects the peers (`messaging.peers`), the matrix, the agreement on views, the order of messages and the session
+of the local crm. The daemon and the simulator run this same class. `handle` takes one event and the time, and returns
+the effects in their order. `due_ms` is the time for the next `TimerFired`.
 
 A heartbeat takes this way:
 
@@ -13,9 +13,6 @@ A node whose timer fires late was itself stopped. Up to `deadtime`, it only excu
 their heartbeats. After a longer stop, the others have continued without it. It then forms a view of its own without
 quorum, until it has heard them again (`Membership.isolate`).
 
-A late peer is asked to send a heartbeat at once. So a false death needs the loss of many heartbeats between `warntime`
-and `deadtime`.
-
 Before half of the cluster claims quorum, the agreement waits until this node has checked its network
 (`messaging.network_state`). Usually it has done so already, when the peer was late.
 """
@@ -25,7 +22,6 @@ from __future__ import annotations
 from messaging.config import MessagingConfig, TieBreakerType, Timers
 from messaging.crm_session import CrmSession
 from messaging.effects import (
-    CloseStream,
     CrmAttached,
     CrmDetached,
     CrmMulticast,
@@ -56,19 +52,16 @@ from messaging.effects import (
 )
 from messaging.errors import Malformed, invariant
 from messaging.evidence import Evidence
-from messaging.failure_detector import Change, FailureDetector, Liveness
+from messaging.failure_detector import FailureDetector
 from messaging.hearing_matrix import Matrix
 from messaging.membership import Membership, Phase
 from messaging.messages import (
     DirectMessage,
-    Heartbeat,
     Message,
     Ordered,
-    Row,
     RowFlag,
     Submit,
     decode,
-    decode_datagram,
 )
 from messaging.network_state import Finding, NetworkState, look_ms
 from messaging.ordering import Ordering
@@ -76,8 +69,9 @@ from messaging.outbox import Outbox, ToMember
 from messaging.own_heartbeats import OwnHeartbeats
 from messaging.own_network import OwnNetwork
 from messaging.peer_streams import PeerStreams
+from messaging.peers import Peers
 from messaging.tiebreak import Surroundings
-from messaging.types import Member, PeerBack, PeerDeaf, PeerLate, View
+from messaging.types import Member, View
 from messaging.watchdog_core import Health
 from messaging.watched_nodes import WatchedNodes
 
@@ -109,11 +103,9 @@ class Node:
         self.config = config
         self.me = Member(me.node_id, me.name, incarnation)
         self.due_ms: int | None = None
-        self.malformed = 0
         self.weight = 0
         """Weight of what this node runs, from its crm. Some tie-breakers prefer the side that runs more."""
         self._set_timers(config.timers)
-        self.names = {node.node_id: node.name for node in config.nodes}
         self._out = Outbox()
         self.matrix = Matrix(self.me, {node.node_id: node.votes for node in config.nodes}, self._timers.deadtime_ms)
         self.detector = FailureDetector(self._timers.warntime_ms, self._timers.deadtime_ms)
@@ -121,7 +113,6 @@ class Node:
         self.membership = Membership(config, self.me, durable, self.matrix, self.ordering, self._out)
         self.crm = CrmSession(me.node_id, self._timers.vouch_ms, self.matrix, self.ordering, self._out)
         self.streams = PeerStreams(me.node_id, self._timers.deadtime_ms, self._out)
-        self._last_payload: dict[int, bytes] = {}
         self.view: View | None = None
         self._ready_due_ms: int | None = None
         self._beats = OwnHeartbeats(config.timers, self.matrix, self.detector, self.ordering, self.streams)
@@ -132,14 +123,29 @@ class Node:
         self._goodbye_until_ms: int | None = None
         self._holding = False
         self._watchdogs = WatchedNodes(self.matrix, self.membership.voters)
-        self._refused_by: set[int] = set()
         self.network_state = NetworkState(self._timers.deadtime_ms, _look_limit_ms(config))
         self.evidence = Evidence(config, self.matrix, self.membership, self.network_state, self._out)
         self._network = OwnNetwork(config, self.matrix, self.membership, self.evidence, self.network_state, self._out)
+        self.peers = Peers(
+            config,
+            self.matrix,
+            self.detector,
+            self.streams,
+            self._beats,
+            self.ordering,
+            self.membership,
+            self._watchdogs,
+            self._network,
+            self._out,
+        )
         self._waits_for_look = False
         self._spins = 0
-        self._reach_changed = False
         self.matrix.set_flag(RowFlag.SEEN_ALL, durable.seen_all)
+
+    @property
+    def names(self) -> dict[int, str]:
+        """The names of the cluster's nodes, by their id."""
+        return self.peers.names
 
     # --- the one entry
 
@@ -161,8 +167,8 @@ class Node:
         self._run_timers(now_ms)
         agreement_due_ms = self.membership.due_ms()
         agreement_due = agreement_due_ms is not None and now_ms >= agreement_due_ms
-        if self._reach_changed or agreement_due:
-            self._update_hears(now_ms)
+        if self.peers.reach_changed or agreement_due:
+            self.peers.update_hears(now_ms)
         if self.matrix.dirty or self.membership.moved or agreement_due or self._waits_for_look:
             self._waits_for_look = self._network.must_look(self.view, now_ms)
             if not self._waits_for_look:
@@ -183,7 +189,7 @@ class Node:
             if self.due_ms is None or now_ms >= self.due_ms:
                 return None
             self.crm.vouch(now_ms)
-            return []  # `due_ms` may now be too early, which is made up for when it comes
+            return []  # `due_ms` may now be too early; that timer sets it again
         if not isinstance(event, TimerFired) or not self._beats.due_ms <= now_ms < self._others_due_ms:
             return None
         beat_due_ms = now_ms + self._timers.keepalive_ms
@@ -203,14 +209,14 @@ class Node:
         Return True if no effects follow and `due_ms` stays the same.
         """
         due_ms = self.due_ms
-        if due_ms is None or now_ms >= due_ms or self._last_payload.get(event.sender) != event.payload:
+        if due_ms is None or now_ms >= due_ms or self.peers.last_payload.get(event.sender) != event.payload:
             return False
         return self.detector.heard_in_time(event.sender, event.incarnation, event.link, now_ms)
 
     def _dispatch(self, event: Event, now_ms: int) -> None:
         match event:
             case DatagramReceived():
-                self._on_datagram(event, now_ms)
+                self.peers.on_datagram(event, now_ms)
             case StreamReceived(peer, payload):
                 self._on_stream(peer, payload, now_ms)
             case TimerFired():
@@ -222,9 +228,9 @@ class Node:
             case CrmVouched():
                 self.crm.vouch(now_ms)
             case StreamOpened(peer, incarnation):
-                self._on_stream_opened(peer, incarnation, now_ms)
+                self.peers.on_stream_opened(peer, incarnation, now_ms)
             case StreamClosed(peer):
-                self._on_stream_closed(peer, now_ms)
+                self.peers.on_stream_closed(peer, now_ms)
             case CrmAttached():
                 self.crm.attach(now_ms)
             case CrmDetached(graceful):
@@ -237,12 +243,12 @@ class Node:
                 asked = self.network_state.looking
                 self._network.found(word, self.view, now_ms)
                 if asked:
-                    self.evidence.ask()  # which is to know what was found
+                    self.evidence.ask()  # the tie-breaker needs the result
             case Evicted(by):
                 if self.membership.phase is not Phase.LEFT:
                     self._stand_alone(f"node {by} has evicted this node: it goes on without us", now_ms)
             case Refused(by):
-                self._on_refused(by)
+                self.peers.on_refused(by)
             case WishMade(wish):
                 self.membership.ask(wish)
             case Relisted(config):
@@ -277,141 +283,7 @@ class Node:
     def _agreement_runs(self) -> bool:
         return self.membership.phase in (Phase.LEADING, Phase.ACCEPTED)
 
-    # --- heartbeats
-
-    def _on_datagram(self, event: DatagramReceived, now_ms: int) -> None:
-        sender = event.sender
-        if sender not in self.names:
-            return  # removed while this was on its way, or not added here yet
-        alive = self.detector.alive.get(sender)
-        if alive is not None and event.incarnation != alive.incarnation:
-            if event.incarnation < alive.incarnation:
-                return
-            self._lose(sender, "has started again")
-            alive = None
-        repeated = alive is not None and self._last_payload.get(sender) == event.payload
-        if not repeated and not self._learn(event, now_ms):
-            return
-        if alive is None:
-            self._out.report(Level.INFO, f"node {self.names[sender]} is heard")
-            self._refused_by.discard(sender)  # it has this node on its list, or it would not speak to it
-            self.matrix.set_flag(RowFlag.REFUSED, bool(self._refused_by))
-            self._beats.soon()  # let it hear us too
-            self._reach_changed = True
-        change = self.detector.heard(sender, event.incarnation, event.link, now_ms)
-        if change:
-            self._tell(change, now_ms)
-
-    def _on_refused(self, by: int) -> None:
-        """Note that the cluster continues without this node. A silent peer counts too, since it may return."""
-        if by not in self.names or by in self.detector.alive or by in self._refused_by:
-            return
-        name = self.names[by]
-        self._out.report(
-            Level.ERROR,
-            f"{name} says that {self.me.name} is none of the cluster's nodes: it was removed while it was off, or is still to be added there "
-            f"(crm cluster add on {name}, then crm cluster join here)",
-        )
-        self._refused_by.add(by)
-        self.matrix.set_flag(RowFlag.REFUSED, True)
-
-    def _learn(self, event: DatagramReceived, now_ms: int) -> bool:
-        """Store the rows of a heartbeat. Return False if the message is no heartbeat."""
-        try:
-            beat = decode_datagram(event.payload)
-        except Malformed:
-            self.malformed += 1
-            return False
-        if (
-            not isinstance(beat, Heartbeat)
-            or beat.row.node_id != event.sender
-            or beat.row.incarnation != event.incarnation
-        ):
-            self.malformed += 1
-            return False
-        known = self.matrix.direct.get(event.sender)
-        if known is None or known.incarnation != event.incarnation or beat.row.version >= known.version:
-            if known is not None and known.incarnation == event.incarnation:
-                self._compare(known, beat.row)
-            self.matrix.learn(beat.row)
-            self._watchdogs.learn(beat.row)
-            self.membership.note_row(beat.row)
-            self.ordering.on_received(event.sender, beat.row.view_id, beat.received)
-            for row, age_ms in beat.relayed:
-                self.matrix.learn_relayed(row, age_ms, now_ms)
-        if self.me.node_id in beat.late:
-            self._beats.speak_up()
-        if self.me.node_id in beat.streamless and self.streams.has_ended_there(event.sender, now_ms):
-            self._out.report(Level.INFO, f"the stream to node {self.names[event.sender]} has ended there: dialing anew")
-            self._end_stream(event.sender, now_ms)
-        if beat.relayed or beat.late or beat.streamless:
-            self._last_payload.pop(event.sender, None)  # it must be read again each time
-        else:
-            self._last_payload[event.sender] = event.payload
-        return True
-
-    def _compare(self, before: Row, after: Row) -> None:
-        """Tell crm when a member begins or stops to hear this node."""
-        heard = self.me.node_id in after.hears
-        if heard == (self.me.node_id in before.hears) or not self._is_member(after.node_id):
-            return
-        self._out.notify(PeerBack(after.node_id) if heard else PeerDeaf(after.node_id))
-
-    def _is_member(self, node_id: int) -> bool:
-        return self.view is not None and node_id in self.view.member_ids
-
-    def _tell(self, change: Change, now_ms: int) -> None:
-        name = self.names[change.peer]
-        match change.liveness:
-            case Liveness.LATE:
-                self._out.report(Level.WARNING, f"node {name} is late: silent for {change.silent_ms} ms")
-                self._network.look(now_ms)
-                self._beats.soon()  # ask it to speak up
-                # Also after it has left the view: crm waits for a node that comes back, and must know that it does not.
-                self._out.notify(PeerLate(change.peer, change.silent_ms))
-            case Liveness.BACK:
-                self._out.report(Level.INFO, f"node {name} is back in time after {change.silent_ms} ms")
-                self._out.notify(PeerBack(change.peer))
-            case Liveness.DEAD:
-                self._lose(change.peer, f"is dead: silent for {change.silent_ms} ms")
-
-    def _lose(self, peer_id: int, why: str, *, replaced: bool = False) -> None:
-        """Forget the present incarnation of a peer."""
-        self._out.report(Level.WARNING, f"node {self.names[peer_id]} {why}")
-        self._reach_changed = True
-        self.detector.forget(peer_id)
-        self.matrix.drop(peer_id)
-        self._last_payload.pop(peer_id, None)
-        self.streams.lose(peer_id, member=self._is_member(peer_id), replaced=replaced)
-
-    def _update_hears(self, now_ms: int) -> None:
-        self._reach_changed = False
-        penalized = self.membership.penalized(now_ms)
-        self.matrix.set_hears(self.streams.reached(self.detector.alive, penalized, now_ms))
-
-    # --- streams
-
-    def _on_stream_opened(self, peer_id: int, incarnation: int, now_ms: int) -> None:
-        if peer_id not in self.names or self.streams.is_of_the_past(peer_id, incarnation):
-            self._out.add(CloseStream(peer_id))
-            return
-        if self.streams.is_new(peer_id, incarnation) and peer_id in self.detector.alive:
-            self._lose(peer_id, "has started again", replaced=True)
-        self._reach_changed = True
-        self.streams.opened(peer_id, incarnation, now_ms)
-
-    def _on_stream_closed(self, peer_id: int, now_ms: int) -> None:
-        if not self.streams.closed(peer_id, now_ms):
-            return
-        self._reach_changed = True
-        if peer_id < self.me.node_id:
-            self._beats.soon()  # it must dial: tell it
-        self._out.report(Level.INFO, f"the stream to node {self.names[peer_id]} broke")
-
-    def _end_stream(self, peer_id: int, now_ms: int) -> None:
-        """End a stream that is of no use, so that a new one is opened."""
-        self._reach_changed = True
-        self.streams.end(peer_id, now_ms)
+    # --- messages of peers
 
     def _on_stream(self, peer_id: int, payload: bytes, now_ms: int) -> None:
         if not self.streams.has(peer_id):
@@ -421,9 +293,7 @@ class Node:
             if body is not None:
                 self._on_message(peer_id, decode(body), now_ms)
         except Malformed as error:
-            self.malformed += 1
-            self._out.report(Level.WARNING, f"node {self.names[peer_id]} sent nonsense ({error}): stream closed")
-            self._end_stream(peer_id, now_ms)
+            self.peers.sent_nonsense(peer_id, error, now_ms)
 
     def _on_message(self, sender: int, message: Message, now_ms: int) -> None:
         match message:
@@ -449,31 +319,20 @@ class Node:
         )
 
     def _stand_alone(self, why: str, now_ms: int) -> None:
-        """Claim no quorum until the others are heard again, or until a deadtime has passed. They have continued without
-        this node.
+        """Form a view without quorum, because the others have continued without this node.
 
-        So crm learns that they have not heard this node. It would otherwise take them for restarting nodes, which start
-        nothing, and not for another part of the cluster.
+        The node claims no quorum until it hears the others again, or until a deadtime has passed.
         """
         self._out.report(Level.ERROR, why)
         self._distrust_until_ms = now_ms + self._timers.deadtime_ms
         self.matrix.set_flag(RowFlag.DISTRUSTED, True)
-        for peer_id in list(self.detector.alive):
-            if self._is_member(peer_id):
-                self._out.notify(PeerDeaf(peer_id))
-            self._lose(peer_id, "must be heard anew")
-        self._update_hears(now_ms)
+        self.peers.lose_all(now_ms)
         if self.membership.phase is not Phase.LEFT:
             self.membership.isolate(now_ms)
             self._after_install()
 
     def _run_timers(self, now_ms: int) -> None:
-        if self.detector.due_ms is not None and now_ms >= min(self.detector.due_ms, self._beats.due_ms):
-            # With every beat, so that while all is well the beats are the only times this node wakes for.
-            for change in self.detector.expire(now_ms):
-                self._tell(change, now_ms)
-        if self.streams.grace_due_ms is not None and now_ms >= self.streams.grace_due_ms:
-            self._reach_changed = True
+        self.peers.expire(now_ms)
         self.matrix.expire(now_ms)
         if self.network_state.due_ms is not None and now_ms >= self.network_state.due_ms:
             self._network.expire(self.view, now_ms, self.detector.silent_ms(now_ms))
@@ -495,7 +354,7 @@ class Node:
             self._network.compare(self.view, now_ms)
             self.membership.evaluate(now_ms)
             self._after_install()
-            self._update_hears(now_ms)
+            self.peers.update_hears(now_ms)
             if not self.matrix.dirty:
                 return
         invariant(False, "the agreement does not come to rest")
@@ -505,7 +364,7 @@ class Node:
         if view is not None and view is not self.view:
             self.view = view
             self._watchdogs.installed(view, self.names)
-            self.streams.installed(view)
+            self.peers.installed(view)
             self.crm.installed(view)
             self._network.show(view)
 
@@ -521,7 +380,7 @@ class Node:
     def _goodbye_heard(self) -> bool:
         """Return whether every member that this node hears has installed a view without it."""
         if self.matrix.changed:
-            return False  # it has not been said yet
+            return False  # the goodbye has not been sent yet
         if self.view is None:
             return True
         rows = [self.matrix.direct.get(node_id) for node_id in self.view.member_ids - {self.me.node_id}]
@@ -555,14 +414,14 @@ class Node:
     # --- output
 
     def _drain(self, now_ms: int) -> list[Effect]:
-        """Return the effects of this event: writes to disk first, then views and this node's heartbeat, then the rest."""
+        """Return the effects of this event in this order: writes to disk, views, this node's heartbeat, the rest."""
         effects: list[Effect] = []
         persists: list[Effect] = []
         installed: list[Effect] = []
         entries = self._out.take() if self._out.any else ()
         for entry in entries:
             if isinstance(entry, ToMember):
-                self._send(entry, effects, now_ms)
+                self.peers.send(entry, effects, now_ms)
             elif isinstance(entry, Persist):
                 persists.append(entry)
             elif isinstance(entry, Installed):
@@ -584,15 +443,10 @@ class Node:
         self._at_rest = self._beats.plain and self._has_rest()
         return [*persists, *installed, beat, *effects]
 
-    def _send(self, entry: ToMember, effects: list[Effect], now_ms: int) -> None:
-        if not self.streams.send(entry, effects, member=self._is_member(entry.target)):
-            self.membership.give_up(entry.target, now_ms)
-            self._reach_changed = True
-
     def _has_rest(self) -> bool:
         """Return whether only heartbeats are due, as far as this node knows."""
         return self.matrix.uniform and not (
-            self._goodbye_until_ms or self._reach_changed or self.matrix.dirty or self.membership.moved
+            self._goodbye_until_ms or self.peers.reach_changed or self.matrix.dirty or self.membership.moved
         )
 
     # --- nodes that come and go
@@ -619,20 +473,13 @@ class Node:
         """Use another configuration. Nodes that are no longer listed have left before, or are lost now."""
         if config.timers != self._timers:
             self._retime(config, now_ms)
-        before, self.names = self.names, {node.node_id: node.name for node in config.nodes}
+        before = self.names
         self.config = config
-        for gone in before.keys() - self.names.keys():
-            self.names[gone] = before[gone]
-            if gone in self.detector.alive or gone in self.streams:
-                self._lose(gone, "is not listed any more")
-            self.streams.forget(gone)
-            self._watchdogs.forget(gone)
-            del self.names[gone]
+        self.peers.relist(config)
         self.matrix.relist(config.votes)
         self.membership.relist(config)
         self.evidence.relist(config)
         self._network.relist(config)
-        self._reach_changed = True
         if self.names != before:
             listed = ", ".join(self.names.values())
             self._out.report(Level.WARNING, f"the nodes of the cluster are now {listed}")
@@ -642,7 +489,7 @@ class Node:
     def surroundings(self, without: frozenset[int] = frozenset()) -> Surroundings:
         """Return the state of the cluster for the tie-breaker. `without`: nodes that leave."""
         return self.evidence.surroundings(
-            self.view, without.union(self.detector.late()), self.weight, refused=bool(self._refused_by)
+            self.view, without.union(self.detector.late()), self.weight, refused=bool(self.peers.refused_by)
         )
 
     # --- for the watchdog

@@ -8,7 +8,7 @@ RUN_DIR is usually on a tmpfs. If it is not, the kernel's boot id in the file sh
 
 A write replaces the file atomically and waits for the disk. If a file cannot be read, the copy of the previous state is
 used. Without a copy, both numbers begin with the clock, which is higher than any used number. If there are no files,
-the node is new or has lost its disk. `messaging.membership` then chooses the first number with the first view.
+the node is new or has lost its disk. `messaging.view_numbers` then chooses the first number with the first view.
 
 `Machine` is the interface to the machine. The simulator has its own, with power failures and damaged files.
 """

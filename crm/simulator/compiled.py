@@ -35,6 +35,7 @@ COMPILED = (
             "own_heartbeats",
             "own_network",
             "peer_streams",
+            "peers",
             "penalties",
         )
     ),
@@ -44,6 +45,7 @@ COMPILED = (
             "network_state",
             "quorum",
             "types",
+            "view_numbers",
             "voters",
             "watched_nodes",
             "tiebreak/qdisk_core",

@@ -28,6 +28,7 @@ from messaging.ordering import Ordering
 from messaging.persist import StateStore
 from messaging.tiebreak.qdisk_core import QuorumDiskCore
 from messaging.types import Direct, ViewId
+from messaging.view_numbers import ViewNumbers
 
 Patch = tuple[object, str, Callable[..., Any]]
 
@@ -120,11 +121,11 @@ def _old_ballot() -> tuple[Patch, ...]:
     on_propose, accept = Membership._on_propose, Membership._accept
 
     def forgetful_propose(self: Membership, sender: int, message: Propose) -> None:
-        self._promised = ViewId(0, 0)
+        self._numbers.promised = ViewId(0, 0)
         on_propose(self, sender, message)
 
     def forgetful_accept(self: Membership, propose: Propose, now_ms: int) -> None:
-        self._promised = ViewId(0, 0)
+        self._numbers.promised = ViewId(0, 0)
         accept(self, propose, now_ms)
 
     return (Membership, "_on_propose", forgetful_propose), (Membership, "_accept", forgetful_accept)
@@ -153,14 +154,11 @@ def _forget_sequence() -> tuple[Patch, ...]:
 
 
 def _reserve_nothing() -> tuple[Patch, ...]:
-    accept = Membership._accept
+    def careless(self: ViewNumbers, ballot: ViewId, *, whole: bool) -> bool:
+        self.promised = ballot
+        return False
 
-    def careless(self: Membership, propose: Propose, now_ms: int) -> None:
-        ceiling, self._ceiling = self._ceiling, 1 << 62
-        accept(self, propose, now_ms)
-        self._ceiling = ceiling
-
-    return ((Membership, "_accept", careless),)
+    return ((ViewNumbers, "accept", careless),)
 
 
 def _persist_later() -> tuple[Patch, ...]:
@@ -249,7 +247,7 @@ def _trust_everybody() -> tuple[Patch, ...]:
     return ((Key, "verify", lambda self, tag, *parts: True),)
 
 
-# --- what is written down
+# --- state on disk
 
 
 def _one_copy() -> tuple[Patch, ...]:
@@ -268,7 +266,7 @@ def _one_copy() -> tuple[Patch, ...]:
 
 
 def _begin_at_one() -> tuple[Patch, ...]:
-    return ((Membership, "_begin_to_count", lambda self, members: None),)
+    return ((ViewNumbers, "_begin_to_count", lambda self, whole: None),)
 
 
 def _any_boot() -> tuple[Patch, ...]:
@@ -336,18 +334,18 @@ MUTANTS = {
     mutant.name: mutant
     for mutant in (
         Mutant("dead-vote", "the vote of a node that is not in the view is counted", _dead_vote),
-        Mutant("ignore-wait-for-all", "wait_for_all is not waited for", _no_wait_for_all),
+        Mutant("ignore-wait-for-all", "wait_for_all is ignored", _no_wait_for_all),
         Mutant("evidence-always", "the tie-breaker is taken to hold without evidence", _evidence_always),
         Mutant("any-tie-node", "auto_tie_breaker is taken to hold for whichever half", _any_tie_node),
         Mutant("cut-off-claims", "a half claims quorum although it has lost its network", _cut_off_claims),
         Mutant("old-look", "a half claims quorum by what it saw before the split", _old_look),
-        Mutant("no-settling", "who has its network again does not wait until the others are heard", _no_settling),
+        Mutant("no-settling", "a node whose network is back does not wait until it hears the others", _no_settling),
         Mutant("own-verdict", "each member judges quorum by itself", _own_verdict),
         Mutant("old-ballot", "a ballot below one that was accepted is accepted", _old_ballot),
         Mutant("not-all-accepts", "a view is installed when more than half have accepted", _not_all_accepts),
         Mutant("forget-sequence", "the reserved view sequence is not written down", _forget_sequence),
         Mutant("reserve-nothing", "a member does not write down how far the views it accepted went", _reserve_nothing),
-        Mutant("persist-later", "what relies on the disk is done before the disk has it", _persist_later),
+        Mutant("persist-later", "effects that rely on the disk come before the write", _persist_later),
         Mutant("skip-flush", "members do not bring each other to the same messages", _skip_flush),
         Mutant("no-freeze", "messages are delivered after a member has said how far it is", _no_freeze),
         Mutant("out-of-order", "a member delivers another message at a place", _out_of_order),
@@ -361,8 +359,10 @@ MUTANTS = {
         ),
         Mutant("trust-everybody", "the proof in a frame is not checked", _trust_everybody),
         Mutant("one-copy", "a torn state file is taken for none, and its copy is not read", _one_copy),
-        Mutant("begin-at-one", "who lost its disk counts its views from 1, whoever is out of reach", _begin_at_one),
-        Mutant("any-boot", "what wait_for_all learnt outlives the boot", _any_boot),
+        Mutant(
+            "begin-at-one", "a node that lost its disk counts views from 1 while others are out of reach", _begin_at_one
+        ),
+        Mutant("any-boot", "the state of wait_for_all survives a reboot", _any_boot),
         Mutant("evidence-for-ever", "evidence outlives its end", _evidence_for_ever),
         Mutant(
             "disk-without-tko", "a claim on the disk is ignored long before tko intervals are over", _disk_without_tko
@@ -370,7 +370,7 @@ MUTANTS = {
         Mutant("disk-without-reading", "a bid on the disk wins whatever others have written", _disk_without_reading),
         Mutant("one-step", "the votes that count change at once instead of in two views", _one_step),
         Mutant("old-rows", "the first to install a view believes the others' older rows and goes alone", _old_rows),
-        Mutant("no-patience", "who notices a death first goes off without those that have not yet", _no_patience),
+        Mutant("no-patience", "the first node to notice a death forms a view without the slower ones", _no_patience),
         Mutant("broken-promise", "a member gives up a view because a heartbeat overtook its install", _broken_promise),
     )
 }

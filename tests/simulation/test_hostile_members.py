@@ -76,7 +76,7 @@ def test_a_view_id_beyond_all_bounds_is_nonsense_and_no_ballot_follows_it() -> N
     world.run_for(3000)
     core, other = world.machines[1].core, world.machines[2]
     assert core is not None
-    malformed = core.malformed
+    malformed = core.peers.malformed
     hears = {1: world.machines[1].incarnation, 2: other.incarnation}
     row = Row(2, other.incarnation, 1 << 20, 0, ViewId(MAX_NUMBER + 1, 2), hears)
     try:
@@ -84,4 +84,4 @@ def test_a_view_id_beyond_all_bounds_is_nonsense_and_no_ballot_follows_it() -> N
             core.handle(DatagramReceived(0, 2, other.incarnation, encode(Heartbeat(row, 0))), now_ms)
     except InvariantBroken:
         pytest.fail("the node has ended")
-    assert core.malformed == malformed + 40
+    assert core.peers.malformed == malformed + 40

@@ -7,8 +7,8 @@ from messaging_world import TIMERS, World, make_config
 from messaging import electorate_requests
 from messaging.config import QuorumConfig
 from messaging.effects import Relisted, WishMade
-from messaging.membership import SEQUENCE_RESERVE
 from messaging.node import Node
+from messaging.view_numbers import SEQUENCE_RESERVE
 
 LIMIT_MS = 10 * TIMERS.deadtime_ms
 
