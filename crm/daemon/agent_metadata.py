@@ -23,6 +23,7 @@ from lxml import etree
 from agents.metadata import Descriptions, MetadataError
 from agents.types import AgentId, Standard
 from crm.cib import xml
+from crm.daemon.tasks import Broken, Tasks
 from crm.executor.types import AgentTraits, traits_of
 
 PATIENCE_S: Final = 1.0
@@ -35,13 +36,15 @@ _log = logging.getLogger("vigil.executor")
 class Learning:
     """Reads metadata in the background. `tell` gets the results. `broken` is called when one of these tasks fails."""
 
-    def __init__(self, descriptions: Descriptions, tell: Callable[[AgentId, AgentTraits], None]) -> None:
+    def __init__(
+        self, descriptions: Descriptions, tell: Callable[[AgentId, AgentTraits], None], broken: Broken
+    ) -> None:
         self._descriptions = descriptions
         self._tell = tell
         self._asked: set[AgentId] = set()
         self._learning: dict[AgentId, asyncio.Task[None]] = {}
         self._turn = asyncio.Semaphore(AT_A_TIME)
-        self.broken: Callable[[BaseException], None] = lambda error: None
+        self._tasks = Tasks(broken)
 
     def on_configuration(self, document: etree._Element) -> None:
         """Ask the agents that are new in the configuration."""
@@ -58,8 +61,8 @@ class Learning:
         if agent.standard != Standard.OCF or agent in self._learning:
             return
         self._asked.add(agent)
-        task = self._learning[agent] = asyncio.create_task(self._learn(agent))
-        task.add_done_callback(lambda done: self._over(agent, done))
+        task = self._learning[agent] = self._tasks.start(self._learn(agent))
+        task.add_done_callback(lambda _: self._learning.pop(agent, None))
 
     async def known(self, agent: AgentId) -> None:
         """Wait until the agent has answered, for `PATIENCE_S` at most."""
@@ -68,9 +71,7 @@ class Learning:
             await asyncio.wait((task,), timeout=PATIENCE_S)
 
     async def close(self) -> None:
-        for task in self._learning.values():
-            task.cancel()
-        await asyncio.gather(*self._learning.values(), return_exceptions=True)
+        await self._tasks.cancel()
 
     async def _learn(self, agent: AgentId) -> None:
         async with self._turn:
@@ -84,8 +85,3 @@ class Learning:
                 _log.exception("internal error in the description of %s", agent)
                 return
         self._tell(agent, traits_of(metadata))
-
-    def _over(self, agent: AgentId, task: asyncio.Task[None]) -> None:
-        self._learning.pop(agent, None)
-        if not task.cancelled() and (error := task.exception()) is not None:
-            self.broken(error)

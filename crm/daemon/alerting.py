@@ -28,6 +28,7 @@ from crm.cib import xml
 from crm.daemon import alertuser, clock
 from crm.daemon.alertuser import AlertUser, NoSuchUser
 from crm.daemon.node import Node
+from crm.daemon.tasks import Tasks
 
 LEAVE_LIMIT_S: Final = 3.0
 """Time that a leaving node waits for its last alerts."""
@@ -45,7 +46,7 @@ class Alerting:
     def __init__(self, node: Node, version: str) -> None:
         self.core = Alerts(version)
         self._node = node
-        self._tasks: set[asyncio.Task[None]] = set()
+        self._tasks = Tasks(lambda error: _log.error("internal error in alerts: %r", error, exc_info=error))
         self._environment: dict[str, str] | None = None
         self._user: AlertUser | None = None
         node.peers.handler("fencing_known", self._on_fencing_known)
@@ -58,7 +59,7 @@ class Alerting:
         if name == "dc":
             effects += self.core.joined(_now_us())
         elif name in ("fenced", "fence_failed"):
-            self._spawn(self._tell_others(dict(record)))
+            self._tasks.start(self._tell_others(dict(record)))
         effects += self.core.on_record(record, self._node_ids() if name == "view" else {}, _now_us())
         self._perform(effects)
 
@@ -67,10 +68,8 @@ class Alerting:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(LEAVE_LIMIT_S):
                 while not self.core.idle:
-                    await asyncio.wait(self._tasks, return_when=asyncio.FIRST_COMPLETED)
-        for task in list(self._tasks):
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+                    await self._tasks.wait_for_one()
+        await self._tasks.cancel()
 
     # --- inside ------------------------------------------------------------------------------------------------------
 
@@ -78,19 +77,9 @@ class Alerting:
         for effect in effects:
             match effect:
                 case Run():
-                    self._spawn(self._run(effect))
+                    self._tasks.start(self._run(effect))
                 case Tell(name, fields, cause):
                     self._node.journal.record(name, fields, cause)
-
-    def _spawn(self, work: Any) -> None:
-        task = asyncio.create_task(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._over)
-
-    def _over(self, task: asyncio.Task[None]) -> None:
-        self._tasks.discard(task)
-        if not task.cancelled() and (error := task.exception()) is not None:
-            _log.error("internal error in alerts: %r", error, exc_info=error)
 
     async def _run(self, run: Run) -> None:
         try:

@@ -12,10 +12,10 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable, Mapping
-from dataclasses import replace
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 from lxml import etree
 
@@ -30,6 +30,7 @@ from crm.controller.types import OperationReport
 from crm.daemon import prepare_operation
 from crm.daemon.agent_metadata import Learning
 from crm.daemon.clock import epoch_s, now_ms
+from crm.daemon.tasks import Broken, Tasks
 from crm.executor.core import Executor
 from crm.executor.statefiles import StateFiles
 from crm.executor.types import BackingOff, CancelTimer, Effect, Order, Persist, Report, Run, SetTimer
@@ -42,39 +43,43 @@ DESCRIBED: Final = frozenset(("start", "monitor", "promote", "migrate_from", "re
 _log = logging.getLogger("vigil.executor")
 
 
-class Executing:
-    """Runs the operations of this node. `reported` gets the result of every operation."""
+class Connections(Protocol):
+    """Carries out the operations of connections to remote nodes, which have no agent."""
 
-    def __init__(
-        self,
-        node: str,
-        node_id: str,
-        run_dir: Path,
-        runner: Runner,
-        boot: str,
-        reported: Callable[[OperationReport], None],
-    ) -> None:
+    async def run(self, operation: Operation) -> OperationResult: ...
+
+    def on_stop_ordered(self, name: str) -> None:
+        """Note that a connection will be stopped. The stop itself may have to wait for an earlier operation."""
+
+
+@dataclass(frozen=True, slots=True)
+class ExecutorHost:
+    """What the executor needs of its machine. The defaults are those of a remote node."""
+
+    reported: Callable[[OperationReport], None]
+    """Gets the result of every operation."""
+    broken: Broken
+    certify: prepare_operation.Certify
+    record: Callable[[str, Mapping[str, Any]], object] = lambda event, fields: None
+    """Writes a record to the event log."""
+    load_percent: Callable[[], int] = lambda: 0
+    connections: Connections | None = None
+
+
+class Executing:
+    """Runs the operations of this node."""
+
+    def __init__(self, node: str, node_id: str, run_dir: Path, runner: Runner, boot: str, host: ExecutorHost) -> None:
         self.core = Executor(node, node_id)
         self.runner = runner
-        self._files = StateFiles(run_dir / "executor", boot)
-        self._reported = reported
-        self.broken: Callable[[BaseException], None] = lambda error: None
-        self.load_percent: Callable[[], int] = lambda: 0
         self.listeners: list[Callable[[Operation, OperationResult], None]] = []
         """Callbacks that get every operation and its result, with the agent's output."""
-        self.connect: Callable[[Operation], Awaitable[OperationResult]] | None = None
-        """Callback that carries out operations of connections to remote nodes, which have no agent."""
-        self.disconnecting: Callable[[str], None] = lambda resource: None
-        """Callback for an ordered stop of a connection, called before the stop begins."""
-        self.certify: prepare_operation.Certify | None = None
-        """Callback that issues certificates for nodes inside containers. Only members have one."""
-        self.record: Callable[[str, Mapping[str, Any]], object] = lambda event, fields: None
-        """The journal's method `record`."""
+        self._host = host
+        self._files = StateFiles(run_dir / "executor", boot)
         self._descriptions = Descriptions(self.runner)
-        self._learning = Learning(self._descriptions, self.core.on_traits)
-        self._learning.broken = lambda error: self.broken(error)
+        self._learning = Learning(self._descriptions, self.core.on_traits, host.broken)
         self._timers: dict[str, asyncio.TimerHandle] = {}
-        self._running: set[asyncio.Task[None]] = set()
+        self._running = Tasks(host.broken)
         self._configured: frozenset[str] = frozenset()
 
     async def begin(self) -> None:
@@ -104,8 +109,8 @@ class Executing:
             _log.error("an order without a resource: %s", action.key)
             return
         agent = AgentId(resource.standard, resource.provider or "", resource.type)
-        if agent == CONNECTION and action.task == "stop":
-            self.disconnecting(resource.id)
+        if agent == CONNECTION and action.task == "stop" and self._host.connections is not None:
+            self._host.connections.on_stop_ordered(resource.id)
         mine = Order(
             resource=resource.id,
             agent=agent,
@@ -133,9 +138,7 @@ class Executing:
         for timer in self._timers.values():
             timer.cancel()
         self._timers.clear()
-        for task in self._running:
-            task.cancel()
-        await asyncio.gather(*self._running, return_exceptions=True)
+        await self._running.cancel()
         await self._learning.close()
 
     def leave_nothing(self) -> None:
@@ -146,13 +149,11 @@ class Executing:
         for effect in effects:
             match effect:
                 case Run(call_id, operation):
-                    task = asyncio.create_task(self._run(call_id, operation))
-                    self._running.add(task)
-                    task.add_done_callback(self._over)
+                    self._running.start(self._run(call_id, operation))
                 case Persist(resource, text):
                     self._files.keep(resource, text)
                 case Report():
-                    self._reported(_report(effect, self.load_percent()))
+                    self._host.reported(_report(effect, self._host.load_percent()))
                 case SetTimer(name, at_ms):
                     self._cancel(name)
                     delay = max(0, at_ms - now_ms()) / 1000
@@ -161,12 +162,7 @@ class Executing:
                     self._cancel(name)
                 case BackingOff(resource, failures, delay_ms):
                     fields = {"resource": resource, "failures": failures, "delay_ms": delay_ms}
-                    self.record("backing_off", fields)
-
-    def _over(self, task: asyncio.Task[None]) -> None:
-        self._running.discard(task)
-        if not task.cancelled() and (error := task.exception()) is not None:
-            self.broken(error)
+                    self._host.record("backing_off", fields)
 
     def _cancel(self, name: str) -> None:
         timer = self._timers.pop(name, None)
@@ -181,10 +177,11 @@ class Executing:
         if operation.action == "start":
             self._learning.ask(operation.agent)
         try:
-            if self.connect is not None and operation.agent == CONNECTION:
-                result = await self.connect(operation)
+            if self._host.connections is not None and operation.agent == CONNECTION:
+                result = await self._host.connections.run(operation)
             else:
-                result = self._with_advice(operation, await prepare_operation.run(self.runner, operation, self.certify))
+                result = await prepare_operation.run(self.runner, operation, self._host.certify)
+                result = self._with_advice(operation, result)
         except Exception as error:  # It must not end the crm, and with it all other resources.
             _log.exception("internal error in %s of %s", operation.action, operation.resource)
             result = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, f"internal error: {error!r}")

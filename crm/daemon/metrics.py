@@ -119,7 +119,7 @@ class Collector:
     # --- the cluster -------------------------------------------------------------------------------------------------
 
     async def _ask_messaging(self, name: str) -> tuple[dict[str, Any] | None, float]:
-        client = self._node.client
+        client = self._node.group.client
         if client is None:
             return None, 0.0
         began = time.monotonic()

@@ -44,10 +44,9 @@ class Observers:
         node.journal.listeners += [self.log.append, self.alerting.on_record, self.metrics.counts.on_record]
         heard = AgentLog(node.journal.record, clock.now_ms)
         node.executing.listeners.append(heard.on_result)
-        node.executing.record = node.journal.record
         self._server = None if settings.metrics is None else Server(self.metrics.page, *settings.metrics)
         node.api.method("metrics", self.metrics_page)
-        node.surroundings.last_words = self.log.last_words
+        node.surroundings.before_end.append(self.log.last_words)
         self._window_checks = WindowChecks(node)
         node.journal.listeners.append(self._window_checks.on_record)
         node.api.method("events.query", self.events_query)

@@ -39,7 +39,7 @@ from crm.controller.types import OperationReport
 from crm.daemon import containers
 from crm.daemon.clock import epoch_s, now_ms
 from crm.daemon.executing import CONNECTION
-from crm.daemon.surroundings import speech
+from crm.daemon.tasks import Tasks
 from crm.remote.link import frames
 from crm.remote.link.silence import next_frame
 
@@ -109,7 +109,7 @@ class Remotes:
     def __init__(self, node: Node) -> None:
         self._node = node
         self._held: dict[str, Held] = {}
-        self._tasks: set[asyncio.Task[Any]] = set()
+        self._tasks = Tasks(node.broken)
         self._pinging = False
         """Whether a task sends pings to the connected remote nodes."""
         self._resources: str | None = None
@@ -240,15 +240,10 @@ class Remotes:
         return containers.keep(self._node.settings.run_dir, container, await self._certificate(container))
 
     async def _certificate(self, container: str) -> str:
-        _, credentials = await asyncio.to_thread(speech)
         nodes = {around: node for node, around in connections.containers(self._node.cib.document).items()}
         if container not in nodes:
             raise OSError(f"{container} is no container of a bundle any more")
-        try:
-            own = credentials.issue(self._node.settings.key_file, nodes[container], credentials.Role.REMOTE)
-        except credentials.CredentialsError as error:
-            raise OSError(str(error)) from None
-        return str(own.text())
+        return await self._node.surroundings.certificate(nodes[container])
 
     # --- connecting ---------------------------------------------------------------------------------------------------
 
@@ -270,10 +265,10 @@ class Remotes:
         self._tell_resources(held)
         self._send_again(held, first)
         held.settled.set()
-        self._spawn(self._listen(held, stream))
+        self._tasks.start(self._listen(held, stream))
         if not self._pinging:
             self._pinging = True
-            self._spawn(self._ping())
+            self._tasks.start(self._ping())
 
     async def _resume(self, held: Held) -> None:
         """Try to restore a broken connection for a limited time. Set `settled` afterwards, whatever the result."""
@@ -377,7 +372,7 @@ class Remotes:
             case "taken":
                 self._on_knowledge(held, frame)
             case "call":
-                self._spawn(self._answer(held.name, stream, frame))
+                self._tasks.start(self._answer(held.name, stream, frame))
 
     # --- the executor there -------------------------------------------------------------------------------------------
 
@@ -505,21 +500,9 @@ class Remotes:
 
     async def close(self) -> None:
         """Close all connections, because this process ends. The next process or another member takes them over."""
-        for task in self._tasks:
-            task.cancel()
-        await asyncio.gather(*self._tasks, return_exceptions=True)
+        await self._tasks.cancel()
         streams = [held.stream for held in self._held.values() if held.stream is not None]
         await asyncio.gather(*(stream.close() for stream in streams))
-
-    def _spawn(self, work: Any) -> None:
-        task = asyncio.create_task(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._over)
-
-    def _over(self, task: asyncio.Task[Any]) -> None:
-        self._tasks.discard(task)
-        if not task.cancelled() and (error := task.exception()) is not None:
-            self._node.broken(error)
 
 
 def _now_s() -> float:

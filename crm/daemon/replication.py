@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -41,6 +41,7 @@ from crm.cib.verify import check_changes
 from crm.cib.xml import Version
 from crm.controller import status
 from crm.controller.status import Update
+from crm.daemon.tasks import Broken, Tasks
 
 DISK_RETRY_S: Final = 1.0
 """Pause after a failed write, before the next attempt."""
@@ -68,12 +69,25 @@ class Done:
     warnings: tuple[ErrorItem, ...] = ()
 
 
-class Replication:
-    """The CIB of this node, which is also the controller's `CibPort`.
+@dataclass(frozen=True, slots=True)
+class ReplicationHost:
+    """What the CIB's replica needs of its node."""
 
-    `multicast(payload, request)` and `send(node, payload)` send messages. `changed` gets each change of the document
-    that did not come from the controllers. `withdraw` leaves the group and joins it again.
-    """
+    multicast: Callable[[bytes, int], None]
+    """Sends a message to the group, with the number of its request."""
+    send: Callable[[int, bytes], None]
+    withdraw: Callable[[str], None]
+    """Leaves the group for this reason, and joins it again."""
+    vouch: Callable[[], None]
+    """Tells messaging between the steps of a long change that this crm is well."""
+    changed: Callable[[Changed], None]
+    """Gets each change of the document that did not come from the controllers."""
+    record: Callable[[str, Mapping[str, Any]], object]
+    broken: Broken
+
+
+class Replication:
+    """The CIB of this node, which is also the controller's `CibPort`."""
 
     def __init__(
         self,
@@ -81,9 +95,11 @@ class Replication:
         session: str,
         state_dir: Path,
         cluster: str,
+        host: ReplicationHost,
         feature_set: str = xml.FEATURE_SET,
         name: str = "this node",
     ) -> None:
+        self._host = host
         self._name = name
         self.store = CibStore(state_dir / "cib")
         loaded = self.store.load()
@@ -106,20 +122,12 @@ class Replication:
         self.replica = CibReplica(
             me, session, document, lineage=loaded.lineage, check=self._check, apply_updates=self._histories
         )
-        self.getting_on: Callable[[], None] = lambda: None
-        """Callback between the steps of a long change."""
-        self.multicast: Callable[[bytes, int], None] = lambda payload, request: None
-        self.send: Callable[[int, bytes], None] = lambda node, payload: None
-        self.changed: Callable[[Changed], None] = lambda changed: None
-        self.recorded: Callable[[Sequence[Update]], None] = lambda updates: None
-        """Callback after changes of the status section, such as the result of an operation on any node."""
-        self.withdraw: Callable[[str], None] = lambda reason: None
-        self.broken: Callable[[BaseException], None] = lambda error: None
-        self.kept_aside: Callable[[str, str], object] = lambda file, why: None
+        self.listeners: list[Callable[[Sequence[Update]], None]] = []
+        """Callbacks after changes of the status section, such as the result of an operation on any node."""
         self._requests: dict[int, asyncio.Future[Done]] = {}
         self._last_request = 0
         self._flush_due = False
-        self._writes: set[asyncio.Task[Any]] = set()
+        self._writes = Tasks(host.broken)
         self._asides: set[asyncio.Task[bool]] = set()
         self._closing = False
         self.writable = asyncio.Event()
@@ -145,8 +153,8 @@ class Replication:
 
     def apply_status(self, updates: Iterable[Update]) -> Sequence[Update]:
         found = self.replica.apply_status(updates)
-        if found:
-            self.recorded(found)
+        for listener in self.listeners if found else ():
+            listener(found)
         return found
 
     def history(self, node_id: str, resource_id: str) -> etree._Element | None:
@@ -160,9 +168,9 @@ class Replication:
 
     def _check(self, editor: Editor) -> Sequence[ReportItem]:
         """Verify a change, as every member does."""
-        self.getting_on()
+        self._host.vouch()
         found = check_changes(editor)
-        self.getting_on()
+        self._host.vouch()
         return found
 
     # --- what happens ------------------------------------------------------------------------------------------------
@@ -200,10 +208,7 @@ class Replication:
         """Wait for all writes in progress."""
         self._closing = True
         self.perform(self.replica.flush())
-        while self._writes:
-            # Not gather(): since Python 3.12 it does not yield to the event loop for tasks that have just ended. Their
-            # callbacks would never remove them from the set.
-            await asyncio.wait(self._writes)
+        await self._writes.finish()
 
     # --- effects -----------------------------------------------------------------------------------------------------
 
@@ -211,21 +216,21 @@ class Replication:
         for effect in effects:
             match effect:
                 case Multicast(payload, request):
-                    self.multicast(payload, request)
+                    self._host.multicast(payload, request)
                 case Send(node, payload):
-                    self.send(node, payload)
+                    self._host.send(node, payload)
                 case Persist():
-                    self.spawn(self._persist(effect, tuple(self._asides)))
+                    self._writes.start(self._persist(effect, tuple(self._asides)))
                 case Reply():
                     self._reply(effect)
                 case Changed():
-                    self.changed(effect)
+                    self._host.changed(effect)
                 case KeepAside(name, document, why):
-                    task = self.spawn(self._keep_aside(name, document, why))
+                    task = self._writes.start(self._keep_aside(name, document, why))
                     self._asides.add(task)
                     task.add_done_callback(self._asides.discard)
                 case Withdraw(reason):
-                    self.withdraw(reason)
+                    self._host.withdraw(reason)
                 case Notice(code, message):
                     _log.warning("%s: %s", code, message)
         if not self._flush_due:
@@ -238,17 +243,6 @@ class Replication:
         effects = self.replica.flush()
         if effects:
             self.perform(effects)
-
-    def spawn(self, work: Any) -> asyncio.Task[Any]:
-        task = asyncio.create_task(work)
-        self._writes.add(task)
-        task.add_done_callback(self._written)
-        return task
-
-    def _written(self, task: asyncio.Task[Any]) -> None:
-        self._writes.discard(task)
-        if not task.cancelled() and (error := task.exception()) is not None:
-            self.broken(error)
 
     async def _persist(self, effect: Persist, first: tuple[asyncio.Task[bool], ...]) -> None:
         """Write a document to the disk.
@@ -298,11 +292,11 @@ class Replication:
                     return False
                 if self.writable.is_set():
                     self.writable.clear()
-                    self.withdraw(f"a configuration that was not taken cannot be kept: {error}")
+                    self._host.withdraw(f"a configuration that was not taken cannot be kept: {error}")
                 await asyncio.sleep(DISK_RETRY_S)
             else:
                 _log.warning("a configuration that the cluster did not take is kept in %s: %s", path, why)
-                self.kept_aside(str(path), why)
+                self._host.record("kept_aside", {"file": str(path), "text": why})
                 return True
 
     def _reply(self, reply: Reply) -> None:

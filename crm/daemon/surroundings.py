@@ -67,8 +67,8 @@ class Surroundings:
 
     def __init__(self, settings: DaemonSettings) -> None:
         self.settings = settings
-        self.last_words: Callable[[], None] = lambda: None
-        """Callback that writes the remaining records before the process ends at once."""
+        self.before_end: list[Callable[[], None]] = []
+        """Callbacks that run before the process ends at once, for example to write the remaining records."""
         self._own: tuple[tuple[int, ...], Credentials] | None = None
         """This member's certificate, with the state of the key file from which it was made."""
         self._cores = os.cpu_count() or 1  # Linux reads a file for this, and every result needs it
@@ -90,6 +90,14 @@ class Surroundings:
             raise OSError(str(error)) from None
         stream: Stream = await channel.connect(address, port, name, self._own[1], limit_s)
         return stream
+
+    async def certificate(self, name: str) -> str:
+        """Return a new certificate with its key for the remote node of this name. Raise OSError if that fails."""
+        _, credentials = await asyncio.to_thread(speech)
+        try:
+            return str(credentials.issue(self.settings.key_file, name, credentials.Role.REMOTE).text())
+        except credentials.CredentialsError as error:
+            raise OSError(str(error)) from None
 
     def runner(self) -> Runner:
         """Return the runner for this node's agents."""
@@ -123,6 +131,7 @@ class Surroundings:
 
     def end(self) -> NoReturn:
         """End the process at once after an internal error. Resources keep running. The daemon finds them when it starts again."""
-        self.last_words()
+        for callback in self.before_end:
+            callback()
         logging.shutdown()
         os._exit(1)

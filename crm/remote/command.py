@@ -9,7 +9,6 @@ from __future__ import annotations
 import argparse
 import asyncio
 import gc
-import logging
 import os
 import signal
 import sys
@@ -99,7 +98,6 @@ async def _serve(own: Credentials, arguments: argparse.Namespace) -> int:
         from crm.remote.station import Station
 
     station = Station(own, arguments.run_dir, arguments.ocf_root)
-    station.machine.executing.broken = _broken
     asked = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, asked.set)
@@ -110,13 +108,6 @@ async def _serve(own: Credentials, arguments: argparse.Namespace) -> int:
     await asked.wait()
     await station.shut_down()
     return 0
-
-
-def _broken(error: BaseException) -> None:
-    """End the process at once after an internal error. Resources keep running, and the next process finds them."""
-    logging.getLogger("vigil.remote").critical("internal error, ending: %r", error, exc_info=error)
-    logging.shutdown()
-    os._exit(1)
 
 
 if __name__ == "__main__":

@@ -30,7 +30,8 @@ from crm.api.errors import ApiError
 from crm.controller.types import OperationReport
 from crm.daemon import containers
 from crm.daemon.clock import epoch_s, now_ms
-from crm.daemon.executing import Executing
+from crm.daemon.executing import Executing, ExecutorHost
+from crm.daemon.tasks import Broken
 from crm.remote.link import frames
 from crm.remote.link.silence import next_frame
 
@@ -51,11 +52,13 @@ _log = logging.getLogger("vigil.remote")
 class Machine:
     """One remote machine, without the sockets for members and tools."""
 
-    def __init__(self, name: str, run_dir: Path, runner: Runner, boot: str, lonely_s: float = LONELY_S) -> None:
+    def __init__(
+        self, name: str, run_dir: Path, runner: Runner, boot: str, broken: Broken, lonely_s: float = LONELY_S
+    ) -> None:
         self.name = name
         self._lonely_s = lonely_s
-        self.executing = Executing(self.name, self.name, run_dir, runner, boot, self._on_report)
-        self.executing.certify = self._certify
+        host = ExecutorHost(self._on_report, broken, self._certify)
+        self.executing = Executing(self.name, self.name, run_dir, runner, boot, host)
         self._run_dir = run_dir
         self._holder_file = run_dir / "executor" / "holder"
         """File next to the executor's files. It disappears with them when the machine is rebooted."""

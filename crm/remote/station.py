@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import os
 from pathlib import Path
 from typing import Any, Final
 
@@ -26,7 +27,9 @@ class Station:
     """A remote machine with the name in the certificate `own`, its port and its socket."""
 
     def __init__(self, own: Credentials, run_dir: Path, ocf_root: Path, lonely_s: float = LONELY_S) -> None:
-        self.machine = Machine(own.identity.name, run_dir, runner_for(run_dir, ocf_root), boot_identity(), lonely_s)
+        self.machine = Machine(
+            own.identity.name, run_dir, runner_for(run_dir, ocf_root), boot_identity(), _broken, lonely_s
+        )
         self._listener = Listener(own, self._serve)
         self._api = ApiServer(run_dir / "crm.sock")
         for method in FORWARDED:
@@ -54,3 +57,10 @@ class Station:
 
     async def _forward(self, call: Call) -> Any:
         return await self.machine.ask(call.method, call.params)
+
+
+def _broken(error: BaseException) -> None:
+    """End the process at once after an internal error. Resources keep running, and the next process finds them."""
+    logging.getLogger("vigil.remote").critical("internal error, ending: %r", error, exc_info=error)
+    logging.shutdown()
+    os._exit(1)

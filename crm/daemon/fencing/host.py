@@ -9,12 +9,9 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import TYPE_CHECKING, Any, Protocol
 
-from crm.api import errors
-from crm.api.errors import ApiError
 from crm.cib.operations import Operation
 from crm.controller.fencing import UNFENCED
-from crm.daemon.clock import now_ms
-from messaging.client import QueryFailed
+from crm.daemon.clock import epoch_s, now_ms
 from messaging.types import View
 
 if TYPE_CHECKING:
@@ -118,7 +115,7 @@ class NodeHost:
         return self._node.controller.on_fencing_acts(target)
 
     def ended(self, token: int, ok: bool, text: str) -> None:
-        self._node.on_fenced(token, ok, text)
+        self._node.perform(self._node.controller.on_fenced(token, ok, text, now_ms(), epoch_s()))
 
     def ended_for_peer(self, target: str, action: str, incarnation: int | None, cause: str) -> None:
         self.record("fenced", {"target": target, "action": action, "text": f"{target} had asked for it itself"}, cause)
@@ -132,15 +129,7 @@ class NodeHost:
         self._node.broken(error)
 
     async def ask_messaging(self, name: str, **parameters: Any) -> dict[str, Any]:
-        client = self._node.client
-        if client is None:
-            raise ApiError(errors.UNAVAILABLE, "messaging is not running on this node just now")
-        try:
-            return await client.query(name, **parameters)
-        except QueryFailed as error:
-            raise ApiError(errors.FAILED, str(error)) from None
-        except (OSError, TimeoutError) as error:
-            raise ApiError(errors.UNAVAILABLE, f"messaging does not answer: {error}") from None
+        return await self._node.group.ask_messaging(name, **parameters)
 
     async def change_configuration(self, operation: Operation) -> None:
         await self._node.cib.request(operation, automatic=True)
@@ -155,4 +144,4 @@ class NodeHost:
         # The cluster treats this node as off, and would not answer. After joining again, the node reports what it runs,
         # and may then leave.
         self._node.on_stop_signal()
-        self._node.withdraw(why)
+        self._node.group.withdraw(why)

@@ -15,7 +15,7 @@ from __future__ import annotations
 import asyncio
 import logging
 import math
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from dataclasses import asdict, dataclass, replace
 from typing import Any, Final
 
@@ -38,6 +38,7 @@ from crm.daemon.fencing.shared_history import FenceNews
 from crm.daemon.fencing.storage import Storage
 from crm.daemon.fencing.watchdogs import SelfFencing
 from crm.daemon.peers import Peers
+from crm.daemon.tasks import Tasks
 from fencing.budget import DEFAULT_SHOTS, DEFAULT_WINDOW_MS, Budget
 from fencing.cluster.configuration import FenceConfiguration, read_configuration, where_running
 from fencing.cluster.registered import Registered
@@ -106,7 +107,7 @@ class Fencing:
         """Causal id for the fencing of each node, by its name."""
         self._hands = Hands(host.name, runner, peers, self.members)
         self._agents = FenceAgents(self._run_agent, self.members)
-        self._tasks: set[asyncio.Task[Any]] = set()
+        self._tasks = Tasks(host.broken)
         self._listeners: dict[str, list[Callable[[bool, str], None]]] = {}
         self._answers: dict[int, asyncio.Future[tuple[bool, str]]] = {}
         self._tokens: dict[int, str] = {}
@@ -119,7 +120,7 @@ class Fencing:
 
         It is 0 (any incarnation) if the target was not in the group when the request began, or if there was no quorum.
         """
-        self.news = FenceNews(host, self._evidence, self.core.past, peers, self.members, self._spawn)
+        self.news = FenceNews(host, self._evidence, self.core.past, peers, self.members, self._tasks.start)
         self._storage = Storage(host, self.ask, self.news, peers, self._look)
         self._last_remote = 0
         self._last_question = 0
@@ -178,11 +179,11 @@ class Fencing:
         self.budget.shots = shots if shots >= 0 else DEFAULT_SHOTS
         self.budget.window_ms = duration_ms(properties.option(document, "fencing-budget-window"), DEFAULT_WINDOW_MS)
         if self._agents.want(known.agents):
-            self._spawn(self._learn(CURIOSITY_S))
+            self._tasks.start(self._learn(CURIOSITY_S))
         if self.news.meet() and self.registered:
-            self._spawn(self._tell_newcomers())
+            self._tasks.start(self._tell_newcomers())
         if keepers := self._storage.keepers(known.devices):
-            self._spawn(self._storage.check(keepers))
+            self._tasks.start(self._storage.check(keepers))
 
     def on_view(self, view: View) -> None:
         """Handle every view, even one that ends before its members have synchronised.
@@ -208,7 +209,7 @@ class Fencing:
         asked = fence.asked
         action = FenceAction(fence.action)
         wish = Wish(fence.target, action, fence.reason, fence.delay_ms, fence.cause, self.node, asked, now_ms())
-        self._spawn(self._see_to(fence.token, wish))
+        self._tasks.start(self._see_to(fence.token, wish))
 
     def confirm(self, target: str, who: str) -> None:
         """Accept an operator's confirmation that a node is off.
@@ -275,10 +276,7 @@ class Fencing:
         return await asyncio.gather(*calls, return_exceptions=True)
 
     async def close(self) -> None:
-        while self._tasks:  # the end of an agent may start tasks that spread the result
-            for task in self._tasks:
-                task.cancel()
-            await asyncio.wait(self._tasks)
+        await self._tasks.cancel()
         await self._hands.close()
 
     # --- which member handles a request ------------------------------------------------------------------------------
@@ -416,7 +414,7 @@ class Fencing:
         self.core.past.note(held, now_ms())
         self.news.spread(held)
         if self._may_not_be_fenced(wish.target):
-            self._spawn(self._decide_when_free(wish.target))
+            self._tasks.start(self._decide_when_free(wish.target))
         return True
 
     async def _decide_when_free(self, target: str) -> None:
@@ -468,15 +466,15 @@ class Fencing:
                     if operation.action not in HARMLESS:
                         self._acted[target] = acted = self._host.acts(target)
                         self._ends[target] = acted or self.news.lives.get(target, (0, 0))[0]
-                    self._spawn(self._run(call_id, device, operation, on, target))
+                    self._tasks.start(self._run(call_id, device, operation, on, target))
                 case StopDevice(call_id):
                     self._hands.stop(call_id)
                 case Answer(token, _, confirmed, text):
                     self._answered(token, confirmed, text)
                 case AskWatchdog(job, target):
-                    self._spawn(self._watchdog(job, target))
+                    self._tasks.start(self._watchdog(job, target))
                 case AskHeartbeats(job, target):
-                    self._spawn(self._heartbeats(job, target))
+                    self._tasks.start(self._heartbeats(job, target))
                 case SetTimer(name, at_ms):
                     delay = max(0, at_ms - now_ms()) / 1000
                     asyncio.get_running_loop().call_later(delay, self._due, name)
@@ -520,7 +518,7 @@ class Fencing:
             self._host.record("fence_device", fields, self._causes.get(target, ""))
         self._perform(self.core.on_result(call_id, result, now_ms(), epoch_s()))
         if operation.action not in HARMLESS and any(each.id == device and each.unfences for each in self.devices):
-            self._spawn(self._storage.acted(target, self.members().get(target)))
+            self._tasks.start(self._storage.acted(target, self.members().get(target)))
 
     def _look(self) -> None:
         """Read the configuration again, after new information about agents or devices."""
@@ -546,17 +544,6 @@ class Fencing:
     async def _run_agent(self, member: str, operation: Operation) -> OperationResult:
         self._last_question -= 1
         return await self._hands.run(self._last_question, member, operation)
-
-    def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[Any]:
-        task = asyncio.create_task(work)
-        self._tasks.add(task)
-        task.add_done_callback(self._over)
-        return task
-
-    def _over(self, task: asyncio.Task[Any]) -> None:
-        self._tasks.discard(task)
-        if not task.cancelled() and (error := task.exception()) is not None:
-            self._host.broken(error)
 
 
 def _params(wish: Wish) -> dict[str, Any]:

@@ -15,7 +15,6 @@ from crm.controller import status
 from crm.controller.messages import Changes
 from crm.daemon.access import Visitor
 from crm.daemon.node import Node
-from messaging.client import QueryFailed
 
 SYNC_LIMIT_S: Final = 10.0
 """Time for the members to be synchronised again. It is shorter than the timeout of a monitor that sets an attribute."""
@@ -102,16 +101,8 @@ class NodeMethods:
         an `await` after `synchronised()`.
         """
         self._need_synchronised()
-        await self.node.promised(changes)
+        await self.node.controlling.promise(changes)
 
     async def ask_messaging(self, name: str, parameters: dict[str, Any]) -> dict[str, Any]:
         """Return the answer of this node's messaging daemon. Raise ApiError if it is down or refuses."""
-        client = self.node.client
-        if client is None:
-            raise ApiError(errors.UNAVAILABLE, "messaging is not running on this node just now")
-        try:
-            return await client.query(name, **parameters)
-        except QueryFailed as error:
-            raise ApiError(errors.REFUSED, str(error)) from None
-        except OSError as error:
-            raise ApiError(errors.UNAVAILABLE, f"messaging does not answer: {error}") from None
+        return await self.node.group.ask_messaging(name, **parameters)

@@ -94,7 +94,7 @@ class ClusterMethods(NodeMethods):
         name = call.need_text("name")
         if "." in name:  # names with a dot change something, and have API methods of their own
             raise ApiError(errors.INVALID, f"messaging.query asks only; {name!r} does something")
-        client = self.node.client
+        client = self.node.group.client
         if client is None:
             raise ApiError(errors.UNAVAILABLE, "messaging is not running on this node just now")
         try:

@@ -58,7 +58,7 @@ class ConsoleMethods(NodeMethods):
         self._attempts = proofs.Attempts()
         self._named, self._nameless = Hub(), Hub()
         node.api.sessions = self.session
-        node.cib.recorded = self._recorded
+        node.cib.listeners.append(self._recorded)
 
     async def start(self, call: Call) -> dict[str, Any]:
         """Return a certificate for HTTPS.

@@ -132,7 +132,7 @@ class Clients:
                 return
             stay = self._world.watch.stay_of(target)
             word = node.controller.attributes.wish(str(target.node_id), target.name, name, "1")
-            await node.promised(Changes(reason=f"{name} of {target.name} was set", words=(word,)))
+            await node.controlling.promise(Changes(reason=f"{name} of {target.name} was set", words=(word,)))
             # If a node has not joined since the start of its machine, its attributes are deleted when it joins.
             view = self._world.watch.answered_in.get(box.node_id)
             there = view is not None and target.node_id in view.group
@@ -210,7 +210,7 @@ class Clients:
         async def work(node: Node) -> None:
             updates = [update for each in clear(node.cib.document) for update in each.updates]
             if updates and node.controller.synced:
-                await node.promised(Changes(tuple(updates), (), "all resources refreshed"))
+                await node.controlling.promise(Changes(tuple(updates), (), "all resources refreshed"))
 
         self.ask(box, work)
 
@@ -304,6 +304,6 @@ class Clients:
         async def work(node: Node) -> None:
             if node.controller.coordinator is not None:
                 node.controller.coordinator._recheck_ms = 0
-                node._after()
+                node.controlling.finish_event()
 
         self.ask(box, work)

@@ -310,7 +310,7 @@ class Course:
         actions = _actions(text)
         self._last_asked = None if actions else asked
         moves = any(task in LEAVING for _, _, task in actions) and all(task in MOVING for _, _, task in actions)
-        if moves and set(actions) <= set(_actions(_decided_after(*dc._asked[1:]))):
+        if moves and set(actions) <= set(_actions(_decided_after(dc.deciding.last.document, dc.deciding.last.epoch_s))):
             self.clients.recheck(self._world.boxes[dc.settings.node_id])
         return f"the policy engine wants {', '.join(key for key, _, _ in actions[:8])}" if actions else ""
 

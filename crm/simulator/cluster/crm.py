@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import asyncio
 import uuid
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -62,6 +63,10 @@ class SimulatedSurroundings(Surroundings):
 
     async def reach(self, name: str, address: str, port: int, limit_s: float) -> Stream:
         return await self._world.remotes.reach(self._box, name, limit_s)
+
+    async def certificate(self, name: str) -> str:
+        """Return no certificate, because simulated connections need none."""
+        return ""
 
     def runner(self) -> Runner:
         return SimulatedRunner(self._world, self._box)
@@ -161,7 +166,6 @@ async def live(world: ClusterWorld, box: Box, life: int) -> None:
     policy = SimulatedPolicy(world, box)
     settings = settings_of(world, box)
     node = Node(settings, policy, SimulatedSurroundings(world, box, settings))
-    node.executing.certify = _certify
     policy.node = box.node = node
 
     def hear(record: dict[str, Any]) -> None:
@@ -169,22 +173,17 @@ async def live(world: ClusterWorld, box: Box, life: int) -> None:
             world.on_event(box, record)
 
     node.journal.listeners.append(hear)
-    node.inputs.offer = lambda *_: None  # type: ignore[method-assign]
+    node.deciding.inputs.offer = lambda *_: None  # type: ignore[method-assign]
     _account(world, box, node, life)
     await node.run()
     world.crm_left(box, process)
 
 
-async def _certify(container: str) -> Path:
-    """Return a path for a certificate; connections need none here."""
-    return Path("/certificates") / container
-
-
 def _account(world: ClusterWorld, box: Box, node: Node, life: int) -> None:
     """Pass the executor's orders and reports to the checkers."""
-    order, reported = node.executing.order, node.executing._reported
+    order, reported = node.executing.order, node.executing._host.reported
     begin, send, decided = node.executing.begin, node.controller.order, node.on_decided
-    reply, answer = node.cib._reply, node._on_answer
+    reply, answer = node.cib._reply, node.controlling.answer
 
     def ordered(given: Any) -> None:
         action = given.action
@@ -219,10 +218,10 @@ def _account(world: ClusterWorld, box: Box, node: Node, life: int) -> None:
         with world.watch.decided(number):
             decided(number, graph, error)
 
-    node._on_answer = answering  # type: ignore[method-assign]
+    node.controlling.answer = answering  # type: ignore[method-assign]
     node.cib._reply = replying  # type: ignore[assignment,method-assign]
     node.executing.begin = began  # type: ignore[method-assign]
     node.controller.order = sending  # type: ignore[method-assign]
     node.on_decided = on_decided  # type: ignore[method-assign]
     node.executing.order = ordered  # type: ignore[assignment,method-assign]
-    node.executing._reported = report
+    node.executing._host = replace(node.executing._host, reported=report)

@@ -187,8 +187,11 @@ class Remotes:
 
     async def _live(self, box: RemoteBox) -> None:
         runner = SimulatedRunner(self._world, box)
-        machine = Machine(box.name, box.run_dir, runner, f"boot-{box.boots}", LONELY_S)
-        machine.executing.broken = lambda error: self._world.fail(f"{box.name} finds itself broken: {error!r}")
+
+        def broken(error: BaseException) -> None:
+            self._world.fail(f"{box.name} finds itself broken: {error!r}")
+
+        machine = Machine(box.name, box.run_dir, runner, f"boot-{box.boots}", broken, LONELY_S)
         await machine.executing.begin()
         self._world.watch.begun(box, machine.executing.core)
         box.machine = machine

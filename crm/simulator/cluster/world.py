@@ -420,7 +420,7 @@ class ClusterWorld(World):
             word = node.controller.attributes.wish(str(box.node_id), box.name, attribute, score)
             reason = f"{attribute} of {box.name} was set"
             with contextlib.suppress(ApiError):
-                await node.promised(Changes(reason=reason, words=(word,)))
+                await node.controlling.promise(Changes(reason=reason, words=(word,)))
 
         self.loop.start(process, call)
 

@@ -69,6 +69,7 @@ def node_that_reaches(reach: Reach, document: etree._Element) -> SimpleNamespace
         cib=SimpleNamespace(document=document),
         controller=SimpleNamespace(on_remote_up=lambda name, history, **known: [], synced=True),
         perform=lambda effects: None,
+        broken=lambda error: pytest.fail(repr(error)),
         changed=asyncio.Condition(),
     )
 

@@ -56,8 +56,9 @@ class _Node:
         self.published: list[Changes] = []
         self.crm_id = "x"
         self.controller = SimpleNamespace(synced=True, view=None, attributes=AttributeTable("1"))
+        self.controlling = SimpleNamespace(promise=self._promise)
 
-    async def promised(self, changes: Changes) -> None:
+    async def _promise(self, changes: Changes) -> None:
         self.published.append(changes)
 
 

@@ -79,7 +79,8 @@ class Bench:
         self.gate.touch()
         self.told: list[tuple[AgentId, AgentTraits]] = []
         paths = AgentPaths(ocf_search=(folder,), rsctmp=folder / "rsctmp")
-        self.learning = Learning(Descriptions(Runner(paths)), lambda *told: self.told.append(told))
+        self.broken: list[BaseException] = []
+        self.learning = Learning(Descriptions(Runner(paths)), lambda *told: self.told.append(told), self.broken.append)
 
     def agent(self, name: str = "Thing", reload: str = "reload-agent") -> AgentId:
         path = self.folder / "test" / name
@@ -185,13 +186,11 @@ def test_an_agent_is_asked_again_at_a_start_when_its_file_has_changed(tmp_path: 
 def test_an_agent_that_is_not_there_teaches_nothing_and_breaks_nothing(tmp_path: Path) -> None:
     async def work() -> None:
         bench = Bench(tmp_path)
-        broken: list[BaseException] = []
-        bench.learning.broken = broken.append
         missing = AgentId("ocf", "test", "Missing")
         bench.learning.on_configuration(configuration(missing))
         await bench.learning.known(missing)
         await bench.learning.close()
-        assert not bench.told and not broken
+        assert not bench.told and not bench.broken
 
     run(work())
 

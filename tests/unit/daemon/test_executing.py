@@ -12,7 +12,7 @@ from agents.types import AgentId, ExecStatus, Operation, OperationResult
 from crm.controller.graph import Action, ActionKind, ResourceDefinition
 from crm.controller.messages import Order
 from crm.controller.types import OperationReport
-from crm.daemon.executing import Executing
+from crm.daemon.executing import Executing, ExecutorHost
 from crm.daemon.fencing.runs import Hands
 
 
@@ -28,8 +28,9 @@ def test_an_internal_error_in_an_operation_fails_this_operation_only(tmp_path: P
         reported: asyncio.Queue[OperationReport] = asyncio.Queue()
         broken: list[BaseException] = []
         runner = FaultyRunner(AgentPaths(rsctmp=tmp_path / "rsctmp", run_dir=tmp_path))
-        executing = Executing("n1", "1", tmp_path, runner, "boot", reported.put_nowait)
-        executing.broken = broken.append
+        executing = Executing(
+            "n1", "1", tmp_path, runner, "boot", ExecutorHost(reported.put_nowait, broken.append, Mock())
+        )
         db = ResourceDefinition("db", None, "ocf", "vigil", "Dummy")
         monitor = Action(1, ActionKind.RESOURCE, "monitor", "db_monitor_0", "n1", "1", None, {}, db, 0, 0, 7)
         executing.order(Order("1:1:7:x", monitor))

@@ -29,6 +29,7 @@ class _Node:
         self.settings = SimpleNamespace(node_name="n1", nodes=((1, "n1"), (2, "n2")))
         self.cib = SimpleNamespace(document=xml.parse(CIB), request=self._request)
         self.controller = SimpleNamespace(synced=True, view=None, attributes=AttributeTable("1"))
+        self.controlling = SimpleNamespace(promise=self._promise)
         self.changed = asyncio.Condition()
         self.asked: list[operations.Operation] = []
         self.published: list[Changes] = []
@@ -36,7 +37,7 @@ class _Node:
     async def _request(self, operation: operations.Operation) -> None:
         self.asked.append(operation)
 
-    async def promised(self, changes: Changes) -> None:
+    async def _promise(self, changes: Changes) -> None:
         self.published.append(changes)
 
     def deliver(self) -> None:

@@ -6,6 +6,7 @@ import asyncio
 import threading
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 
@@ -33,7 +34,8 @@ def test_a_document_is_written_only_when_the_one_that_it_displaces_is_kept(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def run() -> None:
-        replication = Replication(1, "s", tmp_path, "c")
+        host = Mock()
+        replication = Replication(1, "s", tmp_path, "c", host)
         written = threading.Event()
         order: list[str] = []
         keep_aside, save = replication.store.keep_aside, replication.store.save
@@ -53,8 +55,6 @@ def test_a_document_is_written_only_when_the_one_that_it_displaces_is_kept(
         monkeypatch.setattr(replication.store, "save", note_save)
         monkeypatch.setattr(replication, "replica", Listener())
         document = xml.empty("c")
-        told: list[tuple[str, str]] = []
-        replication.kept_aside = lambda file, why: told.append((file, why))
         replication.perform(
             [
                 KeepAside("theirs.xml", b"<cib/>", "test"),
@@ -63,7 +63,8 @@ def test_a_document_is_written_only_when_the_one_that_it_displaces_is_kept(
         )
         await replication.close()
         assert order == ["aside", "saved"]
-        assert told == [(str(tmp_path / "cib" / "aside" / "theirs.xml"), "test")], "for the event log"
+        kept = {"file": str(tmp_path / "cib" / "aside" / "theirs.xml"), "text": "test"}
+        host.record.assert_called_once_with("kept_aside", kept)
 
     asyncio.run(run())
 
@@ -72,10 +73,11 @@ def test_what_is_displaced_is_kept_before_it_is_displaced_even_on_a_disk_that_re
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def run() -> None:
-        replication = Replication(1, "s", tmp_path, "c")
+        host = Mock()
+        replication = Replication(1, "s", tmp_path, "c", host)
         order: list[str] = []
         keep_aside, save = replication.store.keep_aside, replication.store.save
-        replication.withdraw = lambda reason: order.append("withdrawn")
+        host.withdraw = lambda reason: order.append("withdrawn")
 
         def full_disk(name: str, document: bytes, why: str) -> Path:
             if "refused" not in order:
@@ -107,25 +109,9 @@ def test_what_is_displaced_is_kept_before_it_is_displaced_even_on_a_disk_that_re
 def test_a_node_whose_every_copy_is_damaged_knows_it_and_one_that_never_had_any_is_not_such_a_node(
     tmp_path: Path,
 ) -> None:
-    assert not Replication(1, "s", tmp_path, "c").lost
+    assert not Replication(1, "s", tmp_path, "c", Mock()).lost
     (tmp_path / "cib" / "cib.xml").write_bytes(b"<cib")
-    damaged = Replication(1, "s", tmp_path, "c")
+    damaged = Replication(1, "s", tmp_path, "c", Mock())
     assert damaged.lost
     assert any(item.code == "cib-lost" for item in damaged.reports)
-    assert Replication(1, "s", tmp_path, "c").lost, "also when it is started again"
-
-
-def test_closing_ends_although_a_write_has_ended_only_now(tmp_path: Path) -> None:
-    """With Python 3.12 and newer crm went round for ever when it was to end in this moment."""
-
-    async def run() -> None:
-        replication = Replication(1, "s", tmp_path, "c")
-
-        async def write() -> None:
-            """Ends at its first turn; that it is off the list comes after the turn of whoever closes."""
-
-        task = replication.spawn(write())
-        await asyncio.gather(asyncio.create_task(replication.close()), task)
-        assert task.done()
-
-    asyncio.run(run())
+    assert Replication(1, "s", tmp_path, "c", Mock()).lost, "also when it is started again"

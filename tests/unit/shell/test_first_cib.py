@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -34,10 +35,10 @@ def test_a_new_cluster_keeps_services_where_they_are(tmp_path: Path) -> None:
     write = first_cib.written(config_in(tmp_path), None)
     assert write is not None
     write()
-    first = Replication(1, "a", tmp_path / "state", "web")
+    first = Replication(1, "a", tmp_path / "state", "web", Mock())
     assert stickiness(first.document) == ["1"]
     assert first.reports == (), "nothing that crm status would show"
-    assert first.standing > Replication(2, "b", tmp_path / "other", "web").standing, "who joins takes it over"
+    assert first.standing > Replication(2, "b", tmp_path / "other", "web", Mock()).standing, "who joins takes it over"
 
 
 def test_an_existing_configuration_stays_and_a_failed_start_leaves_none(tmp_path: Path) -> None:
@@ -52,5 +53,5 @@ def test_an_existing_configuration_stays_and_a_failed_start_leaves_none(tmp_path
         write()
     assert not (tmp_path / "state/cib").exists()
 
-    Replication(1, "a", tmp_path / "state", "web")
+    Replication(1, "a", tmp_path / "state", "web", Mock())
     assert first_cib.written(config, fail) is fail

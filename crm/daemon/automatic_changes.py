@@ -1,0 +1,60 @@
+"""Makes the changes of the configuration that the cluster needs itself: new nodes, its software, its feature set.
+
+A change that fails is only logged. The DC of the next view asks for it again.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import Final
+
+from crm.api import errors
+from crm.api.errors import ApiError
+from crm.cib.operations import Kind, Operation
+from crm.controller import properties
+from crm.daemon.replication import Replication
+from crm.daemon.xml_attribute import attribute
+from crm.version import VERSION
+
+DC_VERSION: Final = f"2.1.5-vigil-{VERSION}"
+"""Version that clients see.
+
+They take the first part for Pacemaker's version, and conclude from it what the cluster supports.
+"""
+
+_log = logging.getLogger("vigil")
+
+
+async def add_node(cib: Replication, node_id: str, name: str) -> None:
+    """Add a member to the configuration's list of nodes."""
+    element = f"<node {attribute('id', node_id)} {attribute('uname', name)}/>"
+    try:
+        await cib.request(Operation(Kind.CREATE, xml=element, scope="nodes"), automatic=True)
+    except ApiError as error:
+        if error.code != errors.EXISTS:  # an earlier view may have requested it too
+            _log.warning("node %s is not in the configuration yet: %s", name, error)
+
+
+async def name_software(cib: Replication) -> None:
+    """Write to the configuration which software runs the cluster.
+
+    Clients of Pacemaker wait for this entry before they do anything.
+    """
+    wanted = {"dc-version": DC_VERSION, "cluster-infrastructure": "vigil"}
+    if all(properties.option(cib.document, name) == value for name, value in wanted.items()):
+        return
+    holder = properties.FIRST_SET
+    pairs = "".join(f'<nvpair id="{holder}-{name}" name="{name}" value="{value}"/>' for name, value in wanted.items())
+    text = f'<crm_config><cluster_property_set id="{holder}">{pairs}</cluster_property_set></crm_config>'
+    try:
+        await cib.request(Operation(Kind.MODIFY, xml=text, scope="crm_config", allow_create=True), automatic=True)
+    except ApiError as error:
+        _log.warning("the configuration does not say yet which software runs the cluster: %s", error)
+
+
+async def use_features(cib: Replication, feature_set: str) -> None:
+    """Raise the cluster's feature set to one that all members support."""
+    try:
+        await cib.request(Operation(Kind.BUMP, feature_set=feature_set), automatic=True)
+    except ApiError as error:
+        _log.warning("the cluster does not work with feature set %s yet: %s", feature_set, error)

@@ -1,0 +1,84 @@
+"""Prepares the DC's questions to the policy worker, and stores the input of each decision that the worker has made."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Final
+
+from lxml import etree
+
+from crm.cib import xml
+from crm.controller import properties
+from crm.controller.effects import Decide, Effect, Record
+from crm.controller.graph import Graph
+from crm.daemon.clock import epoch_s
+from crm.daemon.journal import Journal
+from crm.daemon.policy_client import PolicyClient
+from crm.daemon.policy_inputs import InputSeries
+from crm.daemon.xml_attribute import attribute
+from crm.events import causes
+
+PANIC: Final = "no-quorum-panic"
+"""Attribute that tells the policy engine that quorum was lost. It is not part of the replicated document."""
+REFUSED: Final = "fencing-refused"
+"""Attribute that tells the policy engine which living nodes may not be fenced because the fencing budget is spent.
+
+It is not part of the replicated document.
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class Question:
+    """The input of one decision."""
+
+    number: int
+    document: bytes
+    epoch_s: int
+
+
+class Deciding:
+    """The decisions of this node while it is the DC. `last` is its latest question."""
+
+    def __init__(self, policy: PolicyClient, journal: Journal, folder: Path) -> None:
+        self.inputs = InputSeries(folder)
+        self.last = Question(0, b"", 0)
+        self._policy = policy
+        self._journal = journal
+
+    def ask(self, wanted: Decide, document: etree._Element, spared: Iterable[str]) -> None:
+        """Send the CIB to the policy worker. `spared`: the nodes that the fencing budget protects."""
+        text = xml.to_bytes(document)
+        if wanted.panics:
+            text = _with_attribute(text, PANIC, "1")
+        if names := " ".join(spared):
+            text = _with_attribute(text, REFUSED, names)
+        self.last = Question(wanted.number, text, epoch_s())
+        fields = {"number": wanted.number, "reason": wanted.reason, "after": list(wanted.causes[1:])}
+        self._journal.record("decide", fields, causes.name_of(wanted.causes))
+        self._policy.ask(wanted.number, text, self.last.epoch_s)
+
+    def keep_input(
+        self, number: int, graph: Graph | None, document: etree._Element, effects: list[Effect]
+    ) -> list[Effect]:
+        """Store the input of a decision, so that it can be replayed. `graph` is None if the worker has failed.
+
+        Return the controller's effects, with the name of the file in the record of the transition.
+        """
+        if number != self.last.number:
+            return effects
+        series = "error" if graph is None else graph.attributes.get("series", "input")
+        limit = properties.input_series_max(document, series)
+        name = self.inputs.offer(self.last.document, self.last.epoch_s, series, limit)
+        return effects if name is None else [_naming_input(effect, name) for effect in effects]
+
+
+def _with_attribute(document: bytes, name: str, value: str) -> bytes:
+    return document.replace(b"<cib ", f"<cib {attribute(name, value)} ".encode(), 1)
+
+
+def _naming_input(effect: Effect, file_name: str) -> Effect:
+    if isinstance(effect, Record) and effect.name == "transition":
+        return replace(effect, fields={**effect.fields, "input": file_name})
+    return effect

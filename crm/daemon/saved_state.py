@@ -1,0 +1,54 @@
+"""Keeps what the controller must know after a crash of the crm: attributes, and the places of active resources.
+
+The files are in RUN_DIR, so they survive this process but not a reboot.
+"""
+
+from __future__ import annotations
+
+import json
+import logging
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from crm.executor.statefiles import replace_file
+
+_log = logging.getLogger("vigil")
+
+
+class SavedValues:
+    """One file with named values."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+
+    def load(self) -> dict[str, Any]:
+        """Return the values. A missing or damaged file has none."""
+        try:
+            loaded = json.loads(self.path.read_text(encoding="utf-8"))
+        except (OSError, ValueError):
+            return {}
+        return loaded if isinstance(loaded, dict) else {}
+
+    def save(self, values: Mapping[str, Any]) -> None:
+        """Replace the values. A full or read-only RUN_DIR must not end the crm, because the node would be fenced."""
+        try:
+            replace_file(str(self.path), f"{self.path}.new", json.dumps(dict(values)))
+        except OSError as error:
+            _log.warning("%s cannot be written, a restarted crm will lack it: %s", self.path, error)
+
+
+class SavedState:
+    """All files of the controller."""
+
+    def __init__(self, run_dir: Path) -> None:
+        self.attributes = SavedValues(run_dir / "attributes.json")
+        """This node's transient attributes in the CIB."""
+        self.table = SavedValues(run_dir / "attribute-table.json")
+        """This node's attributes that are private, or wait for a delay."""
+        self.places = SavedValues(run_dir / "places.json")
+        """The resources that the interlock counts as active on this node."""
+
+    def delete(self) -> None:
+        for each in (self.attributes, self.table, self.places):
+            each.path.unlink(missing_ok=True)
