@@ -6,9 +6,8 @@ transition. It asks again whenever something happens that the decision could not
 Pacemaker's names: S_IDLE, S_POLICY_ENGINE, S_TRANSITION_ENGINE, and S_INTEGRATION while it waits for expected members
 (after a cold start, or while a crm restarts).
 
-While the crm of a member restarts, the member keeps its state for a grace time. It gets no orders, and its resources do
-not start elsewhere. Everything else continues. Without quorum the DC decides nothing in this time, because the missing
-vote may be that of this member.
+While the crm of a member restarts, the member keeps its state (`crm.controller.expected_members`). Without quorum the
+DC decides nothing in this time, because the missing vote may be that of this member.
 
 If something changes while the policy engine decides, the decision is dropped and made again. After `MAX_OVERTAKEN`
 times it is carried out, and the change then aborts it. So a stream of changes cannot stop the cluster.
@@ -29,26 +28,17 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from crm.cib import xml
-from crm.controller import failures, membership, properties, remote, status
+from crm.controller import failures, membership, properties, remote, status, surprises
 from crm.controller.dispatch import FENCING_PATIENCE_MS, FENCING_RETRY_MS, Dispatch, Hands
 from crm.controller.effects import AddNodes, CibPort, Decide, Effect, Record, UseFeatures
 from crm.controller.election import Facts, common_features
+from crm.controller.expected_members import ExpectedMembers
 from crm.controller.graph import INFINITY, ActionKind, Graph
 from crm.controller.memory import Memory
 from crm.controller.messages import Changes, Orders, Refusal
 from crm.controller.pace import FREE, Plan, plan_of
 from crm.controller.plan import plan
-from crm.controller.status import (
-    Attributes,
-    EraseNode,
-    ForgetOperation,
-    ForgetResource,
-    History,
-    NodeState,
-    Operation,
-    Quorum,
-    Update,
-)
+from crm.controller.status import Attributes, Quorum, Update
 from crm.controller.transition import Limits, Outcome, Run, State, Transition
 from crm.events import causes as causal
 from crm.events.causes import Causes
@@ -99,8 +89,7 @@ class Coordinator:
     _deciding: int | None = None
     _deciding_causes: Causes = ()
     _overtaken: int = 0
-    _patience: dict[int, int] = field(default_factory=dict)
-    _startup_until_ms: int | None = None
+    _expected: ExpectedMembers = field(default_factory=ExpectedMembers)
     _not_before_ms: int = 0
     _gathering_ms: int | None = None
     """Until when the next decision waits because of `transition-delay`."""
@@ -118,7 +107,6 @@ class Coordinator:
     """How many failures of its plan the current transition counts as, for `Pace`. Fencing has its own pauses."""
     _begun: bool = False
     _given_up: int = 0
-    _grace_ms: int = 0
     _epoch_ahead_ms: int = 0
     """The wall clock minus the monotonic one, as of the last decision."""
     _opening: bool = False
@@ -130,8 +118,6 @@ class Coordinator:
     _asked_ms: int = 0
     _decision_ms: int = 0
     """How long the last decision took."""
-    _not_yet: frozenset[int] = frozenset()
-    """Members whose crm is still expected at a cold start."""
 
     def __post_init__(self) -> None:
         self._dispatch = Dispatch(self.cib, self.memory, self.hands)
@@ -140,7 +126,7 @@ class Coordinator:
 
     @property
     def state(self) -> str:
-        if self._patience or self._startup_until_ms is not None:
+        if self._expected:
             return "S_INTEGRATION"
         if self.transition is not None:
             return "S_TRANSITION_ENGINE"
@@ -162,27 +148,11 @@ class Coordinator:
         document = self.cib.document
         self._need_causes = (self._cause,)
         self._open_at_ms = now_ms + OPEN_LIMIT_MS
-        self._grace_ms = properties.crm_restart_grace_ms(document)
-        missed = membership.missed(document, self.view, self.died)
-        absent = self.memory.absent_since
-        missed |= membership.still_missed(document, self.view, self.died, absent)
-        self.memory.absent_since = {node: absent.get(node, now_ms) for node in missed}
-        # A node that boots is busy, so its crm takes longer than one that is only restarted.
-        boot_ms = max(self._grace_ms, properties.dc_deadtime_ms(document))
-        booting = membership.returning(document, self.view)
-        until = {
-            node: since + (boot_ms if node in booting else self._grace_ms)
-            for node, since in self.memory.absent_since.items()
-        }
-        self._patience = {node: until_ms for node, until_ms in until.items() if until_ms > now_ms}
         awaited = membership.awaited(document, self.view, self.expected_nodes)
-        startup_ms = self.memory.startup_until_ms
-        if startup_ms is not None and startup_ms > now_ms and awaited:
-            self._startup_until_ms = startup_ms
-            self._not_yet = self.view.member_ids - self.view.group
+        self._expected = ExpectedMembers.of(document, self.view, self.died, self.memory, awaited, now_ms)
         effects: list[Effect] = []
-        if self._patience or self._startup_until_ms is not None:
-            waiting = sorted([status.node_name(document, str(node)) for node in self._patience] or awaited)
+        if self._expected:
+            waiting = sorted(self._expected.restarting_names(document) or awaited)
             effects.append(Record("waiting_for", {"nodes": waiting}, self._cause))
         effects += self._write_membership("membership of the view")
         effects += self._leave_time_to_stop(now_ms)
@@ -209,8 +179,7 @@ class Coordinator:
         return causal.of_view(self.view.view_id)
 
     def _write_membership(self, reason: str) -> list[Effect]:
-        patience = set(self._patience) | self._not_yet
-        updates = membership.updates_for(self.cib.document, self.view, self.facts, self.me, patience)
+        updates = membership.updates_for(self.cib.document, self.view, self.facts, self.me, self._expected.ids)
         return self.hands.publish(Changes(tuple(updates), (), reason, True))
 
     # --- what happens ------------------------------------------------------------------------------------------------
@@ -234,7 +203,7 @@ class Coordinator:
                 self.transition.fail(number, result.text)
                 self._setback = max(self._setback, 1)
             matched.add(result.transition_key)
-        if self.transition is not None and any(self._found_where_it_had_failed(update) for update in effective):
+        if self.transition is not None and surprises.found_where_it_had_failed(self.cib.document, effective):
             self._afterwards = "a resource with a fail count was probed"
         for refusal in changes.refused:
             effects += self._on_refused(refusal, changes.causes)
@@ -245,10 +214,10 @@ class Coordinator:
                 isinstance(update, Attributes) and failures.cleared_resources(update.values) for update in effective
             ):
                 self._later("a fail count was cleared", changes.causes)
-        elif self._connected_as_planned(changes, effective):
+        elif surprises.connected_as_planned(self.transition, changes, effective):
             self._later(changes.reason, changes.causes)
         else:
-            unforeseen = self._unforeseen(changes, effective, matched)
+            unforeseen = surprises.unforeseen(changes, effective, matched)
             if unforeseen is not None:
                 self.need(unforeseen, changes.causes, connecting=remote.connected(changes))
                 self._wait_for_connections(changes, now_ms)
@@ -261,37 +230,6 @@ class Coordinator:
         else:
             self.need(reason, causes)
 
-    def _found_where_it_had_failed(self, update: Update) -> bool:
-        """Return whether a probe has found a resource on a node where it has a fail count.
-
-        Only now can the policy engine judge whether that count has expired.
-        """
-        if not isinstance(update, Operation) or update.entry.get("operation_key") != f"{update.resource.id}_monitor_0":
-            return False
-        attributes = status.transient_attributes(self.cib.document, update.node_id)
-        return bool(failures.cleared_attributes(attributes, update.resource.id))
-
-    def _unforeseen(self, changes: Changes, effective: list[Update], matched: set[str]) -> str | None:
-        """Return why these updates need a new decision. None if the transition expected them."""
-        for update in effective:
-            match update:
-                case Operation():
-                    if update.entry.get("transition-key") not in matched:
-                        what = f"{update.entry.get('operation_key')} on {update.uname}"
-                        return f"{what} gave {update.entry.get('rc-code')}"
-                case ForgetOperation() | ForgetResource():
-                    if not matched:
-                        return changes.reason or "operation history was cleared"
-                case Attributes():
-                    return changes.reason or f"attributes of {update.uname} changed"
-                case _:
-                    return changes.reason or "the status section changed"
-        if any(result.transition_key not in matched for result in changes.results):
-            return "an earlier operation ended"
-        if remote.started(changes):
-            return changes.reason  # whatever was written of it before, nobody has looked at what runs there
-        return None
-
     def _gathers(self, now_ms: int) -> bool:
         """Return whether the DC still waits for related events before it decides (`transition-delay`)."""
         delay_ms = properties.transition_delay_ms(self.cib.document)
@@ -300,23 +238,6 @@ class Coordinator:
         if self._gathering_ms is None:
             self._gathering_ms = self._not_before_ms = now_ms + delay_ms
         return now_ms < self._gathering_ms
-
-    def _connected_as_planned(self, changes: Changes, effective: list[Update]) -> bool:
-        """Return whether a remote node has connected as planned, and has reported nothing new.
-
-        The transition already includes its probes and services, so it continues.
-        """
-        transition = self.transition
-        if transition is None or transition.aborted is not None or changes.results or not remote.connected(changes):
-            return False
-        if any(isinstance(update, EraseNode | History) for update in effective):
-            return False
-        up = {update.node_id for update in effective if isinstance(update, NodeState)}
-        return bool(up) and up <= {
-            action.resource.id
-            for action in transition.in_flight
-            if action.resource is not None and action.is_of_connection and action.task == "start"
-        }
 
     def _wait_for_connections(self, changes: Changes, now_ms: int) -> None:
         """Wait while several remote nodes connect, so that one decision follows for all of them.
@@ -350,21 +271,7 @@ class Coordinator:
         times = self.memory.refused[refusal.what] = self.memory.refused.get(refusal.what, 0) + 1
         if times == 1:
             return []
-        document, resource = self.cib.document, refusal.what.partition(" ")[0]
-        there = {member.name for member in self.view.members if member.node_id in self.view.group}
-        updates: list[Update] = []
-        remotes = remote.known(document)
-        for name in refusal.places:
-            identity = membership.id_of(document, self.view, name)
-            if not identity:
-                continue
-            if name in remotes:
-                # One that is not connected is fenced for that, or waited for.
-                updates += [ForgetResource(identity, resource)] if remote.is_up(document, name) else []
-            elif name not in there:
-                updates.append(NodeState(identity, name, False, "offline", "down", "member"))
-            elif not status.is_under_way(document, identity, resource):
-                updates.append(ForgetResource(identity, resource))
+        updates = surprises.to_find_out(self.cib.document, self.view, refusal)
         reason = f"whether {refusal.what} is active on {', '.join(refusal.places)} has to be found out"
         return self.hands.publish(Changes(tuple(updates), (), reason, causes=causes)) if updates else []
 
@@ -419,7 +326,7 @@ class Coordinator:
             return [Record("transition_held", fields, causal.name_of(causes)), *self.pump(now_ms)]
         probe_factor = 1 if properties.node_action_limit(self.cib.document) else PROBE_FACTOR
         limits = Limits(graph.batch_limit, graph.migration_limit, probe_factor=probe_factor)
-        absent = frozenset(status.node_name(self.cib.document, str(node)) for node in self._patience)
+        absent = frozenset(self._expected.restarting_names(self.cib.document))
         targets = status.migration_targets(self.cib.document)
         self.transition = Transition(
             graph, number, self.memory.uuid, limits, causes, absent, self._node_limits(), targets
@@ -507,16 +414,12 @@ class Coordinator:
 
     def on_tick(self, now_ms: int) -> list[Effect]:
         effects: list[Effect] = []
-        if self._patience and min(self._patience.values()) <= now_ms:
-            gone = sorted(node for node, until in self._patience.items() if until <= now_ms)
-            self._patience = {node: until for node, until in self._patience.items() if until > now_ms}
-            effects.append(Record("crm_absent", {"nodes": gone, "grace_ms": self._grace_ms}, self._cause))
+        if gone := self._expected.give_up_restarting(now_ms):
+            effects.append(Record("crm_absent", {"nodes": gone, "grace_ms": self._expected.grace_ms}, self._cause))
             self._begun = False  # the decision needs what is being written now
             effects += self._write_membership("the crm of a member did not come back")
             self.need("the crm of a member did not come back", (self._cause,))
-        if self._startup_until_ms is not None and self._startup_until_ms <= now_ms:
-            self._startup_until_ms = None
-            self._not_yet = frozenset()
+        if self._expected.give_up_cold_start(now_ms):
             self._begun = False
             awaited = membership.awaited(self.cib.document, self.view, self.expected_nodes)
             effects.append(Record("started_without", {"nodes": awaited}, self._cause))
@@ -538,9 +441,8 @@ class Coordinator:
         return effects + self.pump(now_ms)
 
     def next_wake_ms(self) -> int | None:
-        times = list(self._patience.values())
-        times += [time for time in (self._startup_until_ms, self._recheck_ms) if time is not None]
-        times += [time for time in (self._fence_again_ms, self._again_ms) if time is not None]
+        timers = (self._expected.next_wake_ms(), self._recheck_ms, self._fence_again_ms, self._again_ms)
+        times = [time for time in timers if time is not None]
         if not self.hands.open and not self._opening:
             times.append(self._open_at_ms)
         if self._not_before_ms and self._need is not None and self.transition is None and self._deciding is None:
@@ -565,7 +467,9 @@ class Coordinator:
         """
         if self.hands.open or self._opening:
             return []
-        settled = self.idle or (self.transition is not None and not self.transition.fences and not self._patience)
+        settled = self.idle or (
+            self.transition is not None and not self.transition.fences and not self._expected.restarting
+        )
         if not (settled or self.memory.fencing_failures or now_ms >= self._open_at_ms):
             return []
         self._opening = True
@@ -574,7 +478,9 @@ class Coordinator:
     @property
     def _held(self) -> bool:
         """Return whether all decisions and orders have to wait, because nodes are expected to join soon."""
-        waiting = self._startup_until_ms is not None or (bool(self._patience) and not self.view.quorate)
+        waiting = self._expected.cold_start_until_ms is not None or (
+            bool(self._expected.restarting) and not self.view.quorate
+        )
         return waiting or not self._begun
 
     def _act(self, now_ms: int) -> list[Effect]:
@@ -648,7 +554,9 @@ class Coordinator:
         if self._need is None and transition.counts[State.FAILED] > self._given_up:
             self._need = reason
         if outcome is Outcome.COMPLETE and self._afterwards is None:
-            self._afterwards = self._left_of_removed(transition) or self._left_of_capacity(transition)
+            self._afterwards = surprises.left_of_removed(self.cib.document, transition) or self._left_of_capacity(
+                transition
+            )
         afterwards = self._need is None and self._afterwards is not None
         self._need, self._afterwards = self._need or self._afterwards, None
         if self._need is not None and (afterwards or outcome is not Outcome.COMPLETE):
@@ -672,23 +580,6 @@ class Coordinator:
             else:
                 reachable.append(run)
         return reachable
-
-    def _left_of_removed(self, transition: Transition) -> str | None:
-        """Return why a new decision is needed after a removed resource has stopped. None if it is not needed.
-
-        The stop usually deletes the history as well. A resource that counts as failed keeps it until the next decision.
-        """
-        document = self.cib.document
-        for synapse in transition.graph.synapses:
-            action, resource = synapse.action, synapse.action.resource
-            if action.task != "stop" or resource is None:
-                continue
-            failure = f"{resource.id}_last_failure_0"
-            if status.operation_entry(document, action.node_id or "", resource.id, failure) is None:
-                continue
-            if not remote.is_configured(document, failures.base(resource.id)):
-                return f"{resource.id} has stopped and is not configured any more"
-        return None
 
     def _left_of_capacity(self, transition: Transition) -> str | None:
         """Return why a second decision is needed if nodes have a limited capacity. None if it is not needed.

@@ -10,7 +10,7 @@ from crm.cib import xml
 from crm.cib.live_migrations import SOURCE
 from crm.controller import status
 from crm.controller.core import Controller
-from crm.controller.graph import parse
+from crm.controller.graph import ResourceDefinition, parse
 from crm.controller.messages import Changes
 from crm.controller.status import Operation
 
@@ -46,7 +46,7 @@ def test_what_has_been_sent_away_makes_what_was_found_at_the_target_worthless() 
 def _finish_migration(world: World) -> None:
     from crm.controller.types import OperationReport
 
-    definition = status.ResourceDefinition("vm", None, "ocf", "vigil", "Dummy")
+    definition = ResourceDefinition("vm", None, "ocf", "vigil", "Dummy")
     entry = {
         "id": "vm_last_0",
         "operation_key": "vm_migrate_to_0",
@@ -101,7 +101,7 @@ def test_a_fail_count_is_judged_again_when_a_probe_has_told_of_its_resource() ->
 def test_what_is_written_of_a_fenced_life_goes_also_when_the_node_is_back(told: bool) -> None:
     """A node that was fenced and has come back is another life: until it speaks, only the old one is written down."""
     world = two()
-    definition = status.ResourceDefinition("web", None, "ocf", "vigil", "Dummy")
+    definition = ResourceDefinition("web", None, "ocf", "vigil", "Dummy")
     entry = {"id": "web_last_0", "operation": "start", "rc-code": "0", "op-status": "0", "interval": "0"}
     dc: Controller = world.nodes[1].controller
     world.perform(world.nodes[1], dc.publish(Changes((Operation("2", "n2", definition, entry),))))

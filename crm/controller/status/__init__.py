@@ -1,0 +1,93 @@
+"""The status section of the CIB, and its updates. Each update is small, and every member applies it in the same way.
+
+Theory of operation. The status section is the cluster's common record: the nodes that are members (`node_state`), the
+operations and their results (`lrm`), and the nodes' transient attributes. Only the updates of this package change it.
+They arrive in the total order of the view, and every member applies the same ones to the same document. So `apply` is
+deterministic and uses nothing but the document, and all copies stay equal to the byte. Elements and attributes are
+Pacemaker's, so that the policy engine and existing tools can read them.
+"""
+
+from crm.controller.status.applying import Applier, apply
+from crm.controller.status.migrations import migration_targets, possible_arrivals, with_arrival
+from crm.controller.status.reading import (
+    UNSEEING,
+    entry_of,
+    found_inactive,
+    history_of,
+    is_under_way,
+    last_operation,
+    lrm_resource,
+    node_name,
+    node_state,
+    node_state_by_name,
+    operation_entry,
+    permanent_attributes,
+    recency,
+    transient_attributes,
+)
+from crm.controller.status.updates import (
+    DECLARED,
+    LOCK,
+    ORIGIN,
+    PENDING_RC,
+    PENDING_STATUS,
+    Attributes,
+    EraseNode,
+    ForgetOperation,
+    ForgetResource,
+    History,
+    Lock,
+    NodeState,
+    Operation,
+    Quorum,
+    Update,
+    decode,
+    decode_resource,
+    encode,
+    encode_resource,
+    lock,
+    pending,
+)
+
+__all__ = [
+    "ORIGIN",
+    "PENDING_RC",
+    "PENDING_STATUS",
+    "UNSEEING",
+    "LOCK",
+    "DECLARED",
+    "NodeState",
+    "EraseNode",
+    "History",
+    "Operation",
+    "ForgetOperation",
+    "ForgetResource",
+    "Lock",
+    "Attributes",
+    "Quorum",
+    "Update",
+    "encode",
+    "decode",
+    "encode_resource",
+    "decode_resource",
+    "pending",
+    "lock",
+    "with_arrival",
+    "node_state",
+    "node_name",
+    "node_state_by_name",
+    "transient_attributes",
+    "permanent_attributes",
+    "history_of",
+    "lrm_resource",
+    "operation_entry",
+    "is_under_way",
+    "migration_targets",
+    "apply",
+    "Applier",
+    "possible_arrivals",
+    "recency",
+    "found_inactive",
+    "last_operation",
+    "entry_of",
+]

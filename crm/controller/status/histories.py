@@ -1,0 +1,84 @@
+"""Replaces the whole history of a node with the one that its executor reports.
+
+The executor does not know everything that the old history has. So three things carry over: shutdown locks, failures
+that an administrator has recorded, and resources that may have arrived by live migration.
+"""
+
+from __future__ import annotations
+
+from copy import copy
+from typing import Final, cast
+
+from lxml import etree
+
+from crm.cib import xml
+from crm.controller.status.elements import ensure_state
+from crm.controller.status.migrations import with_arrivals
+from crm.controller.status.reading import child_with_id
+from crm.controller.status.updates import DECLARED, LOCK, History
+
+_WITH_DECLARED: Final = etree.XPath(f"lrm_resources/lrm_resource[lrm_rsc_op/@operation='{DECLARED}']")
+
+
+def replace_history(document: etree._Element, update: History) -> bool:
+    state, created = ensure_state(document, update.node_id, update.uname)
+    old = state.find("lrm")
+    new = None if update.lrm is None else xml.parse_fragment(update.lrm, comments=False)
+    new = _with_locks(old, _with_declared(old, new), update.node_id)
+    new = with_arrivals(document, old, new, update.node_id)
+    if old is None and new is None:
+        return created
+    if old is not None and new is not None and xml.to_bytes(old) == xml.to_bytes(new):
+        return created
+    if old is not None:
+        state.remove(old)
+    if new is not None:
+        state.insert(0, new)
+    return True
+
+
+def _with_locks(old: etree._Element | None, new: etree._Element | None, node_id: str) -> etree._Element | None:
+    """Return the new history of a node with its shutdown locks, which the node itself does not know."""
+    held = [] if old is None else [each for each in old.iter("lrm_resource") if each.get(LOCK) is not None]
+    if not held:
+        return new
+    lrm = etree.Element("lrm", {"id": node_id}) if new is None else new
+    resources = lrm.find("lrm_resources")
+    if resources is None:
+        resources = etree.SubElement(lrm, "lrm_resources")
+    for each in held:
+        known = child_with_id(resources, each.get("id", ""))
+        if known is None:
+            known = etree.SubElement(resources, "lrm_resource")
+            for name, value in each.items():
+                known.set(name, value)
+        known.set(LOCK, each.get(LOCK, ""))
+    return lrm
+
+
+def _with_declared(old: etree._Element | None, new: etree._Element | None) -> etree._Element | None:
+    """Return the new history of a node, with the failures that an administrator has recorded by hand.
+
+    The node does not report these failures itself. Each one stays until the resource has run another operation.
+    """
+    if old is None or new is None:
+        return new
+    # Only the few that have such a failure. Looking for each of 10,000 resources among all others held the event loop for 18 s.
+    for before in cast("list[etree._Element]", _WITH_DECLARED(old)):
+        resource = child_with_id(new.find("lrm_resources"), before.get("id", ""))
+        for entry in before.iterchildren("lrm_rsc_op"):
+            if (
+                entry.get("operation") != DECLARED
+                or resource is None
+                or child_with_id(resource, entry.get("id", "")) is not None
+            ):
+                continue
+            known = [_call_id(each) for each in resource.iterchildren("lrm_rsc_op") if each.get("interval", "0") == "0"]
+            if known and max(known) <= _call_id(entry):
+                resource.append(copy(entry))
+    return new
+
+
+def _call_id(entry: etree._Element) -> int:
+    text = entry.get("call-id", "")
+    return int(text) if text.isascii() and text.isdecimal() else 0

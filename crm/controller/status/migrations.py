@@ -1,0 +1,135 @@
+"""Follows live migrations in the status section.
+
+A live migration occupies its target until the target reports (`crm.cib.live_migrations`). The marks for that are kept
+while updates are applied, so the senders of updates need not do it.
+"""
+
+from __future__ import annotations
+
+from copy import copy
+from dataclasses import replace
+from typing import Final
+
+from lxml import etree
+
+from crm.cib import live_migrations, xml
+from crm.controller.graph import Action
+from crm.controller.status.elements import ensure_histories, set_values
+from crm.controller.status.reading import child_with_id, found_inactive, history_of, lrm_resource, node_state_by_name
+from crm.controller.status.updates import PENDING_STATUS, ForgetResource, Operation
+
+SILENT: Final = ("-1", "1", "8")
+"""Values of `op-status` without information about the resource: pending, cancelled, not connected to its machine."""
+
+
+def with_arrival(known: etree._Element | None, action: Action) -> Action:
+    """Return the action with the node from which its resource may have arrived by live migration, if there is one.
+
+    `known` is the history of the action's resource on its node.
+    """
+    source = None if known is None else known.get(live_migrations.SOURCE)
+    if source is None:
+        return action
+    return replace(action, parameters={**action.parameters, f"CRM_meta_{live_migrations.ORDERED}": source})
+
+
+def migration_targets(document: etree._Element) -> frozenset[str]:
+    """Return the nodes to which a live migration is under way.
+
+    If the target shuts down, the policy engine leaves such a resource on its source.
+    """
+    entries = () if (known := xml.section(document, xml.STATUS)) is None else known.iter("lrm_rsc_op")
+    return frozenset(
+        entry.get("migrate_target", "")
+        for entry in entries
+        if entry.get("op-status") == str(PENDING_STATUS) and entry.get("operation") == "migrate_to"
+    )
+
+
+def possible_arrivals(document: etree._Element, lost: str) -> list[ForgetResource]:
+    """Return the results to delete because resources of a lost node may have moved to other nodes by live migration.
+
+    Perhaps only the other part of the cluster knows of such a migration. So nodes on which these resources were found
+    inactive are probed again. This matters without fencing, because the resources may still run there.
+    """
+    old = history_of(document, lost)
+    found: list[ForgetResource] = []
+    for resource in () if old is None or not _any_migrates(document) else old.iter("lrm_resource"):
+        if resource.get("class") == "stonith" or found_inactive(resource):
+            continue
+        for state in xml.elements(xml.section(document, xml.STATUS), "node_state"):
+            there = lrm_resource(document, state.get("id", ""), resource.get("id", ""))
+            if state.get("id") != lost and there is not None and found_inactive(there):
+                found.append(ForgetResource(state.get("id", ""), resource.get("id", "")))
+    return found
+
+
+def _any_migrates(document: etree._Element) -> bool:
+    """Return whether any resource may be migrated live.
+
+    The policy engine decides which one, with templates, rules and defaults.
+    """
+    holders = [xml.section(document, name) for name in ("resources", "rsc_defaults")]
+    return any(
+        pair.get("name") == "allow-migrate" and (pair.get("value") or "").lower() in ("true", "yes", "on", "y", "1")
+        for holder in holders
+        if holder is not None
+        for pair in holder.iter("nvpair")
+    )
+
+
+def follow_migration(document: etree._Element, resource: etree._Element, update: Operation) -> bool:
+    """Mark the target of a live migration as occupied, or remove the mark when the target reports. Return whether anything changed."""
+    entry = update.entry
+    if entry.get("operation") == "migrate_to":
+        return _expect_arrival(document, update)
+    answered = entry.get("op-status") not in SILENT
+    if resource.get(live_migrations.SOURCE) is None or not answered or _is_on_its_way(document, resource):
+        return False
+    del resource.attrib[live_migrations.SOURCE]
+    return True
+
+
+def _expect_arrival(document: etree._Element, update: Operation) -> bool:
+    definition, target = update.resource, node_state_by_name(document, update.entry.get("migrate_target", ""))
+    if target is None or (definition.provider, definition.type) == ("pacemaker", "remote"):
+        return False  # nothing is sent when a connection moves: the target opens one of its own
+    resources = ensure_histories(target, target.get("id", ""))
+    known = child_with_id(resources, definition.id)
+    if known is None:
+        known = etree.SubElement(resources, "lrm_resource", {"id": definition.id})
+        described = {"type": definition.type, "class": definition.standard, "provider": definition.provider}
+        set_values(known, {name: value for name, value in described.items() if value})
+    return set_values(known, {live_migrations.SOURCE: update.uname})
+
+
+def with_arrivals(
+    document: etree._Element, old: etree._Element | None, new: etree._Element | None, node_id: str
+) -> etree._Element | None:
+    """Return the new history of a node, with marks for resources that may have arrived there (`crm.cib.live_migrations`).
+
+    A report that such a resource is active confirms its arrival. A report that it is not active may be an old result.
+    """
+    for before in live_migrations.marked([] if old is None else old.iter("lrm_resource")):
+        new = etree.Element("lrm", {"id": node_id}) if new is None else new
+        resources = new.find("lrm_resources")
+        resources = etree.SubElement(new, "lrm_resources") if resources is None else resources
+        told = child_with_id(resources, before.get("id", ""))
+        if told is None:
+            told = copy(before)
+            live_migrations.without_orders(told)
+            resources.append(told)
+        elif len(told) and not found_inactive(told):
+            continue
+        told.set(live_migrations.SOURCE, before.get(live_migrations.SOURCE, ""))
+        if not _is_on_its_way(document, told):
+            live_migrations.without_results(told)
+    return new
+
+
+def _is_on_its_way(document: etree._Element, resource: etree._Element) -> bool:
+    """Return whether the live migration that brings this resource to a node is still in progress."""
+    source = node_state_by_name(document, resource.get(live_migrations.SOURCE, ""))
+    return source is not None and live_migrations.is_sending(
+        lrm_resource(document, source.get("id", ""), resource.get("id", ""))
+    )

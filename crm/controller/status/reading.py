@@ -1,0 +1,121 @@
+"""Finds nodes, attributes and histories in the status section. Nothing here changes the document."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from typing import Final
+
+from lxml import etree
+
+from crm.cib import xml
+from crm.controller.status.updates import PENDING_STATUS
+
+UNSEEING: Final = ("2", "5")
+"""Exit codes of a probe that could not examine the resource, because the agent is missing or refuses the parameters. An
+executor reports them only if the resource was not started there, and cannot have arrived by live migration."""
+_BY_ID: Final = etree.XPath("*[@id=$identity][1]")
+
+
+def node_states(document: etree._Element) -> Iterator[etree._Element]:
+    return xml.elements(xml.section(document, xml.STATUS), "node_state")
+
+
+def node_state(document: etree._Element, node_id: str) -> etree._Element | None:
+    for element in node_states(document):
+        if element.get("id") == node_id:
+            return element
+    return None
+
+
+def node_name(document: etree._Element, node_id: str) -> str:
+    """Return a node's name as the status section has it; the id itself for a node that was never seen."""
+    state = node_state(document, node_id)
+    return node_id if state is None else state.get("uname", node_id)
+
+
+def node_state_by_name(document: etree._Element, uname: str) -> etree._Element | None:
+    for element in node_states(document):
+        if element.get("uname") == uname:
+            return element
+    return None
+
+
+def nvpairs(state: etree._Element) -> Iterator[etree._Element]:
+    for transient in state.iterchildren("transient_attributes"):
+        yield from transient.iter("nvpair")
+
+
+def transient_attributes(document: etree._Element, node_id: str) -> dict[str, str]:
+    state = node_state(document, node_id)
+    if state is None:
+        return {}
+    return {nvpair.get("name", ""): nvpair.get("value", "") for nvpair in nvpairs(state)}
+
+
+def permanent_attributes(document: etree._Element, node_id: str) -> dict[str, str]:
+    """Return the permanent attributes of a node by name. Rules in the CIB are not evaluated."""
+    for node in xml.elements(xml.section(document, "nodes"), "node"):
+        if node.get("id") == node_id:
+            pairs = (
+                pair for holder in node.iterchildren("instance_attributes") for pair in holder.iterchildren("nvpair")
+            )
+            return {pair.get("name", ""): pair.get("value", "") for pair in pairs}
+    return {}
+
+
+def history_of(document: etree._Element, node_id: str) -> etree._Element | None:
+    """Return the node's `<lrm>` element."""
+    state = node_state(document, node_id)
+    return None if state is None else state.find("lrm")
+
+
+def lrm_resource(document: etree._Element, node_id: str, resource_id: str) -> etree._Element | None:
+    lrm = history_of(document, node_id)
+    resources = None if lrm is None else lrm.find("lrm_resources")
+    return child_with_id(resources, resource_id)
+
+
+def operation_entry(document: etree._Element, node_id: str, resource_id: str, entry_id: str) -> etree._Element | None:
+    return entry_of(lrm_resource(document, node_id, resource_id), entry_id)
+
+
+def child_with_id(parent: etree._Element | None, identity: str) -> etree._Element | None:
+    """Return the child with this id.
+
+    libxml2 searches for it, because there may be thousands of children and every result needs one.
+    """
+    found = [] if parent is None else _BY_ID(parent, identity=identity)
+    return found[0] if isinstance(found, list) and found and isinstance(found[0], etree._Element) else None
+
+
+def entry_of(resource: etree._Element | None, identity: str) -> etree._Element | None:
+    """Return the entry with an id in the history of a resource, which has only a few. A loop is faster than XPath for these."""
+    return None if resource is None else next((each for each in resource if each.get("id") == identity), None)
+
+
+def is_under_way(document: etree._Element, node_id: str, resource_id: str) -> bool:
+    """Return whether an operation on the resource was ordered on this node and has not ended."""
+    known = lrm_resource(document, node_id, resource_id)
+    return known is not None and any(each.get("op-status") == str(PENDING_STATUS) for each in known)
+
+
+def recency(entry: etree._Element) -> int:
+    """Return a number that orders operations by age. Operations without a result are the newest."""
+    call = entry.get("call-id", "")
+    return sys.maxsize if entry.get("op-status") == "-1" else int(call) if call.isdecimal() else -1
+
+
+def found_inactive(resource: etree._Element) -> bool:
+    """Return whether the last result on the node was a successful stop, or a probe that found nothing active.
+
+    A probe that could not examine the resource counts, too (`UNSEEING`).
+    """
+    operation, rc = last_operation(resource)
+    return (operation, rc) == ("stop", "0") or (operation == "monitor" and rc in ("7", *UNSEEING))
+
+
+def last_operation(resource: etree._Element) -> tuple[str | None, str | None]:
+    """Return the name and result of the last operation that does not recur."""
+    last = max((each for each in resource if each.get("interval", "0") == "0"), key=recency, default=None)
+    return (None, None) if last is None else (last.get("operation"), last.get("rc-code"))

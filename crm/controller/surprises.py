@@ -1,0 +1,111 @@
+"""Compares what has happened with what the DC's transition has planned. A surprise needs a new decision."""
+
+from __future__ import annotations
+
+from lxml import etree
+
+from crm.controller import failures, membership, remote, status
+from crm.controller.messages import Changes, Refusal
+from crm.controller.status import (
+    Attributes,
+    EraseNode,
+    ForgetOperation,
+    ForgetResource,
+    History,
+    NodeState,
+    Operation,
+    Update,
+)
+from crm.controller.transition import Transition
+from messaging.types import View
+
+
+def unforeseen(changes: Changes, effective: list[Update], matched: set[str]) -> str | None:
+    """Return why these updates need a new decision. None if the transition expected them."""
+    for update in effective:
+        match update:
+            case Operation():
+                if update.entry.get("transition-key") not in matched:
+                    what = f"{update.entry.get('operation_key')} on {update.uname}"
+                    return f"{what} gave {update.entry.get('rc-code')}"
+            case ForgetOperation() | ForgetResource():
+                if not matched:
+                    return changes.reason or "operation history was cleared"
+            case Attributes():
+                return changes.reason or f"attributes of {update.uname} changed"
+            case _:
+                return changes.reason or "the status section changed"
+    if any(result.transition_key not in matched for result in changes.results):
+        return "an earlier operation ended"
+    if remote.started(changes):
+        return changes.reason  # whatever was written of it before, nobody has looked at what runs there
+    return None
+
+
+def connected_as_planned(transition: Transition | None, changes: Changes, effective: list[Update]) -> bool:
+    """Return whether a remote node has connected as planned, and has reported nothing new.
+
+    The transition already includes its probes and services, so it continues.
+    """
+    if transition is None or transition.aborted is not None or changes.results or not remote.connected(changes):
+        return False
+    if any(isinstance(update, EraseNode | History) for update in effective):
+        return False
+    up = {update.node_id for update in effective if isinstance(update, NodeState)}
+    return bool(up) and up <= {
+        action.resource.id
+        for action in transition.in_flight
+        if action.resource is not None and action.is_of_connection and action.task == "start"
+    }
+
+
+def found_where_it_had_failed(document: etree._Element, effective: list[Update]) -> bool:
+    """Return whether a probe has found a resource on a node where it has a fail count.
+
+    Only now can the policy engine judge whether that count has expired.
+    """
+    return any(
+        failures.cleared_attributes(status.transient_attributes(document, update.node_id), update.resource.id)
+        for update in effective
+        if isinstance(update, Operation) and update.entry.get("operation_key") == f"{update.resource.id}_monitor_0"
+    )
+
+
+def left_of_removed(document: etree._Element, transition: Transition) -> str | None:
+    """Return why a new decision is needed after a removed resource has stopped. None if it is not needed.
+
+    The stop usually deletes the history as well. A resource that counts as failed keeps it until the next decision.
+    """
+    for synapse in transition.graph.synapses:
+        action, resource = synapse.action, synapse.action.resource
+        if action.task != "stop" or resource is None:
+            continue
+        failure = f"{resource.id}_last_failure_0"
+        if status.operation_entry(document, action.node_id or "", resource.id, failure) is None:
+            continue
+        if not remote.is_configured(document, failures.base(resource.id)):
+            return f"{resource.id} has stopped and is not configured any more"
+    return None
+
+
+def to_find_out(document: etree._Element, view: View, refusal: Refusal) -> list[Update]:
+    """Return the updates that make the cluster look for a resource in the places that an interlock has named.
+
+    Nodes that are present are probed again. Absent members count as lost, so they are fenced.
+    """
+    resource = refusal.what.partition(" ")[0]
+    there = {member.name for member in view.members if member.node_id in view.group}
+    updates: list[Update] = []
+    remotes = remote.known(document)
+    for name in refusal.places:
+        identity = membership.id_of(document, view, name)
+        if not identity:
+            continue
+        if name in remotes:
+            # One that is not connected is fenced for that, or waited for.
+            updates += [ForgetResource(identity, resource)] if remote.is_up(document, name) else []
+        elif name not in there:
+            updates.append(NodeState(identity, name, False, "offline", "down", "member"))
+        elif not status.is_under_way(document, identity, resource):
+            updates.append(ForgetResource(identity, resource))
+    return updates
