@@ -154,12 +154,12 @@ def print_values(found: list[tuple[str, str]], scope: str, given: Given, shown: 
 
 def warn_without_device(cluster: Cluster) -> None:
     """Warn if the cluster now needs a fence device, and has none: it starts no resource until then."""
-    from crm.verbs.status.waiting import fencing_without_device
+    from crm.verbs.fence_reach import without_device
     from crm.verbs.target import read
 
     root = read(cluster)
     services = [each for each in root.iterfind("configuration/resources//primitive") if each.get("class") != "stonith"]
-    if services and fencing_without_device(root):
+    if services and without_device(root):
         print(f"{NAME}: warning: fencing is enabled, and there is no fence device: nothing is started", file=sys.stderr)
 
 

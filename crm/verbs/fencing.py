@@ -10,7 +10,7 @@ from __future__ import annotations
 import contextlib
 import os
 import time
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from itertools import groupby
 from pathlib import Path
@@ -31,7 +31,7 @@ from fencing.abilities import from_metadata
 from fencing.cluster.configuration import FenceConfiguration, read_configuration, where_running
 from fencing.cluster.facts import configured
 from fencing.cluster.registered import Registered
-from fencing.cluster.review import NodeReview, Review, review
+from fencing.cluster.review import NodeReview, Review, out_of_reach, review
 from fencing.devices import AgentAbilities, Device, HostCheck
 from fencing.poison import pill, settings
 from fencing.poison.disk import Disk, DiskError
@@ -43,7 +43,18 @@ if TYPE_CHECKING:
 
     from crm.verbs.target import Target
 
-__all__ = ("NodeReview", "Review", "Step", "affected", "check", "forget", "history", "rehearse", "release")
+__all__ = (
+    "NodeReview",
+    "Review",
+    "Step",
+    "affected",
+    "check",
+    "forget",
+    "history",
+    "rehearse",
+    "release",
+    "unreachable",
+)
 
 LOOK_AT_DISKS_S: Final = 10.0
 LOOK_S: Final = 1.0
@@ -107,13 +118,28 @@ def _where_running(target: Target, document: _Element, devices: Iterable[Device]
     return where_running(read(target))
 
 
+def unreachable(target: Target, document: _Element, absent: Collection[str]) -> frozenset[str]:
+    """Return the nodes that the live cluster certainly could not fence without the members that are `absent`.
+
+    Unlike `crm.verbs.fence_reach`, this knows the devices that were registered by hand, and which nodes have a watchdog.
+    """
+    configuration = _registered(target).beside(read_configuration(document, {}, int(time.time())), {})
+    found = frozenset(out_of_reach(replace(configuration, watchdog=False), absent))
+    if not (found and configuration.watchdog):
+        return found
+    watchdogs = quorum.messaging(target, "watchdog")
+    resets_ms = dict(watchdogs.get("peers") or {})
+    resets_ms[target.call("status")["node"]] = (watchdogs.get("own") or {}).get("presumed_ms")
+    return frozenset(name for name in found if not resets_ms.get(name))
+
+
 def duels(target: Target, document: _Element) -> list[str]:
     """Return warnings that two nodes would fence each other if they lost contact, at the same moment or in turns.
 
     The list is empty if the cluster does not have two nodes. `target`: the live cluster, which has the quorum rules.
     """
     configuration = read_configuration(document, {}, int(time.time()))
-    if len(configuration.attributes) != 2 or not configuration.devices:
+    if len(configuration.members) != 2 or not configuration.devices:
         return []
     # Some devices have to be asked whom they fence, so any delay counts for both nodes.
     delayed = any(device.delay_max_ms or any(device.delay_base_ms.values()) for device in configuration.devices)

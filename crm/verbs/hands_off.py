@@ -62,6 +62,13 @@ def services_on(node: Node) -> list[Primitive]:
     ]
 
 
+def left_alone_on(node: Node) -> list[Primitive]:
+    """Return the services of an online node that the cluster does not stop, even if the node leaves."""
+    return [
+        leaf for leaf in services_on(node) if node.online and (node.maintenance or leaf.blocked or not leaf.managed)
+    ]
+
+
 def how_to_end(state: ClusterState, node: Node, leaf: Primitive) -> str:
     """Return the command after which the cluster manages a service on this node again.
 

@@ -2,7 +2,7 @@
 
 They keep two nodes from writing the same data. The cluster may be waiting for fencing or quorum before it starts services.
 If an edit removes that safeguard, the services start at once, although a lost node may still run them. The same happens if
-the configuration lacks the node, because the cluster then ignores what runs there.
+the configuration lacks the node, because the cluster then ignores what runs there, or if it takes one node for another.
 """
 
 from __future__ import annotations
@@ -15,14 +15,14 @@ from typing import TYPE_CHECKING
 from crm.policy.model import Primitive
 from crm.policy.reasons.words import listed
 from crm.policy.state import unpack
+from crm.verbs import fence_reach
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.hands_off import services_on
 from crm.verbs.problems import UNSAFE, VerbError
-from crm.verbs.status.waiting import fencing_without_device
 from crm.verbs.target import read
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping
 
     from lxml import etree
 
@@ -43,17 +43,25 @@ class Removed:
 
 def removed(base: etree._Element, root: etree._Element) -> Removed:
     """Return warnings about the safeguards that `base` has and `root` lacks."""
-    if forgotten := _forgotten(base, root):
-        return Removed(forgotten)
-    if fencing_without_device(root) and not fencing_without_device(base):
-        return Removed(later="No other device can fence: the services of a lost node would start nowhere else.")
+    if unknown := _forgotten(base, root) or _mistaken(base, root):
+        return Removed(unknown)
+    by_option = _by_options(base, root)
+    return (
+        by_option
+        if by_option.now
+        else Removed(later=fence_reach.lost_by_edit(base, root, int(time.time())) or by_option.later)
+    )
+
+
+def _by_options(base: etree._Element, root: etree._Element) -> Removed:
+    """Return warnings about cluster options that switch fencing off or ignore quorum."""
     if _properties(base) == _properties(root):
         return Removed()
     now_s = int(time.time())
     before, after = unpack(base, now_s), unpack(root, now_s)
     if before.options.fencing_enabled and not after.options.fencing_enabled:
         later = "Without fencing, the services of a lost node start elsewhere although it may still run them."
-        return Removed(_waiting_for_fencing(before), "" if fencing_without_device(base) else later)
+        return Removed(_waiting_for_fencing(before), "" if fence_reach.without_device(base) else later)
     if not before.quorate and _needs_quorum(before) and not _needs_quorum(after) and _services(before):
         return Removed(
             "This part of the cluster has no quorum, so the other nodes may run the services. If it ignores that, "
@@ -81,6 +89,20 @@ def refuse(base: etree._Element, root: etree._Element, otherwise: str) -> None:
         raise VerbError(UNSAFE, f"{harm} Nothing was changed. To do it all the same: {otherwise}", subject="option")
 
 
+def misnamed(cib: etree._Element, members: Mapping[str, str]) -> list[tuple[str, tuple[str, str]]]:
+    """Return the members whose entry in the configuration contradicts them, each with the id and name of that entry.
+
+    `members`: names by id, as in vigil.toml. Orders go to a node by its name, and results come back with its id.
+    """
+    entries = [(str(node.get("id")), str(node.get("uname"))) for node in cib.iterfind("configuration/nodes/node")]
+    return [
+        (name, entry)
+        for identity, name in members.items()
+        for entry in entries
+        if (entry[0] == identity) != (entry[1] == name)
+    ]
+
+
 def _properties(cib: etree._Element) -> list[tuple[str | None, ...]]:
     """Return the cluster options, in their order. Comparing these is faster than unpacking a large CIB."""
     return [
@@ -106,6 +128,19 @@ def _forgotten(base: etree._Element, root: etree._Element) -> str:
         return ""
     nodes, those = listed(sorted(set(running.values()))), listed(list(running))
     return f"{nodes} may still run {those}. Without {nodes} in the configuration, {those} would also start elsewhere."
+
+
+def _mistaken(base: etree._Element, root: etree._Element) -> str:
+    """Return a warning about an online member that has another name or id in `root` than in its vigil.toml, or ""."""
+    online = base.iterfind("status/node_state[@crmd='online']")
+    members = {str(state.get("id")): str(state.get("uname")) for state in online}
+    known = misnamed(base, members)
+    for member, _ in (each for each in misnamed(root, members) if each not in known):
+        return (
+            f"The name or the id of {member} would differ from its vigil.toml, so the cluster could not control it. "
+            "To rename a node, use crm cluster rename."
+        )
+    return ""
 
 
 def _waiting_for_fencing(state: ClusterState) -> str:

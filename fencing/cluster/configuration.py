@@ -4,6 +4,10 @@ Theory of operation. A device is a `stonith` primitive that is not disabled (`ta
 is started only monitors it. Any member may use it, unless location constraints ban the member: their scores, by name or
 by rule, add up to less than 0. Topology levels may be for nodes with an attribute, so this module also reads the nodes'
 attributes.
+
+Members and remote nodes are fenced by devices, but only members can use one. A guest needs no device, because it ends
+with its resource. The section `nodes` does not tell them apart: it lists a remote node or a guest as soon as it has an
+attribute, and not before.
 """
 
 from __future__ import annotations
@@ -16,7 +20,7 @@ from typing import Final, cast
 from lxml import etree
 
 from agents.types import AgentId
-from crm.cib import xml
+from crm.cib import connections, xml
 from crm.controller import properties
 from crm.controller.durations import duration_ms
 from fencing import topology
@@ -33,7 +37,8 @@ _DEVICES: Final = etree.XPath("lrm/lrm_resources/lrm_resource[@class='stonith']"
 class FenceConfiguration:
     """Fence devices, topology levels and options from the configuration.
 
-    `agents` has the agents of all devices, including disabled ones. `timeout_ms` is 0 if none is configured.
+    `attributes` has all nodes that need a device, by name. `remotes` are those of them that are no members. `agents` has
+    the agents of all devices, including disabled ones. `timeout_ms` is 0 if none is configured.
     """
 
     devices: tuple[Device, ...] = ()
@@ -43,6 +48,12 @@ class FenceConfiguration:
     agents: frozenset[AgentId] = frozenset()
     timeout_ms: int = 0
     watchdog: bool = False
+    remotes: frozenset[str] = frozenset()
+    enabled: bool = True
+
+    @property
+    def members(self) -> frozenset[str]:
+        return frozenset(self.attributes) - self.remotes
 
 
 def read_configuration(
@@ -53,9 +64,17 @@ def read_configuration(
     `abilities`: what each agent can do. An agent without an entry counts as one with the usual actions. `epoch_s`: the
     time at which rules must hold.
     """
-    nodes = {node.get("uname", ""): node.get("id", "") for node in _nodes(document)}
+    listed = {node.get("uname", ""): node for node in _nodes(document)}
+    connected = frozenset(connections.remote_nodes(document))
+    remotes = connected.difference(connections.containers(document)) if connected else connected
+    nodes = {
+        name: node.get("id", "")
+        for name, node in listed.items()
+        if node.get("type") != "remote" and name not in connected
+    }
     attributes = {
-        node.get("uname", ""): values(document, node, "instance_attributes", epoch_s) for node in _nodes(document)
+        name: values(document, listed[name], "instance_attributes", epoch_s) if name in listed else {}
+        for name in (*nodes, *sorted(remotes))
     }
     devices: list[Device] = []
     problems: list[Problem | LevelProblem] = []
@@ -80,7 +99,7 @@ def read_configuration(
         for level in xml.elements(xml.section(document, "fencing-topology"), "fencing-level")
     )
     limit = properties.option(document, "fencing-timeout") or properties.option(document, "stonith-timeout")
-    owned = [with_owner(device, attributes, levels) for device in devices]
+    owned = [with_owner(device, attributes, levels, remotes) for device in devices]
     problems += [problem for _, problem in owned if problem is not None]
     return FenceConfiguration(
         devices=tuple(device for device, _ in owned),
@@ -90,6 +109,8 @@ def read_configuration(
         agents=frozenset(agents),
         timeout_ms=duration_ms(limit, 0),
         watchdog=properties.watchdog_timeout_ms(document) != 0,
+        remotes=remotes,
+        enabled=properties.fencing_enabled(document),
     )
 
 

@@ -8,14 +8,14 @@ only for the node that it certainly belongs to:
 - the only one in `pcmk_host_list` or `pcmk_host_map`
 - the one whose name is the plug
 - the one whose fencing levels name the device
-- of two nodes, the one that may not use it (`location fence-n1 -inf: n1`, an old custom)
+- of two members, the one that may not use it (`location fence-n1 -inf: n1`, an old custom)
 
 Otherwise the device fences nobody, and this is reported.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 
 from fencing.devices import Device, HostCheck, Problem
@@ -23,11 +23,11 @@ from fencing.topology import Level, levels_for
 
 
 def with_owner(
-    device: Device, attributes: Mapping[str, Mapping[str, str]], levels: Iterable[Level]
+    device: Device, attributes: Mapping[str, Mapping[str, str]], levels: Iterable[Level], remotes: Collection[str]
 ) -> tuple[Device, Problem | None]:
     """Return the device, limited to the node that it belongs to. Also return a problem if that node is unknown.
 
-    `attributes`: of all nodes, by name. Devices that can tell nodes apart are returned unchanged.
+    `attributes`: of all nodes, by name. `remotes`: those that are no members. Devices that can tell nodes apart are returned unchanged.
     """
     if not device.always_same or device.check is HostCheck.DYNAMIC_LIST or len(attributes) < 2:
         return device, None
@@ -40,7 +40,7 @@ def with_owner(
     by_level = {
         node for node in attributes if any(device.id in level for level in levels_for(levels, node, attributes[node]))
     }
-    by_ban = device.barred if len(attributes) == 2 and len(device.barred) == 1 else frozenset()
+    by_ban = device.barred if len(attributes) - len(remotes) == 2 and len(device.barred) == 1 else frozenset()
     owners = next((found for found in (named, by_plug, by_level, by_ban) if len(found) == 1), frozenset[str]())
     hosts = frozenset(node.lower() for node in owners)
     plugs = {node: plug for node, plug in device.plugs.items() if node in hosts}

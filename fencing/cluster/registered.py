@@ -84,7 +84,7 @@ class Registered:
                 agent = AgentId("stonith", "", kind)
                 device, mistakes = read(name, agent, parameters, abilities=abilities.get(agent))
                 levels = (*configured.levels, *self.read_levels())
-                device, nameless = with_owner(device, configured.attributes, levels)
+                device, nameless = with_owner(device, configured.attributes, levels, configured.remotes)
                 devices.append(device)
                 problems += mistakes if nameless is None else [*mistakes, nameless]
         return replace(

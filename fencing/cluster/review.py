@@ -11,7 +11,7 @@ step of every round may use its whole time limit.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
@@ -45,6 +45,7 @@ class Facts:
     - `duel`: both halves of an even split may fence
     - `returns`: a node that starts alone may fence too
     - `delayed`: there is a `priority-fencing-delay`
+    - `absent`: members that cannot run a fence agent
     """
 
     enabled: bool = True
@@ -61,6 +62,7 @@ class Facts:
     duel: bool = False
     returns: bool = False
     delayed: bool = False
+    absent: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,6 +127,21 @@ def review(configuration: FenceConfiguration, facts: Facts) -> Review:
     return Review(configuration.devices, nodes, tuple(findings))
 
 
+def out_of_reach(configuration: FenceConfiguration, absent: Collection[str] = ()) -> list[str]:
+    """Return the nodes that certainly neither a device nor their own watchdog can fence.
+
+    `absent`: members that cannot run a fence agent. A device that has to be asked may be able to fence each node.
+    """
+    facts = Facts(absent=frozenset(absent))
+    nodes = (_node(configuration, facts, name) for name in sorted(configuration.attributes))
+    return [node.name for node in nodes if not (node.ways or node.asked or _resets_itself(configuration, node.name))]
+
+
+def _resets_itself(configuration: FenceConfiguration, name: str) -> bool:
+    """Return whether the cluster may rely on a node's watchdog. Only members tell the others about theirs."""
+    return configuration.watchdog and name not in configuration.remotes
+
+
 # --- nodes ----------------------------------------------------------------------------------------------------------------
 
 
@@ -132,7 +149,7 @@ def _node(configuration: FenceConfiguration, facts: Facts, name: str) -> NodeRev
     rounds = _rounds(configuration, facts, name)
     asked = tuple(
         device.id
-        for device in configuration.devices
+        for device in _usable(configuration, facts, name).values()
         if device.knows(name) is None and device.may_know(name) and device.id not in facts.hosts
     )
     return NodeReview(
@@ -147,10 +164,14 @@ def _levels(configuration: FenceConfiguration, name: str) -> list[tuple[str, ...
     return levels_for(configuration.levels, name, configuration.attributes.get(name, {}))
 
 
+def _usable(configuration: FenceConfiguration, facts: Facts, name: str) -> dict[str, Device]:
+    """Return the devices that another member may use to fence a node, by their ids."""
+    others = configuration.members - facts.absent - {name}
+    return {device.id: device for device in configuration.devices if not others or others - device.barred}
+
+
 def _rounds(configuration: FenceConfiguration, facts: Facts, name: str) -> list[Round]:
-    """Return the fencer's plan for a node, without devices that only this node may use."""
-    others = configuration.attributes.keys() - {name}
-    usable = {device.id: device for device in configuration.devices if not others or others - device.barred}
+    """Return the fencer's plan for a node."""
 
     def able(device: Device) -> bool:
         known = device.knows(name)
@@ -159,7 +180,9 @@ def _rounds(configuration: FenceConfiguration, facts: Facts, name: str) -> list[
         hosts = {host.lower() for host in facts.hosts.get(device.id, ())}
         return device.plug(name).lower() in hosts or name.lower() in hosts
 
-    return rounds_for(FenceAction.REBOOT, usable, _levels(configuration, name), able, name)[0]
+    return rounds_for(
+        FenceAction.REBOOT, _usable(configuration, facts, name), _levels(configuration, name), able, name
+    )[0]
 
 
 def _words(each: Round) -> str:
@@ -189,7 +212,7 @@ def _of_node(configuration: FenceConfiguration, facts: Facts, node: NodeReview) 
     if not node.ways and node.asked:
         text = f"whether {node.name} can be fenced is known to {', '.join(node.asked)} only, and could not be asked"
         yield Finding("warning", "unknown", node.name, text)
-    elif not node.ways and not configuration.watchdog:
+    elif not node.ways and not _resets_itself(configuration, node.name):
         yield Finding(
             "error",
             "no-device",
@@ -320,7 +343,7 @@ def _cluster(configuration: FenceConfiguration, facts: Facts) -> Iterator[Findin
         )
         yield Finding("warning", "registered", "", text)
     if (
-        len(configuration.attributes) == 2
+        len(configuration.members) == 2
         and facts.duel
         and configuration.devices
         and not _one_waits(configuration, facts)
@@ -330,7 +353,7 @@ def _cluster(configuration: FenceConfiguration, facts: Facts) -> Iterator[Findin
             "priority-fencing-delay, or use a tie-breaker"
         )
         yield Finding("warning", "duel", "", text)
-    if len(configuration.attributes) == 2 and facts.duel and facts.returns and configuration.devices:
+    if len(configuration.members) == 2 and facts.duel and facts.returns and configuration.devices:
         text = (
             "while the two nodes cannot hear each other, each that was fenced starts again and fences the other one back: set wait_for_all = true in "
             "[quorum] of vigil.toml"
@@ -342,7 +365,7 @@ def _one_waits(configuration: FenceConfiguration, facts: Facts) -> bool:
     """Return whether one of two nodes fences first, because of a delay for one target, a random delay, or priorities."""
     if facts.delayed:
         return True
-    names = sorted(configuration.attributes)
+    names = sorted(configuration.members)
     first: dict[str, int] = {}
     for name in names:
         rounds = _rounds(configuration, facts, name)

@@ -26,7 +26,7 @@ from crm.editing.review.collisions import collisions
 from crm.editing.review.replicated import replicated
 from crm.editing.review.values import value_of, values
 from crm.policy.values import truthy
-from crm.verbs.status.waiting import fencing_without_device, not_fenceable
+from crm.verbs.fence_reach import not_fenceable, without_device
 
 _STAYS: Final = frozenset(
     (
@@ -64,12 +64,12 @@ def fencing_risks(cib: etree._Element) -> list[Advice]:
 
     A rehearsal assumes that fencing works.
     """
-    return [*_without_device(cib), *_stopped_devices(cib), *_not_fenced(cib)]
+    return [*_no_device(cib), *_stopped_devices(cib), *_not_fenced(cib)]
 
 
-def _without_device(cib: etree._Element) -> Iterator[Advice]:
+def _no_device(cib: etree._Element) -> Iterator[Advice]:
     kinds = {value_of(cib, each, "class") for each in cib.iterfind("configuration/resources//primitive")}
-    if kinds - {"stonith"} and "stonith" not in kinds and fencing_without_device(cib):
+    if kinds - {"stonith"} and "stonith" not in kinds and without_device(cib):
         yield Advice(
             "no-fence-device",
             "cluster",
@@ -83,7 +83,7 @@ def _stopped_devices(cib: etree._Element) -> Iterator[Advice]:
     devices = [
         each for each in cib.iterfind("configuration/resources//primitive") if value_of(cib, each, "class") == "stonith"
     ]
-    if devices and fencing_without_device(cib):
+    if devices and without_device(cib):
         names = [str(each.get("id")) for each in devices]
         yield Advice(
             "devices-stopped",

@@ -1,18 +1,26 @@
-"""Find out what the cluster loses when a command takes nodes away: its quorum, or services that no other node can run.
+"""Find out what the cluster loses when a command takes nodes away: its quorum, services, or the fencing of other nodes.
 
 Commands that take a node away call this module first, and put the answer into their question. `--force` answers the
 question with yes. Without a terminal and without `--force`, the command refuses and prints the question.
+
+A service that the cluster leaves alone, as in maintenance, does not move. It runs on if only the node's daemons end. It
+dies with the node's power, and starts nowhere else.
 """
 
 from __future__ import annotations
 
+import time
 from collections.abc import Collection
 from copy import deepcopy
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
+from crm.cib import connections
 from crm.editing.review import plan
-from crm.verbs import data_loss, nodes, quorum
+from crm.policy.reasons.hands_off import why_hands_off
+from crm.policy.reasons.words import listed
+from crm.verbs import data_loss, fence_reach, hands_off, nodes, quorum
 from crm.verbs.documents import DocumentTarget
+from crm.verbs.resources import state_in
 from crm.verbs.target import read
 
 if TYPE_CHECKING:
@@ -20,14 +28,43 @@ if TYPE_CHECKING:
 
     from crm.verbs.target import Target
 
+MAX_NAMED: Final = 8
+"""Maximum number of services that a sentence names. The others are counted."""
 
-def cost(target: Target, leaving: Collection[str]) -> str:
-    """Return sentences about what is lost when these nodes leave the cluster.
 
-    Empty if the others keep their quorum and take over all services.
+def cost(target: Target, leaving: Collection[str], *, power: bool = False) -> str:
+    """Return sentences about what is lost when these nodes leave the cluster. `power`: they are switched off or reset.
+
+    Empty if the others keep their quorum, take over all services, and can still fence each other.
     """
     answer, cib = quorum.messaging(target, "quorum"), read(target)
-    return " ".join(filter(None, (quorum.lost_without(answer, cib, leaving), lost_services(cib, leaving))))
+    dying = left_alone(cib, leaving, power=True) if power else ""
+    no_quorum = quorum.lost_without(answer, cib, leaving)
+    found = (no_quorum, lost_services(cib, leaving), dying, "" if no_quorum else lost_fencing(cib, leaving))
+    return " ".join(filter(None, found))
+
+
+def lost_fencing(cib: etree._Element, leaving: Collection[str]) -> str:
+    """Return a sentence about nodes whose fence devices only the leaving nodes may use. Empty if there are none."""
+    now_s = int(time.time())
+    after = fence_reach.endangered(cib, now_s, leaving)
+    before = fence_reach.endangered(cib, now_s) if after else []
+    return fence_reach.warning([node for node in after if node not in before])
+
+
+def left_alone(cib: etree._Element, leaving: Collection[str], *, power: bool = False) -> str:
+    """Return a sentence about the services of these nodes that the cluster will not move. Empty if there are none.
+
+    `power`: the nodes are switched off or reset.
+    """
+    state = state_in(cib)
+    held = [(node, leaf) for node in state.nodes if node.name in leaving for leaf in hands_off.left_alone_on(node)]
+    if not held:
+        return ""
+    services = list(dict.fromkeys(leaf.config_id for _, leaf in held))
+    where = listed(list(dict.fromkeys(node.name for node, _ in held)), MAX_NAMED)
+    fate = f"would die with {where}, and start nowhere else" if power else f"will run on at {where}, unwatched"
+    return f"{listed(services, MAX_NAMED)} {fate}: {why_hands_off(state, held[0][1])}."
 
 
 def lost_services(cib: etree._Element, leaving: Collection[str], *, standby: bool = False) -> str:
@@ -38,14 +75,19 @@ def lost_services(cib: etree._Element, leaving: Collection[str], *, standby: boo
     """
     left = deepcopy(cib)
     known = {str(node.get("uname")) for node in cib.iterfind("configuration/nodes/node")}
-    for name in known & set(leaving):
+    remote = set(connections.remote_nodes(cib))
+    for name in (known | remote) & set(leaving):
         nodes.standby(DocumentTarget(left, check=False), name)
     online = {str(state.get("uname")) for state in cib.iterfind("status/node_state[@crmd='online']")}
     others = online - set(leaving) or (standby and len(known) > 1)
-    found = plan.of(cib, left) if others else None
+    found = plan.of(cib, left, limit=None) if others else None
     if found is None:
         return ""
     lost = [data_loss.of(cib, found.steps)]
-    if ending := dict.fromkeys(each.what for each in found.disturbed if each.ends):
-        lost.insert(0, f"No other node can run {', '.join(ending)}: {'it stops' if len(ending) == 1 else 'they stop'}.")
+    if ending := list(dict.fromkeys(each.name for each in found.disturbed if each.ends)):
+        lost.insert(0, f"No other node can run {_named(ending)}: {'it stops' if len(ending) == 1 else 'they stop'}.")
     return " ".join(filter(None, lost))
+
+
+def _named(services: list[str]) -> str:
+    return ", ".join(services) if len(services) <= MAX_NAMED else listed(services, MAX_NAMED)

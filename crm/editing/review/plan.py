@@ -5,22 +5,23 @@ is idle. Actions that would happen without the edit are left out. The parameters
 (`masked=False`). Otherwise, the start of a trace would look like a restart.
 
 A user who types `resource stop web` knows that web stops. `Plan.others` has the other resources that would stop,
-briefly or permanently.
+briefly or permanently. Fence devices are not among them: a device serves no client, and each member can use it wherever
+it runs. `crm.verbs.fence_reach` knows when an edit costs fencing.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Final
 
 from lxml import etree
 
 from crm.editing.review.following import following
-from crm.policy.model import Clone, Primitive
+from crm.policy.model import Clone, Primitive, Role
 from crm.policy.render.summary import Change
-from crm.policy.schedule import schedule
+from crm.policy.schedule import Transition, schedule
 
 MAX_RESOURCES: Final = 1000
 """Maximum number of resources.
@@ -43,7 +44,10 @@ class Disturbed:
     leaves: frozenset[str] = frozenset()
     """Nodes that the resource leaves without stopping for good. It moves, or another instance runs elsewhere."""
     ends: bool = False
-    """True if the resource runs nowhere afterwards."""
+    """True if the resource runs nowhere afterwards. For an instance of a clone: if no instance runs, or if this one is
+    promoted and none will be."""
+    name: str = ""
+    """The resource as a service, for sentences: `web`, or `db as primary` if only its promoted role ends."""
     meant: bool = False
     """True if the edit itself says that the resource stops: by its target role, or because it is deleted."""
 
@@ -81,7 +85,7 @@ class Plan:
     def lost(self, named: Collection[str]) -> tuple[str, ...]:
         """Return the named resources that would run nowhere, although the edit does not stop them."""
         wanted = set(named)
-        found = (each.what for each in self.disturbed if each.ends and not each.meant and each.within & wanted)
+        found = (each.name for each in self.disturbed if each.ends and not each.meant and each.within & wanted)
         return tuple(dict.fromkeys(found))
 
 
@@ -94,8 +98,9 @@ def of(base: etree._Element, root: etree._Element, *, limit: int | None = MAX_RE
     if not first.summary.changes and not first.summary.fencing:
         return Plan((), ())
     anyway = schedule(base, now_s, masked=False)
+    transitions = [first, *following(root, first, now_s, masked=False)]
     before = [each.summary for each in (anyway, *following(base, anyway, now_s, masked=False))]
-    after = [each.summary for each in (first, *following(root, first, now_s, masked=False))]
+    after = [each.summary for each in transitions]
     known = {_key(each) for summary in before for each in summary.changes}
     fresh = list(
         {_key(each): each for summary in after for each in summary.changes if _key(each) not in known}.values()
@@ -104,7 +109,10 @@ def of(base: etree._Element, root: etree._Element, *, limit: int | None = MAX_RE
     fenced = [line for summary in after for line in summary.fencing if line not in planned]
     lines = [f"  * {line}" for line in fenced]
     lines += [f"  * {each.change} {each.resource.id} ({each.details.strip()})" for each in fresh]
-    disturbed = [_disturbed(each) for each in fresh if each.change in _DISTURBING]
+    roles = _roles_after(transitions[-1])
+    disturbed = [
+        _disturbed(each, roles) for each in fresh if each.change in _DISTURBING and each.resource.standard != "stonith"
+    ]
     steps = [Step("Fence", line.split()[2], "") for line in fenced]  # A line has the form: Fence (off) n2 'reason'
     steps += [Step(each.change, each.resource.id, each.details.strip()) for each in fresh]
     return Plan(tuple(lines), (*(Disturbed(line) for line in fenced), *disturbed), tuple(steps))
@@ -114,7 +122,16 @@ def _key(change: Change) -> tuple[str, str, str]:
     return change.change, change.resource.id, change.details
 
 
-def _disturbed(change: Change) -> Disturbed:
+def _roles_after(last: Transition) -> dict[str, Role]:
+    """Return the highest role of each primitive that runs after the last transition, by its id in the configuration."""
+    found: dict[str, Role] = {}
+    for rsc in last.state.all_resources:
+        if isinstance(rsc, Primitive) and last.plan.node[rsc.index] is not None:
+            found[rsc.config_id] = max(found.get(rsc.config_id, Role.STARTED), last.plan.next_role[rsc.index])
+    return found
+
+
+def _disturbed(change: Change, roles: Mapping[str, Role]) -> Disturbed:
     rsc: Primitive = change.resource
     within = {rsc.id, rsc.config_id}
     parent, cloned = rsc.parent, False
@@ -123,6 +140,11 @@ def _disturbed(change: Change) -> Disturbed:
         cloned = cloned or isinstance(parent, Clone)
         parent = parent.parent
     leaves = {node.name for node in rsc.active_nodes} if cloned or change.change in _LEAVING else set()
-    meant = rsc.removed or rsc.meta.get("target-role", "").lower() == "stopped"
-    ends = change.change == "Stop" and not leaves
-    return Disturbed(rsc.id, frozenset(within), frozenset(leaves), ends=ends, meant=meant)
+    target = rsc.meta.get("target-role", "").lower()
+    meant = rsc.removed or target == "stopped"
+    role = roles.get(rsc.config_id)
+    deposed = role is not None and role is not Role.PROMOTED and rsc.role is Role.PROMOTED
+    meant = meant or (deposed and target in ("unpromoted", "slave"))
+    ends = deposed or (change.change == "Stop" and (role is None or not cloned))
+    name = f"{rsc.config_id} as primary" if deposed else rsc.config_id
+    return Disturbed(rsc.id, frozenset(within), frozenset(() if ends else leaves), ends, name, meant)

@@ -4,7 +4,6 @@ administrator override it."""
 from __future__ import annotations
 
 import time
-from collections.abc import Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
@@ -44,6 +43,7 @@ def quorum(
     what-if: say what would happen in a failure. unblock: end wait_for_all.
     """
     from crm.shell.cluster import quorum as words
+    from crm.verbs import fencing
     from crm.verbs.quorum import standing as votes_of
 
     shell = shell_of(context)
@@ -57,8 +57,11 @@ def quorum(
             if config is None:
                 answer = shell.live.call("messaging.query", name="quorum")
                 standing, names = votes_of(answer)
-                then = words.consequences(shell.live.query_cib())
-                then = replace(then, unfenced=_unfenced(shell, names.values()) if then.fencing else frozenset())
+                cib = shell.live.query_cib()
+                then = words.consequences(cib)
+                if then.fencing:
+                    away = {*words.away(answer), *(name.strip() for name in down.split(","))}
+                    then = replace(then, unfenced=fencing.unreachable(shell.live.target, cib, away))
                 lines = words.what_if(standing, names, question, then, words.absent(answer, names))
             else:
                 standing, names = _standing_of(config)
@@ -69,18 +72,6 @@ def quorum(
             raise ShellError(f"{action}: expected what-if, unblock or nothing")
     for line in lines:
         shell.say(line, MARKS)
-
-
-def _unfenced(shell: Shell, names: Iterable[str]) -> frozenset[str]:
-    """Return the nodes that certainly neither a running fence device nor their own watchdog can switch off.
-
-    Only a device with a fixed list of nodes is known to leave others out.
-    """
-    resets = shell.live.call("messaging.query", name="watchdog").get("peers") or {}
-    devices = shell.live.call("fencing.devices")["devices"]
-    open_to_all = any(each["check"] != "static-list" for each in devices)
-    listed = {host.lower() for each in devices for host in each["hosts"]}
-    return frozenset(name for name in names if not (open_to_all or resets.get(name) or name.lower() in listed))
 
 
 def _standing_of(config: str) -> tuple[Standing, dict[int, str]]:

@@ -10,7 +10,9 @@ from crm.cib import slow_stops
 from crm.cib.windows import Scope, windows
 from crm.policy.model import ClusterState, Kind, Primitive
 from crm.policy.reasons.facts import last_words
-from crm.verbs import replication
+from crm.policy.reasons.words import listed
+from crm.verbs import fence_reach, replication
+from crm.verbs.safeguards import misnamed
 from crm.verbs.status import spare, waiting
 from crm.verbs.status.given_reason import given_reason
 from crm.verbs.status.model import BETWEEN, MAKE_SURE, REJOINING, REPAIR_FENCING, WAITS, Effect, Level, Notice
@@ -33,9 +35,11 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     found.extend(_waiting(each) for each in waits if each.kind != QUORUM)
     found.extend(_risks(about))
     found.extend(_never_joined(state, about))
+    found.extend(_misnamed(state, about))
     if not about.get("own_network"):
         found.extend(_nodes(state, waits, quorate=quorate))
     found.extend(_fence_devices(state))
+    found.extend(_not_fenceable(state))
     found.extend(_standbys(state))
     found.extend(_slow_stops(state))
     found.extend(spare.read(state))
@@ -188,6 +192,25 @@ def _never_joined(state: ClusterState, about: Mapping[str, Any]) -> list[Notice]
     ]
 
 
+def _misnamed(state: ClusterState, about: Mapping[str, Any]) -> list[Notice]:
+    """Return notices about members that have another name or id in the configuration. No order reaches them."""
+    members = {str(each.get("id")): str(each.get("name")) for each in (about.get("view") or {}).get("members") or ()}
+    found = []
+    for member, (identity, name) in dict(misnamed(state.cib, members)).items():
+        text = f"The cluster cannot control {member}: vigil.toml contradicts the entry 'node {identity}: {name}' of the configuration."
+        found.append(Notice(Level.ERROR, text, _correction(name, member, renamed=name not in members.values())))
+    return found
+
+
+def _correction(name: str, member: str, *, renamed: bool) -> str:
+    """Return the commands that correct the entry `name` of a member. `renamed`: only its name is wrong, not its id."""
+    if renamed:
+        return f"To correct it, on another node:  crm cluster rename {name} {member}"
+    return (
+        "Save the entries:  cibadmin -Q -o nodes > nodes.xml\nCorrect the ids, then:  cibadmin -R -o nodes -x nodes.xml"
+    )
+
+
 def _nodes(state: ClusterState, waits: Sequence[Waiting], *, quorate: bool) -> list[Notice]:
     """Return notices about lost nodes that will be fenced without a person's help."""
     named = {name for wait in waits for name in wait.nodes if wait.kind != QUORUM}
@@ -218,6 +241,18 @@ def _fence_devices(state: ClusterState) -> list[Notice]:
             text = f"The fence device {rsc.config_id} does not work{f': {words}' if words else ''}. A lost node may stay unfenced, and its services down."
             found.append(Notice(Level.WARNING, text, f"Once it is repaired:  crm resource cleanup {rsc.config_id}"))
     return found
+
+
+def _not_fenceable(state: ClusterState) -> list[Notice]:
+    """Return a notice about online nodes that nothing can fence. A stopped device has a notice of its own."""
+    if not state.has_fence_device:
+        return []
+    found = fence_reach.endangered(state.cib, state.now)
+    if not found or waiting.stopped_device(state.cib, state, found[0]):
+        return []
+    it = "it" if len(found) == 1 else "one of them"
+    text = f"No configured device can fence {listed(found, fence_reach.MAX_NAMED)}: if {it} dies, its services start nowhere else."
+    return [Notice(Level.WARNING, text, "The devices, and what is wrong:  crm fencing check", about=tuple(found))]
 
 
 def _standbys(state: ClusterState) -> list[Notice]:

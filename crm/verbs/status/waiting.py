@@ -18,11 +18,10 @@ from lxml import etree
 
 from crm.policy.model import ClusterState, Node, Primitive
 from crm.verbs import lifecycle
+from crm.verbs.fence_reach import devices_in_words
 from crm.verbs.tickets import tickets_in
 from fencing.cluster.configuration import FenceConfiguration, read_configuration
-from fencing.cluster.facts import configured
-from fencing.cluster.review import PERSON, review
-from fencing.devices import Device
+from fencing.cluster.review import PERSON, out_of_reach
 from messaging.quorum import NO_NETWORK, UNSEEN, missing_votes
 
 FAILED: Final = "failed"
@@ -77,40 +76,20 @@ def fencing(cib: etree._Element, state: ClusterState, about: Mapping[str, Any]) 
     if not lost or not state.options.fencing_enabled or not state.has_fence_device:
         return
     configuration = read_configuration(cib, {}, state.now)
-    out_of_reach = _out_of_reach(cib, configuration)
+    away = [node.name for node in state.nodes if not node.online]
+    unreachable = out_of_reach(configuration, away)
     history: Sequence[Mapping[str, Any]] = (about.get("fencing") or {}).get("history") or ()
     for node in lost:
-        if node.name in out_of_reach and (device := _stopped_device(cib, state, node.name)):
+        if node.name in unreachable and (device := stopped_device(cib, state, node.name)):
             text = f"{node.name} must be fenced, and its device {device} is stopped (target-role)"
             yield Waiting("fencing", text, f"crm resource start {device}", "", (node.name,))
             continue
-        wait = _fencing_of(node, state, configuration, history, possible=node.name not in out_of_reach)
+        wait = _fencing_of(node, state, configuration, history, possible=node.name not in unreachable)
         if wait is not None:
             yield wait
 
 
-def not_fenceable(cib: etree._Element, now: int) -> dict[str, str]:
-    """Return the nodes that no device can fence. Each value is a text about the nodes that the devices can fence.
-
-    Empty if fencing is disabled, or if there are no devices at all.
-    """
-    configuration, facts = read_configuration(cib, {}, now), configured(cib)
-    if not facts.enabled or not configuration.devices:
-        return {}
-    return dict.fromkeys(_out_of_reach(cib, configuration), _devices(configuration))
-
-
-def fencing_without_device(cib: etree._Element) -> bool:
-    """Return whether fencing is enabled without a device or a watchdog. The cluster then starts no resources."""
-    watchdog = cib.get("have-watchdog", "").lower() == "true"
-    return configured(cib).enabled and not read_configuration(cib, {}, 0).devices and not watchdog
-
-
-def _out_of_reach(cib: etree._Element, configuration: FenceConfiguration) -> list[str]:
-    return [each.name for each in review(configuration, configured(cib)).nodes if not each.ways and not each.asked]
-
-
-def _stopped_device(cib: etree._Element, state: ClusterState, node: str) -> str:
+def stopped_device(cib: etree._Element, state: ClusterState, node: str) -> str:
     """Return a fence device that is stopped and could fence the node; "" if there is none."""
     for device in state.all_resources:
         if isinstance(device, Primitive) and device.standard == "stonith" and not device.removed:
@@ -118,13 +97,10 @@ def _stopped_device(cib: etree._Element, state: ClusterState, node: str) -> str:
                 continue
             copy = deepcopy(cib)
             lifecycle.set_one(copy, device.config_id, lifecycle.TARGET_ROLE, "Started")
-            if node not in _out_of_reach(copy, read_configuration(copy, {}, state.now)):
+            away = [each.name for each in state.nodes if not each.online]
+            if node not in out_of_reach(read_configuration(copy, {}, state.now), away):
                 return device.config_id
     return ""
-
-
-def _devices(configuration: FenceConfiguration) -> str:
-    return ", ".join(_whom(device) for device in configuration.devices) or "there is none"
 
 
 def _fencing_of(
@@ -141,7 +117,7 @@ def _fencing_of(
     failed = [each for each in attempts if each.get("outcome") == FAILED]
     since = int(attempts[0].get("began") or 0) if attempts else 0
     if not possible:
-        devices = _devices(configuration)
+        devices = devices_in_words(configuration)
         return Waiting(
             "fencing", f"{name} must be fenced, and no device can fence {name} ({devices})", command, condition, (name,)
         )
@@ -173,13 +149,6 @@ def _since_success(events: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any
     """Return the requests after the last one that succeeded."""
     done = [place for place, each in enumerate(events) if each.get("outcome") == DONE]
     return list(events[done[-1] + 1 :] if done else events)
-
-
-def _whom(device: Device) -> str:
-    """Name a device, the nodes that it can fence, and the nodes that may not use it."""
-    whom = f"{device.id} is for {', '.join(sorted(device.hosts))}" if device.hosts else device.id
-    barred = f"location constraints keep it off {', '.join(sorted(device.barred))}" if device.barred else ""
-    return "; ".join(filter(None, (whom, barred)))
 
 
 # --- quorum and tickets -------------------------------------------------------------------------------------------------
