@@ -176,11 +176,14 @@ class Shell:
             raise ShellError(f"{question} To answer yes, add --force to the command.")
         return self.ask(f"{question} [y/N] ") in ("y", "yes")
 
-    def sure(self, question: str, force: bool = False) -> bool:
+    def sure(self, question: str, force: bool = False, *, cost: str = "") -> bool:
         """Ask the user for a confirmation, unless `force` is true. Return the answer, and print a line if it is no.
 
-        `force` is the command's own option. It only answers this question, and disables no check.
+        `force` is the command's own option. It only answers this question, and disables no check. `cost`: the part
+        of the question that says what the cluster loses. It is printed also if nobody is asked.
         """
+        if cost and (force or self.force):
+            self.warn(cost)
         if force or self.confirm(question):
             return True
         self.say("nothing was done")

@@ -17,15 +17,15 @@ from crm.api.shadows import LIVE
 from crm.cib import xml
 from crm.editing import difference
 from crm.editing.configuration import Configuration
-from crm.editing.review import preview
-from crm.editing.rollback import rolled_back
+from crm.editing.review import plan, preview
+from crm.editing.rollback import former_nodes, rolled_back
 from crm.shell import changes
 from crm.shell import commit as committing
 from crm.shell.commandline.level import make_level
 from crm.shell.records import policy_inputs, versions
 from crm.shell.session import CIB_FILE, FileSession, LiveSession, Session, ShellError, shadow_path, shadow_session
 from crm.shell.shell import Shell, shell_of
-from crm.verbs import safeguards
+from crm.verbs import data_loss, losses
 
 app = make_level("cib", "Try changes on copies of the CIB, and go back to earlier versions.")
 
@@ -244,7 +244,7 @@ def rollback(
     ] = False,
     force: Annotated[bool, typer.Option("--force", "-F", help="Do not ask.")] = False,
 ) -> None:
-    """Go back to an earlier version of the configuration. Nodes that were added since then stay."""
+    """Go back to an earlier version of the configuration. The nodes and their names stay as they are."""
     shell = shell_of(context)
     with closing(LiveSession(shell.run_dir)) as live:
         current, earlier = live.query_cib(), versions.named(live, str(number))
@@ -258,12 +258,19 @@ def rollback(
             shell.say(line)
         if show_only or shell.preview:
             return
-        harm = safeguards.removed(current, wanted)
-        if not shell.sure(f"{harm} Go back to version {number}?".lstrip(), force):
+        cost = _cost(current, earlier, wanted)
+        if not shell.sure(f"{cost} Go back to version {number}?".lstrip(), force, cost=cost):
             return
         committing.replace(live, current, wanted)
     shell.say(f"the configuration of version {number} is live")
     shell.settle()
+
+
+def _cost(current: etree._Element, earlier: etree._Element, wanted: etree._Element) -> str:
+    """Return sentences about what the cluster loses by a return to an earlier version. `wanted`: the CIB after it."""
+    found = plan.of(current, wanted)
+    texts = [former_nodes(current, earlier), *(each.text for each in losses.of_edit(current, wanted))]
+    return " ".join(filter(None, (*texts, data_loss.of(current, found.steps if found else ()))))
 
 
 @app.command()
