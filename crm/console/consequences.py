@@ -7,7 +7,7 @@ plan load this module, because the policy engine needs much memory.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from copy import deepcopy
 from dataclasses import dataclass
@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 
 from crm.api import errors
 from crm.api.errors import ApiError
-from crm.editing.review import plan
+from crm.editing.review import leaving, plan
 from crm.policy import inject
 from crm.verbs import data_loss, lifecycle, losses, quorum, safeguards
 from crm.verbs.documents import DocumentTarget
@@ -53,7 +53,7 @@ def consequences(command: Command, cib: _Element, live: Target | None = None) ->
     try_on_paper(command, DocumentTarget(copy, check=False))
     safeguards.refuse(cib, copy, command.text.replace("crm ", "crm --force ", 1))
     found = plan.of(cib, copy)
-    warnings = tuple(filter(None, (_lost_quorum(command, cib, live), *losses.warnings(cib, copy))))
+    warnings = tuple(filter(None, (*_lost_by_fencing(command, cib, live), *losses.warnings(cib, copy))))
     if found is None:
         lost = data_loss.lost_by(cib, lambda target: try_on_paper(command, target))
         return Consequences(None, lost=lost, warnings=warnings)
@@ -63,13 +63,15 @@ def consequences(command: Command, cib: _Element, live: Target | None = None) ->
     return Consequences(found.steps, others, data_loss.of(cib, found.steps), warnings)
 
 
-def _lost_quorum(command: Command, cib: _Element, live: Target | None) -> str:
-    """Return a warning if the cluster loses its quorum because a node is fenced, else an empty text."""
-    if live is None or not command.form.words.startswith("node fence"):
-        return ""
-    with suppress(ApiError):  # A user may fence nodes without the right to see the votes.
-        return quorum.lost_without(quorum.messaging(live, "quorum"), cib, command.arguments)
-    return ""
+def _lost_by_fencing(command: Command, cib: _Element, live: Target | None) -> Iterator[str]:
+    """Yield what the fencing of a node costs beside its plan: the quorum, unwatched services, the fencing of others."""
+    if not command.form.words.startswith("node fence"):
+        return
+    if live is not None:
+        with suppress(ApiError):  # A user may fence nodes without the right to see the votes.
+            yield quorum.lost_without(quorum.messaging(live, "quorum"), cib, command.arguments)
+    yield leaving.left_alone(cib, command.arguments, power=True)
+    yield leaving.lost_fencing(cib, command.arguments)
 
 
 def try_on_paper(command: Command, target: Target) -> None:

@@ -49,7 +49,7 @@ def refuse_fencing(live: Target, node: str) -> list[ErrorItem]:
     """Raise ApiError (unsafe) if the cluster needs this node for its quorum, or for a service."""
     from crm.editing.review import leaving
 
-    raise_for([leaving.cost(live, [node])])
+    raise_for([leaving.cost(live, [node], power=True)])
     return []
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any
+from typing import Annotated, Any, Final
 
 import typer
 
@@ -15,6 +15,7 @@ from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
 from crm.verbs.nodes import check_left_nothing
 
+MOVES: Final = "What runs there moves to other nodes."
 Force = Annotated[bool, typer.Option("--force", "-F", help="Do not ask before the node's services move.")]
 Absent = Annotated[
     list[str] | None,
@@ -80,7 +81,9 @@ def remove(
     _check_absent(shell, node, absent)
     _check_change(shell, operation="remove", name=node, force=bool(absent))
     check_left_nothing(shell.session.query_cib(), node)
-    if not shell.sure(f"Remove {node} from the cluster? {_what_leaves(shell, node)}".rstrip(), force):
+    lost = _cost(shell, node)
+    leaves = (lost or MOVES) if _is_member(shell, node) else ""
+    if not shell.sure(f"Remove {node} from the cluster? {leaves}".rstrip(), force, cost=lost):
         return
     with advising(shell, f"to complete it:  {program()} cluster remove {node}{_options(absent)}"):
         answer = _change_nodes(shell, operation="remove", name=node, force=bool(absent))
@@ -114,8 +117,9 @@ def rename(
     _check_other(shell, node, "rename")
     _check_absent(shell, node, absent)
     _check_change(shell, operation="rename", name=node, new_name=name, force=bool(absent))
-    leaves = _what_leaves(shell, node)
-    if not shell.sure(f"Rename {node}?{f' It leaves the cluster for that. {leaves}' if leaves else ''}", force):
+    lost = _cost(shell, node)
+    leaves = f" It leaves the cluster for that. {lost or MOVES}" if _is_member(shell, node) else ""
+    if not shell.sure(f"Rename {node}?{leaves}", force, cost=lost):
         return
     able = {each["id"]: each["check"] for each in shell.live.call_patiently("fencing.devices", target=node)["devices"]}
     with advising(shell, f"to complete it:  {program()} cluster rename {node} {name}{_options(absent)}"):
@@ -137,14 +141,15 @@ def rename(
         shell.say(f"if its own vigil.toml has the old name, first:  {program()} cluster invite {name}")
 
 
-def _what_leaves(shell: Shell, node: str) -> str:
-    """Return what happens to the services of a node that has to leave. Empty if it is not a member."""
+def _cost(shell: Shell, node: str) -> str:
+    """Return what the cluster loses while a node is away. Empty if nothing, or if it is not a member."""
     from crm.editing.review import leaving
 
     if not _is_member(shell, node):
         return ""
-    lost = leaving.lost_services(shell.session.query_cib(), [node])
-    return lost or "What runs there moves to other nodes."
+    cib = shell.session.query_cib()
+    found = (leaving.lost_services(cib, [node]), leaving.left_alone(cib, [node]), leaving.lost_fencing(cib, [node]))
+    return " ".join(filter(None, found))
 
 
 def _is_member(shell: Shell, node: str) -> bool:

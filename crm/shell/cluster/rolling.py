@@ -3,9 +3,9 @@
 For each node:
 
     check     all nodes are online, nothing has failed, and the others keep the quorum and every service without this node
-    standby   its services move; it stays a member and keeps its vote
+    standby   its services move, and none fails; it stays a member and keeps its vote
     command   runs there, by ssh (on this node directly); or the node reboots, and the update waits for it
-    online    the standby ends, and the cluster is idle again
+    online    the update's standby ends, and the cluster is idle again
 
 The first problem ends the update and leaves the node in its current state. The progress is written to a file before each
 step, so `--resume` continues wherever the update ended. A node is done only if its command has ended without an error.
@@ -89,7 +89,7 @@ def update(
     if not resume and (strangers := everywhere.failures(others, "true")):
         texts = tuple(f"{node}: {why}" for node, why in strangers.items())
         raise ShellError("the update needs ssh to these nodes, without a password; no node was touched", texts)
-    worker = Worker(shell, loaded.node.name, hosts, timeout_s)
+    worker = Worker(shell, loaded.node.name, hosts, timeout_s, reboots=progress.reboot)
     if resume:
         progress = resumed(progress, worker)
     try:
@@ -134,7 +134,10 @@ def write_progress(place: Path, progress: Progress) -> None:
 class Worker:
     """Carries out the steps of an update on the live cluster. Each ShellError says in which state the node is."""
 
-    def __init__(self, shell: Shell, here: str, hosts: dict[str, Host], timeout_s: int) -> None:
+    def __init__(
+        self, shell: Shell, here: str, hosts: dict[str, Host], timeout_s: int, *, reboots: bool = False
+    ) -> None:
+        self._reboots = reboots
         self._shell = shell
         self._here = here
         self._hosts = hosts
@@ -146,8 +149,10 @@ class Worker:
         session = self._shell.live
         if troubles := problems(session):
             raise ShellError(f"{node} was not touched", troubles)
-        if lost := leaving.cost(session, [node]):
+        if lost := leaving.cost(session, [node], power=self._reboots):
             raise ShellError(f"{node} was not touched: {lost}")
+        if staying := leaving.left_alone(session.query_cib(), [node]):
+            self._shell.warn(staying)
         self._shell.say(f"{node}: moving its services away")
 
     def leave(self, node: str) -> None:
@@ -156,6 +161,12 @@ class Worker:
         self._until(lambda: states(self._shell.live).get(node) == "online", f"{node} is not online")
         nodes.standby(self._shell.live.target, node, "reboot")
         wait_idle(self._shell.live, self._timeout_s * 1000)
+        if troubles := problems(self._shell.live):  # Only a start shows whether another node can run a service.
+            raise ShellError(
+                f"the cluster is not well without {node}, which stays on standby. To let it run services again:  "
+                f"{program()} node online {node}. After a repair, go on:  {program()} cluster update --resume",
+                troubles,
+            )
 
     def run(self, node: str, command: str) -> None:
         self._shell.say(f"{node}: {command}")
@@ -185,7 +196,7 @@ class Worker:
         from crm.verbs import nodes
 
         self._until(lambda: states(self._shell.live).get(node) == "online", f"{node} is not online")
-        nodes.online(self._shell.live.target, node)
+        nodes.unset_until_restart(self._shell.live.target, node, "standby")  # A permanent standby is not the update's.
         wait_idle(self._shell.live, self._timeout_s * 1000)
         if troubles := problems(self._shell.live):
             raise ShellError(

@@ -73,6 +73,8 @@ def test(
     force: Annotated[bool, typer.Option("--force", "-F", help="Do not ask.")] = False,
 ) -> None:
     """Really fence a node, and measure each step: confirmation, recovery of its resources, and the node's return."""
+    from crm.editing.review import leaving
+
     shell = shell_of(context)
     if action not in ("reboot", "off"):
         raise ShellError(f"{action!r} is not what a test does; expected reboot or off")
@@ -80,7 +82,9 @@ def test(
         raise ShellError("a test cannot be previewed: it is what really happens")
     running = verbs.affected(_live(shell), node)
     what = f"It runs {', '.join(running)}, which will be interrupted." if running else "It runs nothing."
-    if not shell.sure(f"{node} will lose its power without any warning ({action}). {what} Do it?", force):
+    lost = leaving.cost(_live(shell), [node], power=True)
+    question = (f"{node} will lose its power without any warning ({action}).", what, lost, "Do it?")
+    if not shell.sure(" ".join(filter(None, question)), force, cost=lost):
         return
     good = True
     with Client(shell.run_dir, timeout_s=None) as patient:

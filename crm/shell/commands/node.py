@@ -161,24 +161,18 @@ def fence(
     force: Force = False,
 ) -> None:
     """Fence a node with its fencing device (reboot, off or on), and wait for the confirmation."""
+    from crm.editing.review import leaving
+
     shell = shell_of(context)
     if action not in ("reboot", "off", "on"):
         raise ShellError(f"{action!r} is no fencing action; expected reboot, off or on")
     name = _name(shell, node)
     session = shell.live
-    lost = "" if action == "on" else _lost_without(shell, name)
-    if not shell.sure(f"Fence {name} ({action})? What runs there dies.{lost}", force):
+    lost = "" if action == "on" else leaving.cost(session, [name], power=True)
+    if not shell.sure(f"Fence {name} ({action})? What runs there dies. {lost}".rstrip(), force, cost=lost):
         return
     session.call_patiently("node.fence", node=name, action=action)
     shell.say(f"{name}: {action} confirmed")
-
-
-def _lost_without(shell: Shell, name: str) -> str:
-    """Return a sentence about what the cluster loses without this node, with a space before it. Empty if nothing."""
-    from crm.editing.review import leaving
-
-    lost = leaving.cost(shell.live, [name])
-    return f" {lost}" if lost else ""
 
 
 @app.command()
