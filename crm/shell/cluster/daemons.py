@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
+import signal
 import subprocess
 import sys
 import time
@@ -30,7 +32,8 @@ def bring_up(shell: Shell, config: str) -> None:
 
     if problems := usable.problems(load(config)):
         raise ShellError("the daemons of this node cannot start", tuple(problems))
-    session = LiveSession(run_dir_of(shell, config))
+    run_dir = run_dir_of(shell, config)
+    session = LiveSession(run_dir)
     process = None
     if service.serves(config):
         log, words = f"journalctl -u {service.NAME}", service.last_words
@@ -39,7 +42,7 @@ def bring_up(shell: Shell, config: str) -> None:
         log, process = _start_process(config)
         words = partial(_last_words, log)
     deadline = time.monotonic() + START_LIMIT_S
-    while not answers(session):
+    while not answers(session) or lack_vigild(run_dir):
         state = service.state() if process is None else ""
         if state == "inactive":
             service.start()  # systemd may have counted the previous process as running. It has ended since.
@@ -113,14 +116,37 @@ def is_leaving(session: LiveSession) -> bool:
 
 def running_processes(run_dir: str | None) -> list[int]:
     """Return the process ids of this node's vigild and its children. They end shortly after the socket is closed."""
-    found = []
+    return list(_processes(run_dir).values())
+
+
+def lack_vigild(run_dir: str | None) -> bool:
+    """Return whether this node's daemons have outlived their vigild.
+
+    Nobody restarts them then. systemd takes the service for stopped, so a shutdown kills them, and the node is fenced.
+    """
+    found = _processes(run_dir)
+    return bool(found) and "vigild" not in found
+
+
+def end_without_vigild(run_dir: str | None) -> None:
+    """Do what vigild would do when the crm has left the cluster: end messaging after it."""
+    found = _processes(run_dir)
+    if "vigild" in found or "messaging" not in found:
+        return
+    await_end([found["crm"]] if "crm" in found else [])
+    with contextlib.suppress(ProcessLookupError):
+        os.kill(found["messaging"], signal.SIGTERM)
+
+
+def _processes(run_dir: str | None) -> dict[str, int]:
+    found = {}
     for name in ("vigild", "messaging", "crm"):
         try:
             number = int((Path(socket_path(run_dir)).parent / f"{name}.pid").read_text("ascii").split()[0])
         except (OSError, ValueError, IndexError):
             continue
         if _runs(number):
-            found.append(number)
+            found[name] = number
     return found
 
 

@@ -3,14 +3,18 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Annotated, Any
+from typing import Annotated, Any, Final
 
 import typer
 
 from crm.api.client import socket_path
-from crm.shell.cluster.daemons import answers, load
-from crm.shell.cluster.level import CONFIG, MARKS, ConfigPath, app
+from crm.api.errors import ApiError
+from crm.shell.cluster.daemons import answers, lack_vigild, load
+from crm.shell.cluster.level import CONFIG, MARKS, ConfigPath, app, program
 from crm.shell.shell import Shell, shell_of
+
+_IN_THE_STATUS: Final = frozenset(("disabled", "no-devices", "not-running"))
+"""Findings of `crm fencing check` that the status judges itself."""
 
 
 @app.command()
@@ -68,7 +72,11 @@ def health(context: typer.Context) -> None:
     offline += [name for name in _listed(shell) if name not in known]
     errors = [notice.text for notice in shown_notices(current) if notice.level is not Level.NOTICE]
     down = [daemon.name for daemon in current.daemons if not daemon.running]
+    if current.dc and not (down or shell.host):  # The check needs the agents of a node.
+        errors += _fencing_errors(shell, {name for notice in current.notices for name in notice.about})
     silent = silent_links(shell.live.call("messaging.query", name="links")) if not down else []
+    if not shell.host and lack_vigild(shell.run_dir):
+        down.append(f"vigild, so a shutdown would get this node fenced. Start it:  {program()} cluster start")
     points: list[tuple[str, bool, str]] = [
         ("daemons of this node", not down, f"not running: {', '.join(down)}"),
         ("links", not silent, "; ".join(silent)),
@@ -85,6 +93,24 @@ def health(context: typer.Context) -> None:
         shell.say(f"{'good' if good else 'BAD '}  {title}{'' if good else ': ' + text}", MARKS)
     if not all(good for _, good, _ in points):
         raise typer.Exit(1)
+
+
+def _fencing_errors(shell: Shell, named: set[str]) -> list[str]:
+    """Return the errors of `crm fencing check` that the status does not have, because only agents and devices know them.
+
+    `named`: the nodes that notices of the status are about.
+    """
+    from crm.verbs import fencing
+
+    try:
+        findings = fencing.check(shell.live.target).findings
+    except ApiError:
+        return []  # A user may see the status without the right to ask devices.
+    return [
+        f"Fencing: {each.text}."
+        for each in findings
+        if each.severity == "error" and each.code not in _IN_THE_STATUS and each.subject not in named
+    ]
 
 
 @app.command()

@@ -15,7 +15,9 @@ from crm.shell.cluster.daemons import (
     await_answer,
     await_end,
     bring_up,
+    end_without_vigild,
     is_leaving,
+    lack_vigild,
     load,
     run_dir_of,
     running_processes,
@@ -47,9 +49,11 @@ def start(
     session = LiveSession(run_dir_of(shell, config))
     processes = running_processes(run_dir_of(shell, config))
     if await_answer(session, processes) and not is_leaving(session):
-        shell.say("the daemons of this node are running already")
-        return
-    await_end(processes)
+        if not lack_vigild(run_dir_of(shell, config)):
+            shell.say("the daemons of this node are running already")
+            return
+    else:
+        await_end(processes)
     if config == CONFIG and not service.why_not() and not service.is_known():
         service.register()
     bring_up(shell, config)
@@ -85,7 +89,7 @@ def restart(
         raise ShellError("this node could not start again, so it goes on", tuple(problems))
     shell = shell_of(context)
     alone = cost_of_starting_alone(shell)
-    if alone and not shell.sure(f"{alone} Restart all the same?", force):
+    if alone and not shell.sure(f"{alone} Restart all the same?", force, cost=alone):
         return
     with enduring(shell):
         if leave(shell, force=force):
@@ -147,7 +151,7 @@ def leave(shell: Shell, *, force: bool = False) -> bool:
     if not is_leaving(session):  # Otherwise an earlier command has asked, and was interrupted.
         name = _tell_what_leaves(shell, session)
         lost = leaving.cost(session, [name])
-        if lost and not shell.sure(f"{lost} Stop {name} all the same?", force):
+        if lost and not shell.sure(f"{lost} Stop {name} all the same?", force, cost=lost):
             return False
         session.call("shutdown")
     shell.warn("leaving: waiting for the resources of this node to move...")
@@ -159,15 +163,17 @@ def leave(shell: Shell, *, force: bool = False) -> bool:
                     f"this node has not left within {STOP_LIMIT_S:.0f} s; crm status says what it waits for"
                 )
             time.sleep(POLL_S * 4)
+        end_without_vigild(shell.run_dir)
         await_end(processes)
     shell.say("this node has left the cluster")
     return True
 
 
 def _tell_what_leaves(shell: Shell, session: LiveSession) -> str:
-    """Print which resources will move away from this node. Return the node's name."""
+    """Print which resources will move away from this node, and which will not. Return the node's name."""
     from copy import deepcopy
 
+    from crm.editing.review import leaving
     from crm.shell import changes
     from crm.verbs import nodes
     from crm.verbs.documents import DocumentTarget
@@ -178,6 +184,8 @@ def _tell_what_leaves(shell: Shell, session: LiveSession) -> str:
         left = deepcopy(cib)
         nodes.standby(DocumentTarget(left, check=False), name)
         changes.tell_consequences(shell, cib, left, ask=False)
+    if staying := leaving.left_alone(cib, [name]):
+        shell.warn(staying)
     return name
 
 

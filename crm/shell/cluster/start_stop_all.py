@@ -30,10 +30,14 @@ def stop(shell: Shell, *, force: bool) -> None:
 
     Raise ShellError if a service does not stop; then all nodes stay.
     """
+    from crm.editing.review import leaving
+
     session = shell.live
     about = session.call("status")
     members = [str(each["name"]) for each in (about.get("view") or {}).get("members", ())]
-    if not shell.sure(f"Stop all services, and the cluster on {', '.join(members)}?", force):
+    staying = leaving.left_alone(session.query_cib(), [str(each["name"]) for each in about["nodes"]])
+    question = f"Stop all {'other ' if staying else ''}services, and the cluster on {', '.join(members)}?"
+    if not shell.sure(f"{staying} {question}".lstrip(), force, cost=staying):
         return
     with advising(shell, f"to start the services again:  {program()} configure property {OPTION}=false"):
         attributes.put(session.target, attributes.option(OPTION), "true")
@@ -44,6 +48,7 @@ def stop(shell: Shell, *, force: bool) -> None:
     with advising(shell, f"the nodes go on leaving; to start them again:  {program()} cluster start --all"):
         processes = daemons.running_processes(shell.run_dir)
         session.call("shutdown", everywhere=True)
+        daemons.end_without_vigild(shell.run_dir)
         daemons.await_end(processes)
     shell.say(f"the cluster is stopped on {', '.join(members)}; to start it again:  {program()} cluster start --all")
 
@@ -69,6 +74,8 @@ def _active(shell: Shell) -> list[str]:
 def start(shell: Shell, config: str) -> None:
     """Start the daemons of all nodes (the others by ssh). Start the services when all nodes are online."""
     from crm.shell.cluster import everywhere
+    from crm.shell.status import show
+    from crm.verbs.status.headline import stopped_service
 
     others = everywhere.hosts(config, (), with_this=False)
     if not daemons.await_answer(shell.live, daemons.running_processes(daemons.run_dir_of(shell, config))):
@@ -87,7 +94,10 @@ def start(shell: Shell, config: str) -> None:
         time.sleep(POLL_S)
     attributes.delete(shell.live.target, attributes.option(OPTION))
     wait_idle(shell.live, int(LIMIT_S * 1000))
-    shell.say("all nodes are online, and the services run")
+    if down := stopped_service(show.get(shell.session)):
+        shell.say(f"all nodes are online. {down.text}\n{down.hint}")
+    else:
+        shell.say("all nodes are online, and the services run")
 
 
 def _online(shell: Shell) -> set[str]:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import signal
 import subprocess
 import sys
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -49,3 +51,16 @@ def test_daemons_that_hang_are_reported_with_the_command_that_ends_them(
     monkeypatch.setattr(daemons, "START_LIMIT_S", 0)
     with pytest.raises(ShellError, match="systemctl stop vigild"):
         daemons.await_answer(LiveSession(None), [process.pid])
+
+
+def test_daemons_that_have_outlived_vigild_are_noticed_and_ended(
+    process: subprocess.Popen[bytes], tmp_path: Path
+) -> None:
+    assert not daemons.lack_vigild(str(tmp_path))
+    for name in ("vigild", "messaging"):
+        (tmp_path / f"{name}.pid").write_text(f"{process.pid} 1\n", encoding="ascii")
+    assert not daemons.lack_vigild(str(tmp_path))
+    (tmp_path / "vigild.pid").unlink()
+    assert daemons.lack_vigild(str(tmp_path))
+    daemons.end_without_vigild(str(tmp_path))
+    assert process.wait() == -signal.SIGTERM
