@@ -273,7 +273,7 @@ def test_a_subscriber_that_does_not_read_is_dropped_with_the_reason(tmp_path: Pa
 
 
 def test_a_slow_subscriber_that_never_reads_again_is_cut(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(server_module, "SLOW_GRACE_S", 0.05)
+    monkeypatch.setattr("crm.api.connection.SLOW_GRACE_S", 0.05)
 
     async def body(server: ApiServer, hub: Hub) -> None:
         with socket.socket(socket.AF_UNIX) as silent:

@@ -1,0 +1,50 @@
+"""Finds out which user is at the other end of a Unix socket, and which groups the user has."""
+
+from __future__ import annotations
+
+import asyncio
+import grp
+import os
+import pwd
+import socket
+import struct
+
+from crm.api.calls import (
+    Peer,
+)
+
+_CREDENTIALS = struct.Struct("3i")
+_GROUP = struct.Struct("I")
+_SO_PEERGROUPS = 59  # of <asm-generic/socket.h>; the socket module does not name it
+_MAX_GROUPS = 1024
+
+
+def peer_of(writer: asyncio.StreamWriter) -> Peer:
+    connection: socket.socket = writer.get_extra_info("socket")
+    pid, uid, gid = _CREDENTIALS.unpack(connection.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, _CREDENTIALS.size))
+    return Peer(pid, uid, gid, _groups(connection))
+
+
+def _groups(connection: socket.socket) -> tuple[int, ...]:
+    """Return the groups that the kernel reports; none if it cannot. The user database has them in that case."""
+    try:
+        data = connection.getsockopt(socket.SOL_SOCKET, _SO_PEERGROUPS, _MAX_GROUPS * _GROUP.size)
+    except OSError:
+        return ()
+    return tuple(number for (number,) in _GROUP.iter_unpack(data))
+
+
+def groups_of_user(who: int | str) -> tuple[int, ...]:
+    """Return the groups of a user, given by number or name; none when this machine does not know the user."""
+    try:
+        user = pwd.getpwnam(who) if isinstance(who, str) else pwd.getpwuid(who)
+        return tuple(os.getgrouplist(user.pw_name, user.pw_gid))
+    except (KeyError, OSError, ValueError):
+        return ()
+
+
+def group_name(number: int) -> str:
+    try:
+        return grp.getgrgid(number).gr_name
+    except KeyError:
+        return str(number)
