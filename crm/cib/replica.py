@@ -5,7 +5,7 @@ of the view, to the same document and with the same result (`crm.cib.operations`
 member writes the document to disk, and then confirms this to the member that has requested the change (`Durable`). That
 member answers its client when every member of its present view has confirmed. It does not wait for members that have
 left. New members must first have written the agreed document. Changes of the status are not written, because each
-member reports its own status again when it joins.
+member reports its own status again when it joins. `crm.cib.own_requests` decides when a client gets its answer.
 
 *Batches*: the daemon passes on everything that has arrived, and then calls `flush()`. This writes one document and
 sends one message to each requesting member, however many changes there were. While a write is in progress, the next
@@ -35,7 +35,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import Any, Final
 
 from lxml import etree
@@ -43,140 +43,47 @@ from lxml import etree
 from crm.cib import wire, xml
 from crm.cib.editor import IdIndex
 from crm.cib.lineage import Lineage, Standing
-from crm.cib.operations import Applied, Check, Operation, Refusal, apply
-from crm.cib.report import ReportItem, Severity
+from crm.cib.operations import Check, Operation, Refusal, apply
+from crm.cib.own_requests import MAX_PENDING, OwnRequests
+from crm.cib.replica_effects import (
+    Changed,
+    Effect,
+    GroupView,
+    KeepAside,
+    Multicast,
+    Notice,
+    Persist,
+    Reply,
+    Send,
+    Withdraw,
+)
 from crm.cib.verify import check_changes
 from crm.cib.wire import Change, CibMessageError, Differs, Durable, Mark, Unsaved
-from crm.cib.xml import Version
-from crm.cib.xml import configuration_bytes as configuration_bytes
+from crm.cib.xml import Version, configuration_bytes
 
-MAX_PENDING: Final = 10_000
-"""Maximum number of unfinished changes requested by this member's clients."""
+__all__ = (
+    "CibReplica",
+    "Changed",
+    "Effect",
+    "GroupView",
+    "KeepAside",
+    "Multicast",
+    "Notice",
+    "Persist",
+    "Reply",
+    "Send",
+    "Withdraw",
+    "configuration_bytes",
+    "durable_bytes",
+)
+
 MAX_WAITING: Final = 50_000
 """Maximum number of delivered changes that wait until the view is synchronised. With more, the member leaves."""
-MAX_ATTEMPTS: Final = 5
-"""Maximum number of times a change is multicast. It is sent again if the view ends before the change is delivered."""
-
-PROVISIONAL: Final = ReportItem(
-    Severity.WARNING,
-    "no-quorum",
-    "configuration",
-    "this side of the cluster has no quorum. If the other side changes the configuration, too, its changes count, and "
-    "this one goes to a file that crm status names",
-)
-"""Warning to a client whose change may be lost although every member of this view has it on its disk."""
-
 _LINEAGE = "lineage "
 
 
-# Effects
-
-
-@dataclass(frozen=True, slots=True)
-class Multicast:
-    """Send a request to all members in total order. If messaging cannot deliver it, call `on_undelivered(request)`."""
-
-    payload: bytes
-    request: int
-
-
-@dataclass(frozen=True, slots=True)
-class Send:
-    node: int
-    payload: bytes
-
-
-@dataclass(frozen=True, slots=True)
-class Persist:
-    """Write `document` (canonical, without status) to stable storage, then call `on_persisted(ticket)`. One at a time."""
-
-    ticket: int
-    document: bytes
-    version: Version
-    digest: str
-    lineage: str
-
-
-@dataclass(frozen=True, slots=True)
-class Reply:
-    """The answer to a request. `error` is empty after a success. `version` is the new one, and `items` has warnings."""
-
-    request: int
-    version: Version
-    error: str = ""
-    message: str = ""
-    items: tuple[ReportItem, ...] = ()
-
-
-@dataclass(frozen=True, slots=True)
-class Changed:
-    """Reports a change of the document. `sections` as in `Applied`. `everything`: another document has replaced it."""
-
-    version: Version
-    sections: frozenset[str]
-    origin: int
-    automatic: bool = False
-    everything: bool = False
-
-    @property
-    def configuration(self) -> bool:
-        return self.everything or bool(self.sections - {xml.STATUS, "cib"})
-
-
-@dataclass(frozen=True, slots=True)
-class KeepAside:
-    """Store a rejected configuration under this name, and log the reason."""
-
-    name: str
-    document: bytes
-    why: str
-
-
-@dataclass(frozen=True, slots=True)
-class Withdraw:
-    """Leave the group, and join again to be synchronised: this member's copy is not usable."""
-
-    reason: str
-
-
-@dataclass(frozen=True, slots=True)
-class Notice:
-    """An unexpected event that did no harm, for the log and the counters."""
-
-    code: str
-    message: str
-
-
-Effect = Multicast | Send | Persist | Reply | Changed | KeepAside | Withdraw | Notice
-
 ApplyUpdates = Callable[[etree._Element, Iterable[Any]], Sequence[Any]]
 """A function that applies status updates to a document in place, and returns those that changed something."""
-
-
-@dataclass(frozen=True, slots=True)
-class GroupView:
-    """The facts about a view that the replica needs. `gone`: members that left or were lost, even if they are back."""
-
-    sequence: int
-    leader: int
-    group: frozenset[int]
-    quorate: bool
-    gone: frozenset[int] = frozenset()
-
-
-@dataclass(slots=True)
-class _Pending:
-    """A request of a client of this member, from its multicast to its reply."""
-
-    request: int
-    operation: Operation
-    automatic: bool
-    attempts: int = 1
-    mark: Mark | None = None
-    version: Version = field(default_factory=Version)
-    warnings: tuple[ReportItem, ...] = ()
-    durable: set[int] = field(default_factory=set)
-    """Members that have the change on disk."""
 
 
 @dataclass(slots=True)
@@ -207,7 +114,7 @@ class CibReplica:
         apply_updates: ApplyUpdates | None = None,
     ) -> None:
         self._me = me
-        self._session = session
+        self._requests = OwnRequests(me, session)
         self._document = document
         self._ids = IdIndex(document)
         self._check = check
@@ -215,9 +122,6 @@ class CibReplica:
         self._view: GroupView | None = None
         self._synchronised = False
         self._waiting: deque[tuple[Mark, int, Change]] = deque()
-        self._pending: dict[int, _Pending] = {}
-        self._next_number = 0
-        self._numbers: dict[int, int] = {}
         self._lineage = Lineage() if lineage is None else lineage
         self._dirty = False
         self._mark: Mark | None = None
@@ -225,16 +129,10 @@ class CibReplica:
         self._writing: _Writing | None = None
         self._tickets = 0
         self._written: Durable | None = None
-        self._durable: dict[int, Mark] = {}
-        """For each member, the last change of this view that it has on disk. Reports can arrive before this member has
-        applied the change itself.
-        """
         self._disk_refuses = ""
         """Reason why the last write failed. Nothing is written until `disk_again`."""
         self._taken = False
         """True while the disk lacks a configuration that this member took over from another one."""
-        self._unsaved: dict[int, Unsaved] = {}
-        """Members whose disks refuse the changes of this view."""
         self._digest: str | None = None
 
     # State
@@ -254,13 +152,22 @@ class CibReplica:
         return self._synchronised
 
     @property
+    def dirty(self) -> bool:
+        """Whether the document has changes for which no write has begun."""
+        return self._dirty
+
+    @property
+    def view(self) -> GroupView | None:
+        return self._view
+
+    @property
     def pending(self) -> int:
-        return len(self._pending)
+        return len(self._requests)
 
     @property
     def unsaved(self) -> tuple[str, ...]:
         """For each member that cannot save the configuration: its name and the error."""
-        return tuple(self._unsaved[node].reason for node in sorted(self._unsaved))
+        return tuple(message.reason for _, message in sorted(self._requests.unsaved.items()))
 
     @property
     def lineage(self) -> Lineage:
@@ -288,21 +195,13 @@ class CibReplica:
         """
         if self._view is None:
             return [self._refusal(request, "unavailable", "this node is not part of a cluster yet")]
-        if len(self._pending) >= MAX_PENDING:
+        if len(self._requests) >= MAX_PENDING:
             return [self._refusal(request, "unavailable", f"more than {MAX_PENDING} changes are under way")]
-        if request in self._numbers:
-            raise ValueError(f"request {request} is under way already")
-        self._next_number += 1
-        self._numbers[request] = self._next_number
-        self._pending[self._next_number] = _Pending(request, operation, automatic)
-        return [self._multicast(self._next_number)]
+        return [self._requests.add(request, operation, automatic=automatic)]
 
     def on_undelivered(self, request: int) -> list[Effect]:
         """Send a request again, a few times, because its view ended before it was delivered."""
-        number = self._numbers.get(request)
-        if number is None:
-            return []
-        return self._again(number)
+        return self._requests.on_undelivered(request)
 
     # What messaging delivers
 
@@ -310,16 +209,10 @@ class CibReplica:
         """Begin a new view. Delivered changes wait until `synchronised()`."""
         self._view = view
         self._synchronised = False
-        self._durable.clear()
-        self._unsaved.clear()
-        dropped = [change.number for _, sender, change in self._waiting if self._mine(sender, change)]
+        self._requests.on_view(view)
+        dropped = [change.number for _, sender, change in self._waiting if self._requests.has(sender, change)]
         self._waiting.clear()
-        effects: list[Effect] = []
-        for number in dropped:
-            effects += self._again(number)
-        for number in self._applied_numbers():
-            self._pending[number].durable &= (view.group - view.gone) | {self._me}
-        return effects
+        return [effect for number in dropped for effect in self._requests.again(number)]
 
     def synchronised(self) -> list[Effect]:
         """Begin to accept changes, since all members now have the same document.
@@ -329,12 +222,11 @@ class CibReplica:
         if self._view is None:
             raise ValueError("synchronised without a view")
         self._synchronised = True
+        self._requests.group = self._view.group
         if self._view.quorate and self._lineage.provisional:
             self._lineage = self._lineage.confirmed((self._view.sequence, self._view.leader))
             self._dirty = True
-        effects = self._announce()
-        for number in self._applied_numbers():
-            effects += self._settle(number)
+        effects = self._announce() + self._requests.settle_all()
         while self._waiting:
             effects += self._execute(*self._waiting.popleft())
         return effects
@@ -356,7 +248,7 @@ class CibReplica:
         # Send no digest, because the document was written in an earlier view, perhaps in another partition.
         payload = wire.encode(Durable(mark, self.version, ""))
         told: list[Effect] = [Send(node, payload) for node in sorted(view.group - {self._me})]
-        return told + self._acknowledged(self._me, mark)
+        return told + self._requests.acknowledged(self._me, mark)
 
     def on_delivered(self, sequence: int, sender: int, payload: bytes) -> list[Effect]:
         """Handle a multicast of the current view."""
@@ -384,9 +276,9 @@ class CibReplica:
             return [Notice("cib-message", f"from node {sender}: {error}")]
         match message:
             case Durable():
-                return self._compare(sender, message) + self._acknowledged(sender, message.mark)
+                return self._compare(sender, message) + self._requests.acknowledged(sender, message.mark)
             case Unsaved():
-                return self._refused_by_disk(sender, message)
+                return self._requests.refused_by_disk(sender, message)
             case Differs(version, digest):
                 if self._written_here() and self._written is not None and self._written.version == version:
                     return [Withdraw(f"this copy of the CIB, version {version}, differs from that of node {sender}")]
@@ -428,7 +320,7 @@ class CibReplica:
                 short = xml.digest(mine)[:8]
                 effects.append(KeepAside(f"cib-{self.version}-{short}.xml", durable_bytes(self._document), reason))
             text = f"not applied: the cluster has taken another configuration, version {xml.version(new)}, meanwhile"
-            effects += [self._end(number, "not-applied", text) for number in self._applied_numbers()]
+            effects += self._requests.end_applied("not-applied", text)
             self._lineage = Lineage()
             self._taken = True
         if lineage is not None:
@@ -468,7 +360,7 @@ class CibReplica:
             self._written = Durable(writing.mark, writing.version, writing.digest)
             payload = wire.encode(self._written)
             effects += [Send(node, payload) for node in sorted(writing.askers - {self._me}) if self._in_group(node)]
-            effects += self._acknowledged(self._me, writing.mark)
+            effects += self._requests.acknowledged(self._me, writing.mark)
         return effects + self.flush()
 
     def on_persist_failed(self, ticket: int, reason: str) -> list[Effect]:
@@ -501,33 +393,15 @@ class CibReplica:
 
     # Parts
 
-    def _mine(self, sender: int, change: Change) -> bool:
-        return sender == self._me and change.session == self._session
-
     def _in_group(self, node: int) -> bool:
         return self._view is not None and node in self._view.group
-
-    def _multicast(self, number: int) -> Multicast:
-        pending = self._pending[number]
-        change = Change(self._session, number, pending.operation, pending.automatic)
-        return Multicast(wire.encode(change), pending.request)
-
-    def _again(self, number: int) -> list[Effect]:
-        pending = self._pending.get(number)
-        if pending is None:
-            return []
-        if pending.attempts >= MAX_ATTEMPTS:
-            text = f"not applied: the membership changed {pending.attempts} times while the change was under way"
-            return [self._end(number, "not-applied", text)]
-        pending.attempts += 1
-        return [self._multicast(number)]
 
     def _execute(self, mark: Mark, sender: int, change: Change) -> list[Effect]:
         """Apply a delivered change to the document."""
         result = apply(self._document, change.operation, ids=self._ids, check=self._check)
-        mine = self._mine(sender, change) and change.number in self._pending
+        mine = self._requests.has(sender, change)
         if isinstance(result, Refusal):
-            return [self._end(change.number, str(result.code), result.message, result.items)] if mine else []
+            return [self._requests.end(change.number, str(result.code), result.message, result.items)] if mine else []
         effects: list[Effect] = []
         if result.sections or result.durable:
             self._digest = None
@@ -535,7 +409,7 @@ class CibReplica:
         if result.durable:
             self._note_durable(mark, sender, change.automatic)
         if mine:
-            effects += self._applied(change.number, mark, result)
+            effects += self._requests.applied(change.number, mark, result, provisional=self._lineage.provisional)
         return effects
 
     def _note_durable(self, mark: Mark, sender: int, automatic: bool) -> None:
@@ -545,68 +419,20 @@ class CibReplica:
         if self._view is not None and not automatic:
             self._lineage = self._lineage.recorded((self._view.sequence, self._view.leader), self._view.quorate)
 
-    def _applied(self, number: int, mark: Mark, result: Applied) -> list[Effect]:
-        pending = self._pending[number]
-        pending.version = result.version
-        pending.mark = mark
-        pending.warnings = result.warnings
-        if result.durable and self._lineage.provisional:
-            pending.warnings += (PROVISIONAL,)
-        pending.durable |= {node for node, known in self._durable.items() if mark <= known}
-        return self._settle(number) if result.durable else [self._end(number)]
-
-    def _applied_numbers(self) -> list[int]:
-        return [number for number, pending in self._pending.items() if pending.mark is not None]
-
     def _complain(self) -> list[Effect]:
         """Tell all members, once for each new change, that this member's disk refuses it."""
         if self._view is None or self._taken:
             return []
         if self._mark is None:
             self._mark = Mark(self._view.sequence, self._view.leader, 0)
-        known = self._unsaved.get(self._me)
+        known = self._requests.unsaved.get(self._me)
         if known is not None and known.mark == self._mark:
             return []
         self._askers |= self._view.group  # they get a message when the disk works again
         message = Unsaved(self._mark, self._disk_refuses)
         payload = wire.encode(message)
         told: list[Effect] = [Send(node, payload) for node in sorted(self._view.group - {self._me})]
-        return told + self._refused_by_disk(self._me, message)
-
-    def _refused_by_disk(self, node: int, message: Unsaved) -> list[Effect]:
-        """Note that a member cannot save the changes up to a mark, and answer the clients that wait for it."""
-        self._unsaved[node] = message
-        return [effect for number in self._applied_numbers() for effect in self._settle(number)]
-
-    def _settle(self, number: int) -> list[Effect]:
-        """Return the reply to a change that is on the disks of all members, or that some of them cannot save.
-
-        This member's disk counts even while its crm is outside the group. Between views there is no reply, because the
-        next view's configuration may lack the change.
-        """
-        if not self._synchronised or self._view is None:
-            return []
-        pending = self._pending[number]
-        missing = (self._view.group | {self._me}) - pending.durable
-        refusing = [self._unsaved[node] for node in sorted(missing & self._unsaved.keys())]
-        if len(refusing) < len(missing) or any(pending.mark is None or pending.mark > each.mark for each in refusing):
-            return []
-        if not refusing or pending.automatic:
-            return [self._end(number)]
-        reasons = " and ".join(each.reason for each in refusing)
-        return [self._end(number, "unsaved", f"the change is in effect, but {reasons}")]
-
-    def _acknowledged(self, node: int, mark: Mark) -> list[Effect]:
-        effects: list[Effect] = []
-        self._durable[node] = max(mark, self._durable.get(node, mark))
-        if node in self._unsaved and self._unsaved[node].mark <= mark:
-            del self._unsaved[node]
-        for number in self._applied_numbers():
-            pending = self._pending[number]
-            if pending.mark is not None and pending.mark <= mark and node not in pending.durable:
-                pending.durable.add(node)
-                effects += self._settle(number)
-        return effects
+        return told + self._requests.refused_by_disk(self._me, message)
 
     def _compare(self, sender: int, message: Durable) -> list[Effect]:
         """Report a member whose CIB has the same version as this one, but other content.
@@ -626,11 +452,6 @@ class CibReplica:
         if self._written is None or self._view is None:
             return False
         return _same_view(self._written.mark, Mark(self._view.sequence, self._view.leader, 0))
-
-    def _end(self, number: int, error: str = "", message: str = "", items: tuple[ReportItem, ...] = ()) -> Reply:
-        pending = self._pending.pop(number)
-        del self._numbers[pending.request]
-        return Reply(pending.request, pending.version, error, message, items if error else pending.warnings)
 
     def _refusal(self, request: int, error: str, message: str) -> Reply:
         return Reply(request, self.version, error, message)

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from crm.cib import xml
-from crm.cib.replica import PROVISIONAL
+from crm.cib.own_requests import PROVISIONAL
 from crm.policy.values import truthy
 from crm.verbs import protection, safeguards
 

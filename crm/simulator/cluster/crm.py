@@ -197,7 +197,7 @@ def _account(world: ClusterWorld, box: Box, node: Node, life: int) -> None:
         reported(given)
 
     def replying(answer: Reply) -> None:
-        world.watch.answering(box, node.cib.replica._view, answer)
+        world.watch.answering(box, node.cib.replica.view, answer)
         reply(answer)
 
     def answering(ticket: int, problem: str) -> None:

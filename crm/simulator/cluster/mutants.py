@@ -10,7 +10,8 @@ from dataclasses import replace
 from typing import Any, Final
 
 from crm.cib import xml
-from crm.cib.replica import CibReplica, KeepAside
+from crm.cib.own_requests import OwnRequests
+from crm.cib.replica import KeepAside
 from crm.controller import clearing, join_rules, membership, remote
 from crm.controller.core import Controller
 from crm.controller.dc import Coordinator
@@ -107,17 +108,17 @@ def _let_go_of_lost() -> tuple[Patch, ...]:
 
 
 def _acknowledge_before_write() -> tuple[Patch, ...]:
-    def hasty(self: CibReplica, number: int) -> list[Any]:
-        return [self._end(number)]
+    def hasty(self: OwnRequests, number: int) -> list[Any]:
+        return [self.end(number)]
 
-    return ((CibReplica, "_settle", hasty),)
+    return ((OwnRequests, "_settle", hasty),)
 
 
 def _acknowledge_own_disk() -> tuple[Patch, ...]:
-    def selfish(self: CibReplica, number: int) -> list[Any]:
-        return [self._end(number)] if self._me in self._pending[number].durable else []
+    def selfish(self: OwnRequests, number: int) -> list[Any]:
+        return [self.end(number)] if self._me in self._pending[number].durable else []
 
-    return ((CibReplica, "_settle", selfish),)
+    return ((OwnRequests, "_settle", selfish),)
 
 
 def _highest_version() -> tuple[Patch, ...]:

@@ -14,8 +14,8 @@ from lxml import etree
 from crm.cib import wire, xml
 from crm.cib.lineage import Lineage
 from crm.cib.operations import Kind, Operation
+from crm.cib.own_requests import MAX_ATTEMPTS
 from crm.cib.replica import (
-    MAX_ATTEMPTS,
     Changed,
     CibReplica,
     Effect,
@@ -633,7 +633,7 @@ class _World:
         while busy:
             busy = sum(self.step(me) for me in self.place) > 0
             for me in self.place:
-                if self.nodes[me].writing is not None or self.nodes[me].replica._dirty:
+                if self.nodes[me].writing is not None or self.nodes[me].replica.dirty:
                     self.write(me)
                     busy = True
 

@@ -1,0 +1,181 @@
+"""Follows the changes that this member's clients request, from the multicast to the reply. No I/O.
+
+A change of the status is answered when it is applied. A change of the configuration is answered when each member of the
+view has it on disk, or has reported that it cannot save it.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from typing import Final
+
+from crm.cib import wire
+from crm.cib.operations import Applied, Operation
+from crm.cib.replica_effects import (
+    Effect,
+    GroupView,
+    Multicast,
+    Reply,
+)
+from crm.cib.report import ReportItem, Severity
+from crm.cib.wire import Change, Mark, Unsaved
+from crm.cib.xml import Version
+
+MAX_PENDING: Final = 10_000
+"""Maximum number of unfinished changes requested by this member's clients."""
+MAX_ATTEMPTS: Final = 5
+"""Maximum number of times a change is multicast. It is sent again if the view ends before the change is delivered."""
+
+PROVISIONAL: Final = ReportItem(
+    Severity.WARNING,
+    "no-quorum",
+    "configuration",
+    "this side of the cluster has no quorum. If the other side changes the configuration, too, its changes count, and "
+    "this one goes to a file that crm status names",
+)
+"""Warning to a client whose change may be lost although every member of this view has it on its disk."""
+
+
+@dataclass(slots=True)
+class _Pending:
+    """A request of a client of this member, from its multicast to its reply."""
+
+    request: int
+    operation: Operation
+    automatic: bool
+    attempts: int = 1
+    mark: Mark | None = None
+    version: Version = field(default_factory=Version)
+    warnings: tuple[ReportItem, ...] = ()
+    durable: set[int] = field(default_factory=set)
+    """Members that have the change on disk."""
+
+
+class OwnRequests:
+    """The unanswered requests of this member's clients. Each has a number that is unique within `session`."""
+
+    def __init__(self, me: int, session: str) -> None:
+        self.group: frozenset[int] | None = None
+        """The members that have to store a change. None until the view is synchronised."""
+        self._me = me
+        self._session = session
+        self._pending: dict[int, _Pending] = {}
+        self._next_number = 0
+        self._numbers: dict[int, int] = {}
+        self._durable: dict[int, Mark] = {}
+        """For each member, the last change of this view that it has on disk. Reports can arrive before this member has
+        applied the change itself.
+        """
+        self.unsaved: dict[int, Unsaved] = {}
+        """Members whose disks refuse the changes of this view."""
+
+    def __len__(self) -> int:
+        return len(self._pending)
+
+    def has(self, sender: int, change: Change) -> bool:
+        """Return whether a delivered change belongs to one of these requests."""
+        return sender == self._me and change.session == self._session and change.number in self._pending
+
+    def add(self, request: int, operation: Operation, *, automatic: bool) -> Multicast:
+        """Store a request, and return its multicast. Raise ValueError if the request is stored already."""
+        if request in self._numbers:
+            raise ValueError(f"request {request} is under way already")
+        self._next_number += 1
+        self._numbers[request] = self._next_number
+        self._pending[self._next_number] = _Pending(request, operation, automatic)
+        return self._multicast(self._next_number)
+
+    def on_undelivered(self, request: int) -> list[Effect]:
+        """Send a request again that messaging could not deliver."""
+        number = self._numbers.get(request)
+        if number is None:
+            return []
+        return self.again(number)
+
+    def on_view(self, view: GroupView) -> None:
+        """Forget the reports of the previous view, and the confirmations of members that have left."""
+        self.group = None
+        self._durable.clear()
+        self.unsaved.clear()
+        for number in self._applied_numbers():
+            self._pending[number].durable &= (view.group - view.gone) | {self._me}
+
+    def _multicast(self, number: int) -> Multicast:
+        pending = self._pending[number]
+        change = Change(self._session, number, pending.operation, pending.automatic)
+        return Multicast(wire.encode(change), pending.request)
+
+    def again(self, number: int) -> list[Effect]:
+        """Send a request again. After `MAX_ATTEMPTS`, end it with an error."""
+        pending = self._pending.get(number)
+        if pending is None:
+            return []
+        if pending.attempts >= MAX_ATTEMPTS:
+            text = f"not applied: the membership changed {pending.attempts} times while the change was under way"
+            return [self.end(number, "not-applied", text)]
+        pending.attempts += 1
+        return [self._multicast(number)]
+
+    def applied(self, number: int, mark: Mark, result: Applied, *, provisional: bool) -> list[Effect]:
+        """Note that the change of a request is in effect. `provisional`: it was accepted without quorum."""
+        pending = self._pending[number]
+        pending.version = result.version
+        pending.mark = mark
+        pending.warnings = result.warnings
+        if result.durable and provisional:
+            pending.warnings += (PROVISIONAL,)
+        pending.durable |= {node for node, known in self._durable.items() if mark <= known}
+        return self._settle(number) if result.durable else [self.end(number)]
+
+    def _applied_numbers(self) -> list[int]:
+        return [number for number, pending in self._pending.items() if pending.mark is not None]
+
+    def settle_all(self) -> list[Effect]:
+        """Return the replies to all applied changes that wait for no further disk."""
+        return [effect for number in self._applied_numbers() for effect in self._settle(number)]
+
+    def refused_by_disk(self, node: int, message: Unsaved) -> list[Effect]:
+        """Note that a member cannot save the changes up to a mark, and answer the clients that wait for it."""
+        self.unsaved[node] = message
+        return self.settle_all()
+
+    def _settle(self, number: int) -> list[Effect]:
+        """Return the reply to a change that is on the disks of all members, or that some of them cannot save.
+
+        This member's disk counts even while its crm is outside the group. Between views there is no reply, because the
+        next view's configuration may lack the change.
+        """
+        if self.group is None:
+            return []
+        pending = self._pending[number]
+        missing = (self.group | {self._me}) - pending.durable
+        refusing = [self.unsaved[node] for node in sorted(missing & self.unsaved.keys())]
+        if len(refusing) < len(missing) or any(pending.mark is None or pending.mark > each.mark for each in refusing):
+            return []
+        if not refusing or pending.automatic:
+            return [self.end(number)]
+        reasons = " and ".join(each.reason for each in refusing)
+        return [self.end(number, "unsaved", f"the change is in effect, but {reasons}")]
+
+    def acknowledged(self, node: int, mark: Mark) -> list[Effect]:
+        """Note that a member has the changes up to a mark on disk, and answer the clients that wait for it."""
+        effects: list[Effect] = []
+        self._durable[node] = max(mark, self._durable.get(node, mark))
+        if node in self.unsaved and self.unsaved[node].mark <= mark:
+            del self.unsaved[node]
+        for number in self._applied_numbers():
+            pending = self._pending[number]
+            if pending.mark is not None and pending.mark <= mark and node not in pending.durable:
+                pending.durable.add(node)
+                effects += self._settle(number)
+        return effects
+
+    def end_applied(self, error: str, message: str) -> list[Reply]:
+        """End with an error all requests whose changes are applied and still wait for disks."""
+        return [self.end(number, error, message) for number in self._applied_numbers()]
+
+    def end(self, number: int, error: str = "", message: str = "", items: tuple[ReportItem, ...] = ()) -> Reply:
+        """Forget a request, and return its reply."""
+        pending = self._pending.pop(number)
+        del self._numbers[pending.request]
+        return Reply(pending.request, pending.version, error, message, items if error else pending.warnings)
