@@ -1,14 +1,14 @@
 """The fencer: makes sure that a node is off, and confirms this only after a device has confirmed it.
 
-Theory of operation. A request for a node becomes a `_Job`. Requests for the same node and action share one job, so that
+Theory of operation. A request for a node becomes a `Job`. Requests for the same node and action share one job, so that
 two decisions do not switch a node off twice. A job carries out the rounds of its plan (`fencing.plan`) in order until
 one succeeds. The node counts as fenced as soon as every step of the round has succeeded. Further steps, such as
 switching the node on again, follow later, and no request waits for them.
 
 A step is tried as often as its device permits, within its time limit. Any member that may use the device can run its
 agent. The best member is the one where the device's resource is running, since the device is reachable from there. The
-target itself never runs the agent, unless the agent's metadata require this. A device handles as many steps at a time
-as it permits (usually one), and others wait. Devices that have to be asked for their nodes are asked first, and their
+target itself never runs the agent, unless the agent's metadata require this. Steps wait while their device is busy
+(`fencing.jobs`). Devices that have to be asked for their nodes are asked first, and their
 lists are reused for a while.
 
 If no device succeeds, the node's own watchdog may be enough. A node that is cut off, and known to have an active
@@ -27,7 +27,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from dataclasses import replace
 from typing import Final
 
 from agents.stonith import SELF_FENCING
@@ -35,7 +35,8 @@ from agents.types import ExecStatus, Operation, OperationResult
 from fencing import sbd
 from fencing.devices import Device, HostCheck
 from fencing.history import HISTORY_LIMIT, History
-from fencing.plan import WATCHDOG, Round, Step, repeated, rounds_for
+from fencing.jobs import Call, DeviceCalls, Job
+from fencing.plan import WATCHDOG, Step, repeated, rounds_for
 from fencing.reach import LIST_VALID_MS, Reach, parse_list
 from fencing.topology import Level, levels_for
 from fencing.types import (
@@ -45,12 +46,9 @@ from fencing.types import (
     Effect,
     Event,
     FenceAction,
-    InvariantBroken,
     Outcome,
     Request,
-    RunDevice,
     SetTimer,
-    StopDevice,
 )
 
 __all__ = ("HISTORY_LIMIT", "LIST_VALID_MS", "WATCHDOG", "Fencer", "parse_list")
@@ -68,60 +66,6 @@ ENVIRONMENT: Final = {"PCMK_service": "pacemaker-fenced"}
 
 Without it, the library gives up after its own `power_timeout`.
 """
-
-
-@dataclass(slots=True)
-class _Job:
-    identity: int
-    target: str
-    action: FenceAction
-    reason: str
-    timeout_ms: int
-    delay_ms: int
-    chance: float
-    began: int
-    tokens: list[int]
-    client: str = ""
-    asked: bool = False
-    questions: int = 0
-    rounds: deque[Round] | None = None
-    current: Round | None = None
-    position: int = 0
-    tries: int = 0
-    step_deadline_ms: int = 0
-    delayed: bool = False
-    errors: list[str] = field(default_factory=list)
-    over: bool = False
-    answer: str = ""
-    watchdog: bool = False
-    resets_itself: bool = False
-    proofs: int = 0
-    """Number of answers still awaited about whether the target is really off."""
-    doubts: list[str] = field(default_factory=list)
-    by: list[str] = field(default_factory=list)
-    """Members on which the agents of this round ran."""
-    unfenced: bool = False
-    """Whether a request to unfence the target has begun since this round began."""
-
-
-@dataclass(frozen=True, slots=True)
-class _Call:
-    """An agent that is running or waiting.
-
-    `kind`: a step of a job (`step`), a question for a job (`ask`), a check at its end (`proof`), or a later step
-    (`after`). `on`: the member that runs it. For a question, `nth` is the number of members that were asked before,
-    `tries` the number of attempts on this one, and `until_ms` the end of the time for attempts.
-    """
-
-    device: str
-    kind: str
-    action: str
-    job: _Job | None
-    target: str | None
-    on: str
-    nth: int = 0
-    tries: int = 1
-    until_ms: int = 0
 
 
 class Fencer:
@@ -144,11 +88,8 @@ class Fencer:
         self._devices: dict[str, Device] = {}
         self._levels: tuple[Level, ...] = ()
         self._attributes: Mapping[str, Mapping[str, str]] = {}
-        self._jobs: dict[tuple[str, FenceAction], _Job] = {}
-        self._waiting: dict[str, deque[tuple[_Call, Operation, Device]]] = {}
-        self._busy: dict[str, int] = {}
-        self._calls: dict[int, _Call] = {}
-        self._last_call = 0
+        self._jobs: dict[tuple[str, FenceAction], Job] = {}
+        self._calls = DeviceCalls(self.hands)
         self._last_job = 0
         self._reach = Reach()
 
@@ -222,7 +163,7 @@ class Fencer:
             for other in self._jobs.values():
                 other.unfenced |= other.target == request.target
         self._last_job += 1
-        job = self._jobs[key] = _Job(
+        job = self._jobs[key] = Job(
             identity=self._last_job,
             target=request.target,
             action=request.action,
@@ -239,11 +180,7 @@ class Fencer:
 
     def on_result(self, call_id: int, result: OperationResult, now_ms: int, epoch_s: int) -> list[Effect]:
         """Handle the result of a fence agent."""
-        call = self._calls.pop(call_id, None)
-        if call is None:
-            raise InvariantBroken(f"result for fencing call {call_id}, which is not running")
-        self._busy[call.device] -= 1
-        effects = self._release(call.device)
+        call, effects = self._calls.ended(call_id)
         job = call.job
         if call.kind == "after" or job is None or job.over:
             return effects
@@ -311,12 +248,8 @@ class Fencer:
         text = f"{target} is back"
         for job in [job for job in self._jobs.values() if job.target == target and not job.asked]:
             if job.action is not FenceAction.ON:
-                effects += [*self._stop_agents(job), *self._finish(job, False, "", text, now_ms, epoch_s)]
+                effects += [*self._calls.stop(job), *self._finish(job, False, "", text, now_ms, epoch_s)]
         return effects
-
-    def _stop_agents(self, job: _Job) -> list[Effect]:
-        """End the agents of a job, so that their devices are free again."""
-        return [StopDevice(call_id) for call_id, call in self._calls.items() if call.job is job and call.kind == "step"]
 
     def confirm(self, target: str, who: str, now_ms: int, epoch_s: int) -> list[Effect]:
         """Accept an operator's word that the node is off. It ends every request to fence it."""
@@ -324,25 +257,25 @@ class Fencer:
         text = f"{target} is off on the word of {who}"
         jobs = [job for job in self._jobs.values() if job.target == target and job.action is not FenceAction.ON]
         for job in jobs:
-            effects += [*self._stop_agents(job), *self._finish(job, True, "", text, now_ms, epoch_s)]
+            effects += [*self._calls.stop(job), *self._finish(job, True, "", text, now_ms, epoch_s)]
         if not jobs:
             self._last_job += 1
-            job = _Job(
+            job = Job(
                 self._last_job, target, FenceAction.OFF, "confirmed by hand", 0, 0, 0.0, epoch_s, [], who, asked=True
             )
             effects.append(self._note(job, Outcome.DONE, now_ms, "", text, epoch_s))
         return effects
 
-    def _job(self, identity: int) -> _Job | None:
+    def _job(self, identity: int) -> Job | None:
         return next((job for job in self._jobs.values() if job.identity == identity and not job.over), None)
 
     # --- who can? ----------------------------------------------------------------------------------------------------
 
-    def _ask(self, job: _Job, now_ms: int, epoch_s: int) -> list[Effect]:
+    def _ask(self, job: Job, now_ms: int, epoch_s: int) -> list[Effect]:
         """Ask devices whether they can fence the target, unless a topology names the devices."""
         effects: list[Effect] = []
-        letting_in = job.action is FenceAction.ON and any(device.unfences for device in self._devices.values())
-        for device in () if self._levels_of(job) and not letting_in else self._devices.values():
+        unfencing = job.action is FenceAction.ON and any(device.unfences for device in self._devices.values())
+        for device in () if self._levels_of(job) and not unfencing else self._devices.values():
             if device.agent.type == SELF_FENCING:
                 continue
             # The device's list may be older than the target.
@@ -350,12 +283,10 @@ class Fencer:
                 effects += self._question(job, device, device.check is HostCheck.DYNAMIC_LIST, 0, now_ms)
         return effects if job.questions else self._plan(job, now_ms, epoch_s)
 
-    def _question(self, job: _Job, device: Device, listing: bool, nth: int, now_ms: int) -> list[Effect]:
+    def _question(self, job: Job, device: Device, listing: bool, nth: int, now_ms: int) -> list[Effect]:
         """Ask a device for its list of nodes (`listing`), or for the target's status.
 
-        The `nth` permitted member runs the agent.
-
-        Return nothing if there is no such member.
+        The `nth` permitted member runs the agent. Return nothing if there is no such member.
         """
         action, target = ("list", None) if listing else ("status", job.target)
         hands = self.hands(device, job.target, action)
@@ -364,10 +295,10 @@ class Fencer:
         job.questions += 1
         limit_ms = _asking_ms(device, action)
         return self._call(
-            _Call(device.id, "ask", action, job, target, hands[nth], nth, 1, now_ms + limit_ms), device, limit_ms
+            Call(device.id, "ask", action, job, target, hands[nth], nth, 1, now_ms + limit_ms), device, limit_ms
         )
 
-    def _ask_again(self, call: _Call, result: OperationResult, now_ms: int) -> list[Effect]:
+    def _ask_again(self, call: Call, result: OperationResult, now_ms: int) -> list[Effect]:
         """Repeat a failed question on the same member, since some devices refuse a second session."""
         device = self._devices.get(call.device)
         answered = result.ok or (call.action == "status" and result.rc == STATUS_OFF)
@@ -377,10 +308,10 @@ class Fencer:
             return []
         return self._call(replace(call, tries=call.tries + 1), device, call.until_ms - now_ms)
 
-    def _levels_of(self, job: _Job) -> list[tuple[str, ...]]:
+    def _levels_of(self, job: Job) -> list[tuple[str, ...]]:
         return levels_for(self._levels, job.target, self._attributes.get(job.target, {}))
 
-    def _learn(self, call: _Call, job: _Job, result: OperationResult, now_ms: int) -> list[Effect]:
+    def _learn(self, call: Call, job: Job, result: OperationResult, now_ms: int) -> list[Effect]:
         """Handle the answer to a question.
 
         If a device gives no answer, another member asks it. After the last member, its previous list is used again, or
@@ -409,7 +340,7 @@ class Fencer:
 
     # --- in which order? ---------------------------------------------------------------------------------------------
 
-    def _plan(self, job: _Job, now_ms: int, epoch_s: int) -> list[Effect]:
+    def _plan(self, job: Job, now_ms: int, epoch_s: int) -> list[Effect]:
         """Plan the rounds of a job, and begin the first."""
         rounds, problems = rounds_for(
             job.action,
@@ -422,10 +353,10 @@ class Fencer:
         job.rounds = deque(repeated([each for each in rounds if each.steps], lambda name: self._width(name, job)))
         return self._begin_round(job, now_ms, epoch_s)
 
-    def _width(self, device: str, job: _Job) -> int:
+    def _width(self, device: str, job: Job) -> int:
         return len(self.hands(self._devices[device], job.target, job.action))
 
-    def _begin_round(self, job: _Job, now_ms: int, epoch_s: int) -> list[Effect]:
+    def _begin_round(self, job: Job, now_ms: int, epoch_s: int) -> list[Effect]:
         assert job.rounds is not None
         self_fencing = self.watchdog and job.action is not FenceAction.ON and self._may_reset_itself(job.target)
         if not job.rounds and self_fencing and not job.watchdog:
@@ -463,7 +394,7 @@ class Fencer:
 
     # --- doing it ----------------------------------------------------------------------------------------------------
 
-    def _step(self, job: _Job, now_ms: int, epoch_s: int) -> list[Effect]:
+    def _step(self, job: Job, now_ms: int, epoch_s: int) -> list[Effect]:
         assert job.current is not None
         step = job.current.steps[job.position]
         device = self._devices.get(step.device)
@@ -479,7 +410,7 @@ class Fencer:
             job.step_deadline_ms = now_ms + timeout
         job.tries += 1
         on = hands[min(job.current.nth, len(hands) - 1)]
-        call = _Call(device.id, "step", step.action, job, job.target, on)
+        call = Call(device.id, "step", step.action, job, job.target, on)
         told: list[Effect] = []
         if device.agent.type == BY_HAND and job.tries == 1:
             text = (
@@ -488,7 +419,7 @@ class Fencer:
             told.append(self._note(job, Outcome.PENDING, now_ms, device.id, text))
         return told + self._call(call, device, max(1, job.step_deadline_ms - now_ms))
 
-    def _step_ended(self, job: _Job, call: _Call, result: OperationResult, now_ms: int, epoch_s: int) -> list[Effect]:
+    def _step_ended(self, job: Job, call: Call, result: OperationResult, now_ms: int, epoch_s: int) -> list[Effect]:
         assert job.current is not None
         if result.ok:
             job.by.append(call.on)
@@ -504,7 +435,7 @@ class Fencer:
         job.errors.append(f"{call.device}{by} could not switch {job.target} {_word(call.action)}: {_why(result)}")
         return self._begin_round(job, now_ms, epoch_s)
 
-    def _prove(self, job: _Job, now_ms: int, epoch_s: int) -> list[Effect]:
+    def _prove(self, job: Job, now_ms: int, epoch_s: int) -> list[Effect]:
         """Check whether the target is really off, after all devices of the round have reported success."""
         assert job.current is not None
         if not self.proves or job.action is FenceAction.ON:
@@ -525,13 +456,13 @@ class Fencer:
                 if there is None:
                     continue
                 job.proofs += 1
-                call = _Call(device.id, "proof", "status", job, job.target, there)
+                call = Call(device.id, "proof", "status", job, job.target, there)
                 effects += self._call(call, device, _asking_ms(device, "status"))
         if silent:
             return [*effects, AskHeartbeats(job.identity, job.target)]
         return effects + self._proved(job, "", now_ms, epoch_s)
 
-    def _proved(self, job: _Job, contradiction: str, now_ms: int, epoch_s: int) -> list[Effect]:
+    def _proved(self, job: Job, contradiction: str, now_ms: int, epoch_s: int) -> list[Effect]:
         job.doubts += [contradiction] if contradiction else []
         job.proofs -= 1
         if job.proofs:
@@ -541,7 +472,7 @@ class Fencer:
         job.errors += job.doubts
         return self._begin_round(job, now_ms, epoch_s)
 
-    def _succeed(self, job: _Job, now_ms: int, epoch_s: int) -> list[Effect]:
+    def _succeed(self, job: Job, now_ms: int, epoch_s: int) -> list[Effect]:
         assert job.current is not None
         if job.unfenced and not self._ended_incarnation(job):
             job.errors.append(f"{job.target} was being unfenced at the same time")
@@ -552,15 +483,15 @@ class Fencer:
         effects = self._finish(job, True, names, f"{job.target} was {done} by {names}", now_ms, epoch_s)
         return effects + [effect for step in after for effect in self._afterwards(step, job)]
 
-    def _afterwards(self, step: Step, job: _Job) -> list[Effect]:
+    def _afterwards(self, step: Step, job: Job) -> list[Effect]:
         device = self._devices.get(step.device)
         hands = [] if device is None else self.hands(device, job.target, step.action)
         if device is None or not hands:
             return []
         timeout = device.timeout_ms(step.action, job.timeout_ms)
-        return self._call(_Call(device.id, "after", step.action, None, job.target, hands[0]), device, timeout)
+        return self._call(Call(device.id, "after", step.action, None, job.target, hands[0]), device, timeout)
 
-    def _finish(self, job: _Job, confirmed: bool, device: str, text: str, now_ms: int, epoch_s: int) -> list[Effect]:
+    def _finish(self, job: Job, confirmed: bool, device: str, text: str, now_ms: int, epoch_s: int) -> list[Effect]:
         job.over = True
         self._jobs.pop((job.target, job.action), None)
         event = self._note(job, Outcome.DONE if confirmed else Outcome.FAILED, now_ms, device, text, epoch_s)
@@ -568,7 +499,7 @@ class Fencer:
 
     # --- agents ------------------------------------------------------------------------------------------------------
 
-    def _call(self, call: _Call, device: Device, timeout_ms: int) -> list[Effect]:
+    def _call(self, call: Call, device: Device, timeout_ms: int) -> list[Effect]:
         rule = device.rule(call.action)
         operation = Operation(
             agent=device.agent,
@@ -581,45 +512,14 @@ class Fencer:
         )
         if not self.trusts_sbd:
             operation = sbd.proven(operation, call.target in self._met)
-        if 0 <= device.limit <= self._busy.get(device.id, 0):
-            self._waiting.setdefault(device.id, deque()).append((call, operation, device))
-            return []
-        return self._run(call, operation)
+        return self._calls.add(call, operation, device)
 
-    def _run(self, call: _Call, operation: Operation) -> list[Effect]:
-        self._busy[call.device] = self._busy.get(call.device, 0) + 1
-        self._last_call += 1
-        self._calls[self._last_call] = call
-        return [RunDevice(self._last_call, call.device, operation, call.on, call.target or "")]
-
-    def _release(self, device: str) -> list[Effect]:
-        """Run the next call that waits for a device, unless its request has ended."""
-        waiting = self._waiting.get(device)
-        while waiting:
-            call, operation, owner = waiting.popleft()
-            if call.job is None or not call.job.over:
-                return self._run(*self._placed(call, operation, owner))
-        return []
-
-    def _placed(self, call: _Call, operation: Operation, device: Device) -> tuple[_Call, Operation]:
-        """Return a waiting call, with the member that will run its agent.
-
-        If the planned member has left in the meantime, choose another one.
-        """
-        target = call.target or (call.job.target if call.job is not None else "")
-        hands = self.hands(device, target, call.action)
-        if not hands or call.on in hands:
-            return call, operation
-        return replace(call, on=hands[0]), replace(operation, node=hands[0])
-
-    def _note(
-        self, job: _Job, outcome: Outcome, now_ms: int, device: str = "", text: str = "", ended: int = 0
-    ) -> Event:
+    def _note(self, job: Job, outcome: Outcome, now_ms: int, device: str = "", text: str = "", ended: int = 0) -> Event:
         event = self._event(job, outcome, device, text, ended)
         self.past.note(event, now_ms)
         return event
 
-    def _event(self, job: _Job, outcome: Outcome, device: str = "", text: str = "", ended: int = 0) -> Event:
+    def _event(self, job: Job, outcome: Outcome, device: str = "", text: str = "", ended: int = 0) -> Event:
         return Event(
             identity=job.identity,
             target=job.target,
@@ -637,7 +537,7 @@ class Fencer:
             final=outcome is Outcome.DONE and self._ended_incarnation(job),
         )
 
-    def _ended_incarnation(self, job: _Job) -> bool:
+    def _ended_incarnation(self, job: Job) -> bool:
         """Return whether a success of the job means that the target was reset, and not only cut off from something."""
         if job.resets_itself:
             return True
@@ -663,5 +563,5 @@ def _why(result: OperationResult) -> str:
     return result.exit_reason or f"the agent ended with {result.rc}"
 
 
-def _timer(job: _Job) -> str:
+def _timer(job: Job) -> str:
     return f"fence-{job.identity}"

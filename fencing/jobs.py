@@ -1,0 +1,133 @@
+"""The fencer's work in progress: its jobs, and the fence agents that run or wait for them. No I/O.
+
+A device handles as many calls at a time as it permits, usually one. Further calls wait in the order of their arrival.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from dataclasses import dataclass, field, replace
+
+from agents.types import Operation
+from fencing.devices import Device
+from fencing.plan import Round
+from fencing.types import (
+    Effect,
+    FenceAction,
+    InvariantBroken,
+    RunDevice,
+    StopDevice,
+)
+
+
+@dataclass(slots=True)
+class Job:
+    """The state of one action on one target. All equal requests share it; `tokens` lists them."""
+
+    identity: int
+    target: str
+    action: FenceAction
+    reason: str
+    timeout_ms: int
+    delay_ms: int
+    chance: float
+    began: int
+    tokens: list[int]
+    client: str = ""
+    asked: bool = False
+    questions: int = 0
+    rounds: deque[Round] | None = None
+    current: Round | None = None
+    position: int = 0
+    tries: int = 0
+    step_deadline_ms: int = 0
+    delayed: bool = False
+    errors: list[str] = field(default_factory=list)
+    over: bool = False
+    answer: str = ""
+    watchdog: bool = False
+    resets_itself: bool = False
+    proofs: int = 0
+    """Number of answers still awaited about whether the target is really off."""
+    doubts: list[str] = field(default_factory=list)
+    by: list[str] = field(default_factory=list)
+    """Members on which the agents of this round ran."""
+    unfenced: bool = False
+    """Whether a request to unfence the target has begun since this round began."""
+
+
+@dataclass(frozen=True, slots=True)
+class Call:
+    """An agent that is running or waiting.
+
+    `kind`: a step of a job (`step`), a question for a job (`ask`), a check at its end (`proof`), or a later step
+    (`after`). `on`: the member that runs it. For a question, `nth` is the number of members that were asked before,
+    `tries` the number of attempts on this one, and `until_ms` the end of the time for attempts.
+    """
+
+    device: str
+    kind: str
+    action: str
+    job: Job | None
+    target: str | None
+    on: str
+    nth: int = 0
+    tries: int = 1
+    until_ms: int = 0
+
+
+class DeviceCalls:
+    """The running and waiting calls of all devices. `hands` returns the members that may run an agent, best first."""
+
+    def __init__(self, hands: Callable[[Device, str, str], list[str]]) -> None:
+        self._hands = hands
+        self._waiting: dict[str, deque[tuple[Call, Operation, Device]]] = {}
+        self._busy: dict[str, int] = {}
+        self._calls: dict[int, Call] = {}
+        self._last_call = 0
+
+    def add(self, call: Call, operation: Operation, device: Device) -> list[Effect]:
+        """Run a call, or let it wait until its device is free."""
+        if 0 <= device.limit <= self._busy.get(device.id, 0):
+            self._waiting.setdefault(device.id, deque()).append((call, operation, device))
+            return []
+        return self._run(call, operation)
+
+    def ended(self, call_id: int) -> tuple[Call, list[Effect]]:
+        """Return the call whose agent has ended, and the effects that start the next call of its device."""
+        call = self._calls.pop(call_id, None)
+        if call is None:
+            raise InvariantBroken(f"result for fencing call {call_id}, which is not running")
+        self._busy[call.device] -= 1
+        return call, self._release(call.device)
+
+    def stop(self, job: Job) -> list[Effect]:
+        """End the agents of a job, so that their devices are free again."""
+        return [StopDevice(call_id) for call_id, call in self._calls.items() if call.job is job and call.kind == "step"]
+
+    def _run(self, call: Call, operation: Operation) -> list[Effect]:
+        self._busy[call.device] = self._busy.get(call.device, 0) + 1
+        self._last_call += 1
+        self._calls[self._last_call] = call
+        return [RunDevice(self._last_call, call.device, operation, call.on, call.target or "")]
+
+    def _release(self, device: str) -> list[Effect]:
+        """Run the next call that waits for a device, unless its request has ended."""
+        waiting = self._waiting.get(device)
+        while waiting:
+            call, operation, owner = waiting.popleft()
+            if call.job is None or not call.job.over:
+                return self._run(*self._placed(call, operation, owner))
+        return []
+
+    def _placed(self, call: Call, operation: Operation, device: Device) -> tuple[Call, Operation]:
+        """Return a waiting call, with the member that will run its agent.
+
+        If the planned member has left in the meantime, choose another one.
+        """
+        target = call.target or (call.job.target if call.job is not None else "")
+        hands = self._hands(device, target, call.action)
+        if not hands or call.on in hands:
+            return call, operation
+        return replace(call, on=hands[0]), replace(operation, node=hands[0])
