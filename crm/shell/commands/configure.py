@@ -265,7 +265,7 @@ def _refuse_nodes_at_work(shell: Shell, objects: list[str]) -> None:
 
 
 def _refuse_running(shell: Shell, objects: list[str]) -> None:
-    from crm.shell.commands.resource import still_running
+    from crm.shell.status.lookup import still_running
 
     running = still_running(shell, objects)
     if running:

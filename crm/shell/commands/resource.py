@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from copy import deepcopy
 from dataclasses import replace
 from typing import TYPE_CHECKING, Annotated, Final
@@ -22,11 +22,12 @@ from crm.shell.changes import change, change_status
 from crm.shell.commandline.level import make_level
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of, wait_idle
+from crm.shell.status import lookup
 from crm.shell.value_commands import Values, run_attribute
 from crm.verbs import failures, hands_off, lifecycle, moves, nodes, values
 from crm.verbs import resources as resources_now
 from crm.verbs.problems import SEVERAL, VerbError
-from crm.verbs.status.model import ResourceStatus, State
+from crm.verbs.status.model import State
 
 if TYPE_CHECKING:
     from crm.verbs.target import Target
@@ -104,7 +105,7 @@ def restart(context: typer.Context, resources: Resources, wait: Wait = False) ->
     shell = shell_of(context)
     session = shell.live
     for name in resources:
-        if not _running(_find(shell, name)):
+        if not lookup.is_running(lookup.find(shell, name)):
             raise ShellError(f"{name} is not running; crm resource start {name} starts it")
         if shell.preview:
             _set_roles(context, [name], "Stopped", "stop", False)
@@ -260,7 +261,7 @@ def _placed(shell: Shell, resource: str, action: Callable[[Target], moves.Moved]
     except VerbError as error:
         if error.code != SEVERAL:
             raise
-        places = _places(_find(shell, resource))
+        places = lookup.places(lookup.find(shell, resource))
         where = f"runs on {', '.join(places)}" if places else "does not run"
         raise ShellError(f"{resource} {where}; name the node that it must leave") from None
 
@@ -341,11 +342,11 @@ app.command("migrate", hidden=True, context_settings=FORGIVING)(move)
 def locate(context: typer.Context, resource: Resource) -> None:
     """Show where a resource runs. Exit code 1: it does not run."""
     shell = shell_of(context)
-    found = _find(shell, resource)
-    if not _running(found):
+    found = lookup.find(shell, resource)
+    if not lookup.is_running(found):
         shell.say(f"{resource} does not run")
         raise typer.Exit(1)
-    for read in _leaves(found):
+    for read in lookup.leaves(found):
         for node in read.nodes:
             suffix = f" ({read.state.value})" if read.state in (State.PROMOTED, State.FAILED) else ""
             shell.say(f"{read.id if read.kind == 'primitive' else resource}: {node}{suffix}")
@@ -369,7 +370,7 @@ def status(
         return
     current = show.get(shell.session)
     if resources:
-        current = replace(current, resources=tuple(_find(shell, name) for name in resources))
+        current = replace(current, resources=tuple(lookup.find(shell, name) for name in resources))
     console = show.make_console()
     for line in render_resources(current, show.style_for(console)):
         console.print(line)
@@ -378,8 +379,8 @@ def status(
 def _in_crmsh_words(shell: Shell, name: str) -> list[str]:
     """Return the lines in the format that scripts expect: `resource web is running on: n1`, `resource web is NOT
     running`."""
-    found = _find(shell, name)
-    running = [(node, leaf) for leaf in _leaves(found) for node in leaf.nodes if leaf.state is not State.STOPPED]
+    found = lookup.find(shell, name)
+    running = [(node, leaf) for leaf in lookup.leaves(found) for node in leaf.nodes if leaf.state is not State.STOPPED]
     if not running:
         return [f"resource {name} is NOT running"]
     promoted = (" Promoted" if leaf.state is State.PROMOTED else "" for _, leaf in running)
@@ -452,54 +453,6 @@ def constraints(
     shell = shell_of(context)
     state = resources_now.state_of(shell.session.target)
     shell.say("\n".join(relations.lines(state, resource, deep=deep)) or f"there are no constraints of {resource}")
-
-
-def _find(shell: Shell, resource: str) -> ResourceStatus:
-    from crm.shell.status import show
-    from crm.verbs.status.resources import Resources
-
-    shown = show.get(shell.session).resources
-    if any(item.id == resource for item in _all(shown)):
-        return _in(shown, resource)
-    inside = Resources(resources_now.state_of(shell.session.target)).inside_bundle(resource)
-    return _in(shown, resource) if inside is None else inside
-
-
-def _in(resources: tuple[ResourceStatus, ...], name: str) -> ResourceStatus:
-    found = next((item for item in _all(resources) if item.id == name), None)
-    if found is None:
-        known = sorted({item.id for item in _all(resources)})
-        raise ShellError(f"there is no resource {name!r}; there are {', '.join(known[:20]) or 'none'}")
-    return found
-
-
-def _all(resources: tuple[ResourceStatus, ...]) -> Iterator[ResourceStatus]:
-    for item in resources:
-        yield item
-        yield from _all(item.children)
-
-
-def _leaves(found: ResourceStatus) -> list[ResourceStatus]:
-    return [found] if not found.children else [leaf for child in found.children for leaf in _leaves(child)]
-
-
-def _running(found: ResourceStatus) -> bool:
-    return any(leaf.nodes and leaf.state is not State.STOPPED for leaf in _leaves(found))
-
-
-def still_running(shell: Shell, names: list[str]) -> dict[str, list[str]]:
-    """Return the ids among `names` that belong to running resources, with the nodes of each."""
-    from crm.shell.status import show
-
-    found: dict[str, list[str]] = {}
-    for item in _all(show.get(shell.session).resources):
-        if item.id in names and _running(item):
-            found[item.id] = _places(item)
-    return found
-
-
-def _places(found: ResourceStatus) -> list[str]:
-    return sorted({node for leaf in _leaves(found) if leaf.state is not State.STOPPED for node in leaf.nodes})
 
 
 # --- failures ---------------------------------------------------------------------------------------------------------
@@ -599,7 +552,7 @@ def failcount(
     from crm.shell.status import show
 
     current = show.get(shell.session)
-    _in(current.resources, resource)
+    lookup.find_in(current.resources, resource)
     counts = {count.node: count.count for count in current.fail_counts if count.resource == resource}
     if node is not None and node not in [each.name for each in current.nodes]:
         raise ShellError(f"there is no node {node!r}; there are {', '.join(each.name for each in current.nodes)}")
