@@ -19,8 +19,9 @@ from typing import Any
 import pytest
 from messaging_nodes import KEY, LIMIT_S, Crm, RealCluster
 
-from messaging import keyring
+from messaging import keyring, reload
 from messaging.client import AttachRefused, MessagingClient, QueryFailed
+from messaging.errors import MessagingError
 from messaging.frame import FrameCodec
 from messaging.stream import StreamCodec
 from messaging.types import Delivered, Direct, PeerLate, Undelivered, ViewId
@@ -291,6 +292,30 @@ def test_a_node_that_was_removed_while_it_was_off_claims_nothing_when_it_comes_b
             await cluster.crms[1].client.query("nodes.reload")
             await cluster.crms[2].until(lambda: cluster.crms[2].view.quorate, "it takes part")
             assert len(cluster.crms[2].view.members) == 2
+
+    run(scenario())
+
+
+def test_running_daemons_change_their_timers_in_steps(tmp_path: Path) -> None:
+    async def scenario() -> None:
+        async with RealCluster(tmp_path, 2) as cluster:
+            await cluster.start(1, 2)
+            await cluster.crms[1].until_together(2)
+            views = len(cluster.crms[1].views)
+            for node in cluster.nodes.values():
+                slower = dataclasses.replace(node.config.timers, deadtime_ms=2 * node.config.timers.deadtime_ms)
+                wanted = dataclasses.replace(node.config, timers=slower).to_resolved_json()
+                for name in (reload.NEXT, reload.RESOLVED):
+                    (node.config.run_dir / name).write_text(wanted)
+            with pytest.raises(MessagingError, match=r"\[timers\] of vigil.toml has changed"):
+                await cluster.crms[1].client.query("nodes.check")
+
+            for step in ("check", "announce", "widen", "settle", "end"):
+                for crm in cluster.crms.values():
+                    await crm.client.query("settings.step", step=step)
+
+            assert await cluster.crms[1].client.query("nodes.check") == {}
+            assert len(cluster.crms[1].views) == views
 
     run(scenario())
 
