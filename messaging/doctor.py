@@ -87,6 +87,14 @@ class Findings:
         return {"run": run, "way": way, "heard": heard} if heard else {"run": run, "way": way}
 
 
+def probe_frame(codec: FrameCodec, link: int, payload: bytes, family: socket.AddressFamily, size: int = 0) -> bytes:
+    """Return the frame of a probe. With `size`, pad it so that its IP packet has this many bytes."""
+    frame = codec.pack(FIRST_PROBE + link, payload)
+    if not size:
+        return frame
+    return codec.pack(FIRST_PROBE + link, payload.ljust(len(payload) + size - IP_UDP_BYTES[family] - len(frame)))
+
+
 class Doctor:
     """Takes part in tests of the network. `frames` returns the current keys and nodes. `running`: whether the cluster's
     messaging runs.
@@ -135,7 +143,7 @@ class Doctor:
         """
         self._codec.keyring, self._codec.listed = self._frames.keyring, self._frames.listed
         if self.busy and run and self._task is not None:
-            self._task.cancel()  # one that another node led, and that is over for it
+            self._task.cancel()  # the other node has ended the run that it led
             self._shut()
             self._task = None
         if not self.busy:
@@ -255,7 +263,7 @@ class Doctor:
         finally:
             for each in tries:
                 each.cancel()
-            if self._task is asyncio.current_task():  # else another run has begun, with ears of its own
+            if self._task is asyncio.current_task():  # else another run has begun and uses the sockets
                 self._shut()
 
     def _ip_links(self) -> Iterator[LinkConfig]:
@@ -293,7 +301,7 @@ class Doctor:
         self._mouths[link.number] = attempts.mouth(place, link)
         for way in place.ways:
             ear = attempts.ear(place, way) if way not in used else None
-            if ear is not None:  # else it is not heard, and the table says so
+            if ear is not None:  # without a socket, the findings show this way as not heard
                 self._ears.append(ear)
                 asyncio.get_running_loop().add_reader(ear.fileno(), self._readable, ear)
 
@@ -340,10 +348,7 @@ class Doctor:
         self, link: LinkConfig, mouth: socket.socket, way: str, told: list[int], to: tuple[str, int], size: int = 0
     ) -> None:
         payload = json.dumps(self._findings.document(self._run, way, link.number, told)).encode()
-        frame = self._codec.pack(FIRST_PROBE + link.number, payload)
-        if size:
-            padded = payload.ljust(len(payload) + size - IP_UDP_BYTES[mouth.family] - len(frame))
-            frame = self._codec.pack(FIRST_PROBE + link.number, padded)
+        frame = probe_frame(self._codec, link.number, payload, mouth.family, size)
         try:
             mouth.sendto(frame, to)
         except OSError as error:

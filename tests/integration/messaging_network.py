@@ -31,7 +31,7 @@ COUNT = 3
 IPV6 = Path("/proc/net/if_inet6").exists()
 LOG_LINES = 150
 LIMIT_S = 60.0
-"""For what never comes: on a busy machine everything may take its time."""
+"""Time limit for a wait. It is generous, because a busy machine is slow and only a failing test reaches it."""
 
 
 def tell(text: str) -> None:
@@ -175,7 +175,7 @@ class Network:
                 await crm.until_together(COUNT, timeout_s)
 
     async def link(self, node: int, link: int, peer: int) -> dict[str, Any]:
-        """How a node sees one link to a peer."""
+        """Return a node's report about one link to a peer."""
         answer = await self.crms[node].client.query("links")
         found: dict[str, Any] = next(each for each in answer["links"][link]["peers"] if each["id"] == peer)
         return found
@@ -189,6 +189,24 @@ class Network:
             assert time.monotonic() < deadline, f"n{node} sees link {link} to n{peer} as {now}, not {wanted}"
             await asyncio.sleep(0.05)
 
+    async def until_heard(self, node: int, link: int, peer: int) -> None:
+        """Wait until a node gets a new heartbeat of a peer over this link."""
+        began = time.monotonic()
+        while True:
+            waited_s = time.monotonic() - began
+            silent_ms = (await self.link(node, link, peer))["silent_ms"]
+            if silent_ms is not None and silent_ms + 1 < 1000 * waited_s:
+                return
+            assert waited_s < LIMIT_S, f"n{node} does not hear n{peer} over link {link}"
+            await asyncio.sleep(0.05)
+
+    async def keeps_views(self, seconds: float) -> None:
+        """Let the present fault last for this time, and fail as soon as a node installs a view."""
+        views, end = self.views(), time.monotonic() + seconds
+        while time.monotonic() < end:
+            await asyncio.sleep(0.05)
+            assert self.views() == views, self.crms[1].views
+
     async def until_members(self, node: int, members: set[int]) -> None:
         crm = self.crms[node]
         await crm.until(lambda: crm.view.member_ids == members, f"a view of {members} on n{node}", LIMIT_S)
@@ -197,7 +215,7 @@ class Network:
         return [len(crm.views) for crm in self.crms.values()]
 
     async def deliver(self, timeout_s: float = LIMIT_S) -> None:
-        """A multicast of each, sent once, arrives at all."""
+        """Send one multicast from each node, and check that all nodes get it."""
         mark = b"%d" % time.monotonic_ns()
         for crm in self.crms.values():
             crm.client.multicast(mark)
@@ -209,7 +227,7 @@ class Network:
             )
 
     async def silent_links(self, node: int, peer: int) -> set[int]:
-        """The links on which this node has not heard that peer for more than two heartbeats."""
+        """Return the links on which this node has not heard that peer for more than two heartbeats."""
         answer = await self.crms[node].client.query("links")
         heard: dict[str, int] = next(each for each in answer["peers"] if each["id"] == peer)["links"]
         limit_ms = 2.5 * self.nodes[node].config.timers.keepalive_ms
@@ -217,7 +235,7 @@ class Network:
 
 
 async def death(folder: Path, mode: str) -> None:
-    """In each mode, at the default timers: a view, messages, and a death that is noticed."""
+    """In each mode and at the default timers, the nodes form a view, deliver messages and notice a death."""
     async with Network(folder, [mode]) as network:
         await network.deliver()
         died = time.monotonic()
@@ -227,7 +245,7 @@ async def death(folder: Path, mode: str) -> None:
 
 
 async def loss(folder: Path) -> None:
-    """A tenth of all packets lost in each direction, at the default timers: no false death, messages arrive."""
+    """With a tenth of all packets lost in each direction, no node counts as dead and messages arrive."""
     async with Network(folder, ["unicast"]) as network:
         for n in network.nodes:
             on(n, "nft add table inet t")
@@ -242,23 +260,21 @@ async def loss(folder: Path) -> None:
 
 
 async def one_way(folder: Path) -> None:
-    """Node 2 does not hear node 3: all agree on who goes, nobody flaps, and it heals by itself."""
+    """Node 2 does not hear node 3. All agree on one node that leaves, the view stays stable, and the node returns later."""
     async with Network(folder, ["unicast"]) as network:
         on(2, "nft add table inet t")
         on(2, "nft add chain inet t in { type filter hook input priority 0 ; }")
         on(2, "nft add rule inet t in ip saddr 10.77.0.3 drop")
         for n, members in ((1, {1, 2}), (2, {1, 2}), (3, {3})):
             await network.until_members(n, members)
-        views = network.views()
-        await asyncio.sleep(3)
-        assert network.views() == views
+        await network.keeps_views(3)
         on(2, "nft flush ruleset")
         await network.together()
         await network.deliver()
 
 
 async def one_way_link(folder: Path) -> None:
-    """One of two links works in one direction only: messages go over the other, nothing else happens."""
+    """One of two links works in one direction only. Messages use the other link, and the view stays."""
     async with Network(folder, ["unicast", "unicast"]) as network:
         views = network.views()
         for receiver, sender in ((2, 1), (1, 2)):
@@ -275,7 +291,7 @@ async def one_way_link(folder: Path) -> None:
 
 
 async def two_links(folder: Path, first: str, second: str) -> None:
-    """One of two links goes down: shown, and nothing else; messages go on over the other; and it comes back."""
+    """One of two links goes down and comes back. Its state is shown, messages use the other link, and the view stays."""
     async with Network(folder, [first, second]) as network:
         for link in (0, 1):
             views = network.views()
@@ -296,11 +312,11 @@ async def two_links(folder: Path, first: str, second: str) -> None:
 
 
 async def address(folder: Path, mode: str) -> None:
-    """An address that is removed and added again: for a moment nothing happens, for longer the node is out and back."""
+    """An address is removed and added again. After a short time the view stays. After a long time the node leaves and returns."""
     async with Network(folder, [mode], deadtime_ms=4000) as network:
         views = network.views()
         on(2, "ip address flush dev eth0")
-        await asyncio.sleep(0.5)
+        await network.keeps_views(0.5)
         network.address(2)
         await network.deliver()
         assert network.views() == views
@@ -330,7 +346,7 @@ async def interface_gone(folder: Path) -> None:
 
 
 async def serial_only(folder: Path) -> None:
-    """Of a network and a cable only the cable is left: its two ends stay together and pass messages."""
+    """The network fails, and only a serial cable is left. Its two ends stay together and pass messages."""
     line = Cable()
     async with Network(folder, ["unicast"], line=line) as network:
         told = await tried(network, 1)
@@ -355,9 +371,7 @@ async def serial_only(folder: Path) -> None:
                 LIMIT_S,
             )
         tell(f"serial-only: two messages of 5000 bytes at 115200 baud took {took * 1000:.0f} ms")
-        views = network.views()
-        await asyncio.sleep(4)
-        assert network.views() == views
+        await network.keeps_views(4)
         for node in (1, 2):
             on(node, "ip link set eth0 up")
         await network.together()
@@ -368,7 +382,7 @@ async def serial_only(folder: Path) -> None:
 
 
 async def blocked_group(folder: Path, mode: str) -> None:
-    """Switches that drop the group's packets: the cluster goes on by unicast, which is shown, and back."""
+    """Switches drop the multicast packets for a while. The cluster uses unicast meanwhile, and shows that."""
     async with Network(folder, [mode]) as network:
         views = network.views()
         group = {"multicast": "239.192.7.1", "broadcast": "10.77.0.255"}[mode]
@@ -387,7 +401,7 @@ async def blocked_group(folder: Path, mode: str) -> None:
 
 
 async def narrow(folder: Path) -> None:
-    """A path of 576 bytes and one of 1280: heartbeats pass, and large messages in pieces."""
+    """On paths with an MTU of 576 and of 1280 bytes, heartbeats pass, and large messages pass in pieces."""
     async with Network(folder, ["unicast", "multicast"]) as network:
         views = network.views()
         for mtu in (1280, 576):
@@ -402,14 +416,14 @@ async def narrow(folder: Path) -> None:
                     f"a large message over a path of {mtu}",
                     LIMIT_S,
                 )
-            await asyncio.sleep(1.2)
             for link in (0, 1):
+                await network.until_heard(1, link, 2)
                 await network.until_link(1, link, 2, state="up")
         assert network.views() == views
 
 
 async def ipv6(folder: Path) -> None:
-    """The same over IPv6, encrypted: views, messages, what doctor finds, a link that goes down, a death."""
+    """Views, messages, the doctor, a link that goes down and a death all work over IPv6 with encryption."""
     async with Network(folder, ["unicast", "multicast"], v6=True, encryption="aes-256-gcm") as network:
         views = network.views()
         for link in (0, 1):
@@ -433,7 +447,7 @@ async def ipv6(folder: Path) -> None:
 
 
 async def priority(folder: Path) -> None:
-    """Packets ask for the configured priority and carry the configured hops; a receiver's kernel counts what it sees."""
+    """Packets have the configured priority and hop limit. The receiver's kernel counts them."""
     modes = ["unicast", "multicast", "broadcast"]
     async with Network(folder, modes, ttl=7) as network:
         on(2, "nft add table inet t")
@@ -445,7 +459,8 @@ async def priority(folder: Path) -> None:
                 )
                 on(2, f"nft add rule inet t in {match} counter")
         await network.deliver()
-        await asyncio.sleep(1)
+        for link in range(len(modes)):
+            await network.until_heard(2, link, 1)
         await network.deliver()
         told = sh("ip netns exec n2 nft -j list chain inet t in")
         counters = [
@@ -460,7 +475,7 @@ async def priority(folder: Path) -> None:
 
 
 async def stopped(folder: Path) -> None:
-    """A daemon that is stopped is dead for the others, knows it afterwards, and comes back."""
+    """A stopped daemon counts as dead for the others. It notices this afterwards, and joins again."""
     async with Network(folder, ["unicast"]) as network:
         await network.deliver()
         network.nodes[3].kill(signal.SIGSTOP)
@@ -488,7 +503,7 @@ async def load(folder: Path) -> None:
 
 
 def doctor_on(network: Network, node: int, *words: str) -> subprocess.Popen[str]:
-    """`crm cluster doctor` in the namespace of a node."""
+    """Run `crm cluster doctor` in the namespace of a node."""
     folder = network.nodes[node].folder
     (folder / "vigil.toml").write_text(vigil_toml.render(network.nodes[node].config), encoding="utf-8")
     run_dir = network.nodes[node].config.run_dir
@@ -508,7 +523,7 @@ def findings(answer: dict[str, Any]) -> str:
 
 
 async def tried(network: Network, node: int) -> str:
-    """What the doctor says who is asked beside the running cluster."""
+    """Let the doctor of a running node test the network, and return its findings."""
     client = network.crms[node].client
     await client.query("doctor.start", seconds=6)
     answer: dict[str, Any] = {"busy": True}
@@ -519,7 +534,7 @@ async def tried(network: Network, node: int) -> str:
 
 
 async def doctor_before(folder: Path) -> None:
-    """The daemons do not run yet: the command itself, on all nodes at once, finds what the network lets through."""
+    """Without daemons, the doctor runs on all nodes at once and finds what the network lets through."""
     network = Network(folder, ["multicast"])
     on(2, "nft add table inet t")
     on(2, "nft add chain inet t in { type filter hook input priority 0 ; }")
@@ -537,7 +552,7 @@ async def doctor_before(folder: Path) -> None:
 
 
 async def doctor_beside(folder: Path) -> None:
-    """The cluster runs: it tries everything beside its own work, which goes on."""
+    """In a running cluster, the doctor tests everything without disturbing the cluster."""
     async with Network(folder, ["unicast", "multicast"]) as network:
         views = network.views()
         told = await tried(network, 1)

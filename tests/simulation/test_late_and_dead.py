@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
 from messaging_world import TIMERS, World
 
@@ -57,12 +59,16 @@ def test_who_dies_is_late_first_and_dead_within_a_tenth_more_than_deadtime(timer
 
 
 def heard_by_crm(world: World, node_id: int) -> list[object]:
-    """What crm is told from now on."""
+    """Return a list that collects the events which this node's crm gets from now on."""
     told: list[object] = []
-    core = world.machines[node_id].core
-    assert core is not None
-    notify = core._out.notify
-    core._out.notify = lambda event: (told.append(event), notify(event))[1]  # type: ignore[method-assign, func-returns-value]
+    check = world.checkers.told
+
+    def collect(machine: Any, session: Any, event: Any) -> None:
+        if machine.node_id == node_id:
+            told.append(event)
+        check(machine, session, event)
+
+    world.checkers.told = collect  # type: ignore[method-assign]
     return told
 
 

@@ -47,7 +47,7 @@ def calls_of_a_failover(seed: int, monkeypatch: pytest.MonkeyPatch) -> list[str]
                 started.append(operation.resource)
 
     def cut(course: Course) -> None:
-        world = course._world
+        world = course.world
         victim = next((box for box in world.boxes.values() if box.running and world.dc() not in (None, box)), None)
         if victim is None:
             return

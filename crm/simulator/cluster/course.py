@@ -127,7 +127,7 @@ class Course:
         self.clients = Clients(world)
         self.storm = Storm(world, self.clients)
         self.parts = Parts(world, self.clients)
-        self._world = world
+        self.world = world
         self._rng = world.dice.of("course")
         self._swarm = world.cluster_swarm
         self._storming = False
@@ -137,7 +137,7 @@ class Course:
 
     def bring_up(self) -> None:
         """Power all machines on at about the same time, and load the first configuration."""
-        world = self._world
+        world = self.world
         temper, world.temper = world.temper, Temper()
         for node_id in world.boxes:
             world.clock.after(self._rng.randint(0, 1500), lambda n=node_id: world.power_on(n))
@@ -162,7 +162,7 @@ class Course:
     # --- safety
 
     def safety(self) -> None:
-        world = self._world
+        world = self.world
         world.note("--- safety: faults")
         world.network.max_delay_ms = 1 + self._rng.randint(0, self._swarm.messaging.max_delay_ms)
         self._storming = True
@@ -186,20 +186,20 @@ class Course:
     def _clients(self) -> None:
         if self._storming:
             self.clients.anything()
-            self._world.clock.after(self._rng.randint(1, 2 * self._swarm.client_gap_ms), self._clients)
+            self.world.clock.after(self._rng.randint(1, 2 * self._swarm.client_gap_ms), self._clients)
 
     def _tickets(self) -> None:
         """Grant or revoke the tickets at random times during the storm."""
         if self._storming:
-            rng = self._world.dice.of("tickets come and go")
-            self.clients.ticket(rng.choice(list(self._world.boxes.values())))
-            self._world.clock.after(rng.randint(500, 5_000), self._tickets)
+            rng = self.world.dice.of("tickets come and go")
+            self.clients.ticket(rng.choice(list(self.world.boxes.values())))
+            self.world.clock.after(rng.randint(500, 5_000), self._tickets)
 
     # --- liveness
 
     def liveness(self) -> int:
         """End all faults, and check that the cluster settles. Return the time that it took."""
-        world = self._world
+        world = self.world
         world.note("--- liveness: faults end")
         world.network.cut.clear()
         world.network.loss = world.network.duplication = 0.0
@@ -243,7 +243,7 @@ class Course:
 
     def _keep_up(self) -> None:
         """Start machines that are off or have left the cluster, as an administrator does."""
-        world = self._world
+        world = self.world
         if (world.now // STEP_MS) % 20 == 0:
             for box in world.places:
                 if not box.powered:
@@ -252,13 +252,13 @@ class Course:
                     self.storm.bring_back(box)
 
     def _picture(self) -> str:
-        boxes = self._world.places
+        boxes = self.world.places
         return ";".join(f"{box.name}:{sorted(box.running.items())}" for box in boxes)
 
     def _together(self) -> dict[int, Node] | None:
         """Return all nodes if they are synchronised in one view with all crms; otherwise None."""
         found: dict[int, Node] = {}
-        for box in self._world.boxes.values():
+        for box in self.world.boxes.values():
             node = box.node
             if node is None or not box.crm_up or node.controller.view is None or not node.controller.synced:
                 return None
@@ -274,7 +274,7 @@ class Course:
         """Return what still differs from the required final state. Empty if nothing does."""
         nodes = self._together()
         if nodes is None:
-            return f"no common view: {self._world.pending()}; {self._crms()}"
+            return f"no common view: {self.world.pending()}; {self._crms()}"
         view = nodes[1].controller.view
         if view is None or not view.quorate:
             return "no quorum"
@@ -293,7 +293,7 @@ class Course:
     def _crms(self) -> str:
         return "; ".join(
             f"{box.name} {'up' if box.crm_up else 'down'} {box.node.controller.state if box.node else ''}"
-            for box in self._world.boxes.values()
+            for box in self.world.boxes.values()
         )
 
     def _wanted(self, dc: Node) -> str:
@@ -311,7 +311,7 @@ class Course:
         self._last_asked = None if actions else asked
         moves = any(task in LEAVING for _, _, task in actions) and all(task in MOVING for _, _, task in actions)
         if moves and set(actions) <= set(_actions(_decided_after(dc.deciding.last.document, dc.deciding.last.epoch_s))):
-            self.clients.recheck(self._world.boxes[dc.settings.node_id])
+            self.clients.recheck(self.world.boxes[dc.settings.node_id])
         return f"the policy engine wants {', '.join(key for key, _, _ in actions[:8])}" if actions else ""
 
     def _audit(self) -> None:
@@ -321,16 +321,16 @@ class Course:
         if len(digests) != 1:
             raise Violation(f"CIBs differ: {[str(node.cib.version) for node in nodes.values()]}")
         for node_id, node in nodes.items():
-            box = self._world.boxes[node_id]
+            box = self.world.boxes[node_id]
             self._audit_disk(box, node)
-            connections = {remote.name for remote in self._world.remotes.boxes.values()}
+            connections = {remote.name for remote in self.world.remotes.boxes.values()}
             believed = set(node.executing.core.active_resources()) - connections
             if not believed <= set(box.running) <= believed | _abandoned(box, node):
                 raise Violation(f"{box.name} believes {sorted(believed)} and runs {sorted(box.running)}")
-            lost = self._world.watch.unreported(box, self._world.life_of(box))
+            lost = self.world.watch.unreported(box, self.world.life_of(box))
             if lost:
                 raise Violation(f"no report on {box.name} for {lost[:5]}")
-        for remote in self._world.remotes.boxes.values():
+        for remote in self.world.remotes.boxes.values():
             known = set(remote.machine.executing.core.active_resources()) if remote.machine is not None else set()
             if known != set(remote.running):
                 raise Violation(f"{remote.name} believes {known} and runs {sorted(remote.running)}")
@@ -349,15 +349,15 @@ class Course:
     def _audit_promises(self, node: Node) -> None:
         document = node.cib.document
         ids = {element.get("id") for element in document.find("configuration").iter("*")}  # type: ignore[union-attr]
-        for promise in self._world.watch.promises:
+        for promise in self.world.watch.promises:
             if (promise.element in ids) == promise.there:
                 continue
             if promise.certain or not self._kept_aside(promise):
                 how = "" if promise.certain else " (not accepted by a majority, and not kept aside)"
                 raise Violation(f"an acknowledged change is lost: {promise.element} there={promise.there}{how}")
-        for kept in self._world.watch.attributes:
-            box = self._world.boxes[kept.node_id]
-            if kept.stay != self._world.watch.stay_of(box):
+        for kept in self.world.watch.attributes:
+            box = self.world.boxes[kept.node_id]
+            if kept.stay != self.world.watch.stay_of(box):
                 continue
             value = status.transient_attributes(document, str(kept.node_id)).get(kept.name)
             if value != kept.value:
@@ -365,15 +365,15 @@ class Course:
 
     def _kept_aside(self, promise: Promise) -> bool:
         """Return whether a machine has set a configuration aside that contains this promise."""
-        asides = [path for box in self._world.boxes.values() for path in (box.state_dir / "cib/aside").glob("*.xml")]
+        asides = [path for box in self.world.boxes.values() for path in (box.state_dir / "cib/aside").glob("*.xml")]
         return any((f'"{promise.element}"' in path.read_text()) == promise.there for path in asides)
 
     def _wait(self, condition: Callable[[], bool], limit_ms: int, what: str) -> None:
-        end = self._world.now + limit_ms
+        end = self.world.now + limit_ms
         while not condition():
-            if self._world.now >= end:
-                raise Violation(f"not within {limit_ms} ms: {what}; {self._world.pending()}; {self._crms()}")
-            self._world.run_for(STEP_MS)
+            if self.world.now >= end:
+                raise Violation(f"not within {limit_ms} ms: {what}; {self.world.pending()}; {self._crms()}")
+            self.world.run_for(STEP_MS)
 
 
 def _actions(graph: bytes) -> list[tuple[str, str | None, str]]:

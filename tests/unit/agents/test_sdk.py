@@ -6,6 +6,7 @@ import asyncio
 import errno
 import os
 import signal
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -13,7 +14,7 @@ import pytest
 from agents.metadata import load
 from agents.paths import AgentPaths
 from agents.runner import Runner
-from agents.sdk import Agent, AgentFailure, Daemon, daemon
+from agents.sdk import Agent, AgentFailure, Daemon
 from agents.sdk.parameters import Seconds, parameter
 from agents.shipped import cluster
 from agents.types import AgentId, OcfCode, Operation, OperationResult
@@ -142,18 +143,22 @@ def test_what_the_main_process_leaves_behind_is_no_stopped_service(workshop: Wor
     assert left.rc == OcfCode.UNKNOWN_ERROR
     assert "2 of its processes still run" in left.exit_reason
     assert workshop.run(agent, "stop", **settings).ok
-    assert not [each for each, fields in daemon._processes() if str(pid) in fields[2:4]], "its group and its session"
+    states = subprocess.run(["ps", "-o", "stat=", "--sid", str(pid)], capture_output=True, text=True, check=False)
+    assert not [state for state in states.stdout.split() if state[0] != "Z"], "a process of its session still runs"
     assert workshop.run(agent, "monitor", **settings).rc == OcfCode.NOT_RUNNING
 
 
 def test_no_program_runs_that_nobody_could_stop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The disk is full. Without its pid file, the program would count as stopped."""
+    write = os.write
 
-    def full(_file: int) -> None:
-        raise OSError(errno.ENOSPC, "No space left on device")
+    def full(file: int, data: bytes) -> int:
+        if ".pid" in Path(f"/proc/self/fd/{file}").readlink().name:
+            raise OSError(errno.ENOSPC, "No space left on device")
+        return write(file, data)
 
     monkeypatch.setenv("HA_RSCTMP", str(tmp_path))
-    monkeypatch.setattr(daemon, "_note", full)
+    monkeypatch.setattr(os, "write", full)
     with pytest.raises(AgentFailure, match=r"cannot write .*\.pid"):
         Daemon(Agent()).start(["/bin/sh", "-c", f"touch {tmp_path}/mark; sleep 1000"])
     assert not (tmp_path / "mark").exists()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import pwd
 import tempfile
@@ -153,12 +154,15 @@ def test_the_end_of_a_fencing_is_told_to_the_other_members_and_what_they_tell_is
         place.journal.record("fenced", {"target": "n3", "action": "off", "text": ""}, "view-7.1")
         await place.idle()
         news = {"target": "n4", "action": "off", "ok": False, "text": "no device", "by": "n2", "cause": "view-8.1"}
-        handler = cast(Any, place.node.peers)._handlers["fencing_known"]
-        assert await handler(news) == {} and await handler({"target": "n4"}) == {}, "nonsense is ignored"
+        for number, params in enumerate((news, {"target": "n4"})):
+            question = {"id": number, "method": "fencing_known", "params": params}
+            place.node.peers.on_message(3, json.dumps(question).encode())
+        await asyncio.sleep(0)  # the handlers run
         await place.idle()
 
     place = course(f'<alert id="a" path="{agent}"/>', what)
-    assert [number for number, _ in place.sent] == [2] and b'"fencing_known"' in place.sent[0][1]
+    assert [number for number, _ in place.sent] == [2, 3, 3] and b'"fencing_known"' in place.sent[0][1]
+    assert [json.loads(answer)["result"] for _, answer in place.sent[1:]] == [{}, {}], "nonsense is ignored"
     assert (tmp_path / "seen").read_text().splitlines() == [
         "Operation off of n3 by n1 for crm@n1: OK",
         "Operation off of n4 by n2 for crm@n2: failed: no device",

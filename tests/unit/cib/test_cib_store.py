@@ -9,7 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from crm.cib import store as store_module
 from crm.cib import xml
 from crm.cib.lineage import Lineage
 from crm.cib.replica import durable_bytes
@@ -245,17 +244,22 @@ def test_an_import_of_something_newer_does_not_lock_this_version_out(tmp_path: P
         assert xml.version(loaded.document).epoch == 7
 
 
+def fill_disk(monkeypatch: pytest.MonkeyPatch, *, overwriting_works: bool) -> None:
+    """Make each attempt to open a file for writing fail, as on a full disk."""
+    real_open = os.open
+
+    def full(path: Path, flags: int, mode: int = 0o777, *, dir_fd: int | None = None) -> int:
+        if flags & (os.O_TRUNC if overwriting_works else os.O_WRONLY):
+            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
+        return real_open(path, flags, mode, dir_fd=dir_fd)
+
+    monkeypatch.setattr(os, "open", full)
+
+
 def test_on_a_full_disk_the_oldest_versions_give_their_space(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     store = _filled(tmp_path, *range(1, 6))
     before = [entry.version.epoch for entry in store.history()]
-    write = store_module._write
-
-    def full(path: Path, data: bytes, flags: int) -> None:
-        if flags & os.O_TRUNC:
-            raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-        write(path, data, flags)
-
-    monkeypatch.setattr(store_module, "_write", full)
+    fill_disk(monkeypatch, overwriting_works=True)
     for epoch in range(6, 12):
         _save(store, epoch)
         assert _epoch(tmp_path) == epoch
@@ -268,11 +272,7 @@ def test_on_a_full_disk_without_earlier_versions_the_present_one_stays(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     store = _filled(tmp_path, 1)
-
-    def full(path: Path, data: bytes, flags: int) -> None:
-        raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
-
-    monkeypatch.setattr(store_module, "_write", full)
+    fill_disk(monkeypatch, overwriting_works=False)
     with pytest.raises(OSError, match="No space left"):
         _save(store, 2)
     assert _epoch(tmp_path) == 1

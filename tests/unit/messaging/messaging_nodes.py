@@ -1,4 +1,4 @@
-"""Real messaging daemons on loopback, and a small crm for each: what the tests with real sockets share."""
+"""Real messaging daemons on loopback, and a small crm for each. All tests with real sockets use them."""
 
 from __future__ import annotations
 
@@ -24,11 +24,11 @@ from messaging.types import MessagingEvent, View
 FIRST_PORT = 15405
 KEY = "1 " + "ab" * 32 + "\n"
 LIMIT_S = 60.0
-"""For what never comes: on a busy machine everything may take its time."""
+"""Time limit for a wait. It is generous, because a busy machine is slow and only a failing test reaches it."""
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports that are free for UDP and TCP on loopback, below the range the kernel hands out."""
+    """Return ports that are free for UDP and TCP on loopback, below the kernel's automatic range."""
     found: list[int] = []
     start = 21000 + os.getpid() % 400 * 20
     for port in range(start, start + 4000):
@@ -45,7 +45,7 @@ def free_ports(count: int) -> list[int]:
 
 
 def own_network() -> str:
-    """The first three numbers of loopback addresses that nobody else uses."""
+    """Return the first three numbers of loopback addresses that no other test uses."""
     return f"127.{1 + secrets.randbelow(250)}.{1 + secrets.randbelow(250)}"
 
 
@@ -88,13 +88,16 @@ class RealNode:
 
 
 class Crm:
-    """A crm that vouches for itself and remembers what it is told."""
+    """A crm that vouches for itself and records its events."""
 
     def __init__(self, client: MessagingClient) -> None:
         self.client = client
         self.seen: list[MessagingEvent] = []
         self.vouching = True
         self.ended = False
+        self.reading = asyncio.Event()
+        """While this is cleared, the crm stops reading after its next event."""
+        self.reading.set()
         self._changed = asyncio.Event()
         self._tasks = [asyncio.create_task(self._listen()), asyncio.create_task(self._vouch())]
 
@@ -114,6 +117,7 @@ class Crm:
         async for event in self.client.events():
             self.seen.append(event)
             self._changed.set()
+            await self.reading.wait()
         self.ended = True
         self._changed.set()
 
@@ -134,7 +138,7 @@ class Crm:
     async def until(
         self, condition: Callable[[], Any], what: str, timeout_s: float = LIMIT_S, *, look_s: float = LIMIT_S
     ) -> float:
-        """Wait for a condition on what was seen, looked at when something is and every `look_s`; how many seconds it took."""
+        """Wait for a condition, and return the seconds that this took. Check it after each event and every `look_s`."""
         start = time.monotonic()
         while True:
             with contextlib.suppress(IndexError):  # no view yet
@@ -225,7 +229,7 @@ class RealCluster:
 
 
 class Cable:
-    """A pair of pseudo-terminals joined by a relay; `ends` are the devices. `plugged` can be pulled."""
+    """A pair of pseudo-terminals joined by a relay. `ends` are the devices. Nothing passes unless `plugged` is true."""
 
     def __init__(self) -> None:
         self.plugged = True
@@ -246,7 +250,7 @@ class Cable:
             loop.add_reader(master, self._relay, master, self._masters[1 - place])
 
     def noise(self, data: bytes) -> None:
-        """What a bad cable makes, at both ends."""
+        """Send noise to both ends, as a bad cable does."""
         for master in self._masters:
             with contextlib.suppress(BlockingIOError):
                 os.write(master, data)

@@ -106,12 +106,12 @@ def configured(arbiter: Running, node_id: int, **changes: object) -> MessagingCo
 class Node:
     """The node's side, with surroundings that the test sets."""
 
-    def __init__(self, arbiter: Running, node_id: int) -> None:
+    def __init__(self, arbiter: Running, node_id: int, **changes: object) -> None:
         self.part = frozenset({1, 2})
         self.node_id = node_id
         self.evidence: list[tuple[int | None, frozenset[int]]] = []
         me = Member(node_id, f"n{node_id}", 1)
-        self.edge = NetworkArbiter(configured(arbiter, node_id), me, self.surroundings)
+        self.edge = NetworkArbiter(configured(arbiter, node_id, **changes), me, self.surroundings)
 
     def surroundings(self, without: frozenset[int]) -> Surroundings:
         part = self.part - without | {self.node_id}
@@ -293,8 +293,7 @@ def test_nonsense_ends_the_connection_and_nothing_else(arbiter: Running) -> None
 def test_a_node_does_not_wait_for_an_arbiter_that_is_not_there(arbiter: Running) -> None:
     async def run() -> None:
         arbiter.kill()
-        node = Node(arbiter, 1)
-        node.edge._rules = replace(node.edge._rules, interval_ms=600_000)
+        node = Node(arbiter, 1, interval_ms=600_000)
         began = time.monotonic()
         try:
             await node.edge.settle(node.told)

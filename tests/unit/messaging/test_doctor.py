@@ -18,7 +18,7 @@ from messaging_nodes import LIMIT_S, Cable, free_ports
 
 from messaging import keyring
 from messaging.config import Endpoint, LinkConfig, LinkMode, MessagingConfig, NodeConfig, QuorumConfig, Timers
-from messaging.doctor import Doctor, Findings
+from messaging.doctor import Doctor, Findings, probe_frame
 from messaging.frame import FIRST_PROBE, FrameCodec
 from messaging.links import attempts
 
@@ -60,7 +60,7 @@ def test_an_authentic_frame_that_makes_no_sense_changes_nothing(document: object
         doctor = Doctor(CONFIG, codec(1), 5, running=True)
         doctor.start = lambda run="", seconds=0.0: run  # type: ignore[method-assign]  # no session is of use here
         doctor.heard(codec(2).pack(FIRST_PROBE, json.dumps(document).encode()), [])
-        assert all(len(words) <= 1 for words in doctor._findings.here.values())
+        assert all(len(peer["here"]) <= 1 for link in doctor.status()["links"] for peer in link["peers"])
 
     asyncio.run(scenario())
 
@@ -93,17 +93,7 @@ def test_a_run_that_is_over_is_not_begun_again_by_its_last_words() -> None:
 
 @pytest.mark.parametrize("size", [576, 1280, 1500])
 def test_a_frame_of_a_size_is_an_ip_packet_of_that_size(size: int) -> None:
-    sent: list[bytes] = []
-
-    class Mouth:
-        family = socket.AF_INET
-
-        def sendto(self, data: bytes, _: object) -> None:
-            sent.append(data)
-
-    doctor = Doctor(CONFIG, codec(1), 5, running=True)
-    doctor._send(CONFIG.links[0], Mouth(), f"size-{size}", [], ("127.0.0.1", 9), size)  # type: ignore[arg-type]
-    assert len(sent[0]) + 28 == size
+    assert len(probe_frame(codec(1), 0, b"{}", socket.AF_INET, size)) + 28 == size
 
 
 def test_who_follows_a_run_goes_over_to_the_next_and_who_leads_one_does_not() -> None:

@@ -24,7 +24,7 @@ from messaging.client import AttachRefused, MessagingClient, QueryFailed
 from messaging.errors import MessagingError
 from messaging.frame import FrameCodec
 from messaging.stream import StreamCodec
-from messaging.types import Delivered, Direct, PeerLate, Undelivered, ViewId
+from messaging.types import Delivered, Direct, PeerLate, Undelivered
 
 
 def was_late(watcher: Crm, node: int) -> bool:
@@ -228,9 +228,15 @@ def test_a_multicast_sent_before_its_sender_saw_the_new_view_is_not_delivered_in
     async def scenario() -> None:
         async with RealCluster(tmp_path, 2) as cluster:
             await cluster.start()
-            client = cluster.crms[1].client
-            client._view_id = ViewId(0, 1)  # as if it had not read on
-            token = client.multicast(b"from the past")
+            slow = cluster.crms[1]
+            slow.reading.clear()
+            slow.client.multicast(b"the last event that it reads")
+            await slow.until(lambda: any(isinstance(event, Delivered) for event in slow.seen), "its own message")
+            await cluster.crms[2].close()
+            cluster.crms[2] = await Crm.on(cluster.nodes[2])
+            await cluster.crms[2].until_together(2)
+            token = slow.client.multicast(b"from the past")
+            slow.reading.set()
             await cluster.crms[1].until(lambda: Undelivered(token) in cluster.crms[1].seen, "its fate")
             assert not any(isinstance(event, Delivered) for event in cluster.crms[2].seen)
 

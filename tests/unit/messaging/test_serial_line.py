@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+import tracemalloc
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -41,9 +42,14 @@ def test_after_noise_the_next_frame_but_one_is_whole_again() -> None:
 
 def test_an_endless_frame_fills_nothing() -> None:
     reader = Reader()
-    for _ in range(100):
-        assert reader.feed(bytes(4096)) == []
-        assert len(reader._kept) <= 2 * MAX_FRAME_BYTES
+    tracemalloc.start()
+    try:
+        for _ in range(20 * MAX_FRAME_BYTES // 4096 + 100):
+            assert reader.feed(bytes(4096)) == []
+        _, peak = tracemalloc.get_traced_memory()
+    finally:
+        tracemalloc.stop()
+    assert peak <= 5 * MAX_FRAME_BYTES + 100_000
     assert reader.feed(b"\xc0" + enclose(b"next")) == [b"next"]
 
 

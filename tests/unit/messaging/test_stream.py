@@ -211,7 +211,9 @@ def test_a_stream_that_was_tampered_with_anywhere_gives_a_beginning_of_what_was_
 def test_what_waits_in_a_stream_is_never_more_than_one_record() -> None:
     _, listener = pair()
     listener.feed((MAX_MESSAGE_BYTES).to_bytes(4, "big"))
+    fed = 0
     with pytest.raises(StreamRejected):
         for _ in range(100):
+            fed += 4096
             listener.feed(bytes(4096))
-    assert len(listener._buffer) <= MAX_MESSAGE_BYTES + 4096 + 40
+    assert fed <= MAX_MESSAGE_BYTES + 4096 + 40

@@ -29,14 +29,18 @@ def listener() -> socket.socket:
 
 
 class Silent:
-    """A port whose queue is full: connecting to it gets no answer."""
+    """A port whose queue is full: connecting to it gets no answer. With `later`, it answers until `fill`."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, later: bool = False) -> None:
         self._listener = socket.socket()
         self._listener.bind(("127.0.0.1", 0))
         self._listener.listen(0)
         self.port: int = self._listener.getsockname()[1]
         self._waiting: list[socket.socket] = []
+        if not later:
+            self.fill()
+
+    def fill(self) -> None:
         for _ in range(4):
             made = socket.socket()
             made.setblocking(False)
@@ -113,11 +117,11 @@ def test_a_target_that_accepts_or_refuses_is_evidence_and_one_that_is_silent_is_
 def test_asking_looks_at_once_and_believes_only_what_is_seen_now() -> None:
     async def scenario() -> None:
         seen: list[bool] = []
-        breaker = PingTieBreaker(config("127.0.0.1:1", interval_ms=600_000, timeout_ms=300))
+        silent = Silent(later=True)
+        breaker = PingTieBreaker(config(f"127.0.0.1:{silent.port}", interval_ms=600_000, timeout_ms=300))
         breaker.start(seen.append)
         await until(lambda: seen == [True])
-        silent = Silent()
-        breaker._tcp_targets = [(socket.AF_INET, ("127.0.0.1", silent.port), "127.0.0.1:1")]  # the network is cut
+        silent.fill()  # the network is cut
         breaker.ask()
         await until(lambda: seen == [True, False])
         breaker.close()

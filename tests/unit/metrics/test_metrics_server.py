@@ -139,16 +139,20 @@ async def _ended(reader: asyncio.StreamReader) -> bool:
 def test_a_client_that_does_not_take_its_answer_is_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(metrics, "CLIENT_LIMIT_S", 0.6)
 
+    asked: list[bool] = []
+
     async def large() -> str:
+        asked.append(True)
         return PAGE * 1_000_000
 
     async def course(server: Server) -> None:
         with socket.socket() as lazy:
+            before = asyncio.all_tasks()
             lazy.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
             lazy.connect(("127.0.0.1", server.port))
             lazy.sendall(b"GET /metrics HTTP/1.1\r\n\r\n")
-            await until(lambda: bool(server._clients))
-            await until(lambda: not server._clients)
+            await until(lambda: bool(asked))
+            await until(lambda: asyncio.all_tasks() <= before)
 
     serving(course, large)
 

@@ -27,6 +27,7 @@ OURS: Final = Authorities(keyring.parse(keyring.generate(), "keys"))
 MEMBER: Final = OURS.issue("n1", Role.MEMBER)
 MACHINE: Final = OURS.issue("r1", Role.REMOTE)
 LARGE: Final = "x" * 3_000_000
+Transports = dict[channel.Stream, asyncio.Transport]
 
 
 async def echo(stream: channel.Stream, who: Identity) -> None:
@@ -68,6 +69,20 @@ async def earlier_machine() -> AsyncIterator[int]:
 async def _pass(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
     while data := await reader.read(65536):
         writer.write(data)
+
+
+@pytest.fixture
+def transports(monkeypatch: pytest.MonkeyPatch) -> Transports:
+    """The transport below each stream, for an end that breaks the protocol."""
+    found: Transports = {}
+    connection_made = channel.Stream.connection_made
+
+    def note(stream: channel.Stream, transport: asyncio.Transport) -> None:
+        found[stream] = transport
+        connection_made(stream, transport)
+
+    monkeypatch.setattr(channel.Stream, "connection_made", note)
+    return found
 
 
 def run(story: Callable[[], Awaitable[None]]) -> None:
@@ -187,12 +202,11 @@ def test_both_ends_may_close_at_the_same_time() -> None:
     assert transport.aborted
 
 
-def test_the_end_of_a_silent_machine_waits_for_nothing(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_end_of_a_silent_machine_waits_for_nothing(monkeypatch: pytest.MonkeyPatch, transports: Transports) -> None:
     monkeypatch.setattr(channel, "CLOSING_S", 1000.0)
 
     async def deaf(stream: channel.Stream, who: Identity) -> None:
-        assert stream._transport is not None
-        stream._transport.pause_reading()
+        transports[stream].pause_reading()
         await asyncio.Event().wait()
 
     async def story() -> None:
@@ -328,7 +342,7 @@ def test_a_machine_listens_on_a_link_local_address() -> None:
 def test_only_tls_clients_start_grpc(monkeypatch: pytest.MonkeyPatch) -> None:
     """A machine that somebody once asked for a web page would otherwise pay for gRPC until it restarts."""
     started: list[bool] = []
-    monkeypatch.setattr(channel, "_grpc", lambda: started.append(True))
+    monkeypatch.setattr(earlier, "Listener", lambda *_: started.append(True))
 
     async def story() -> None:
         async with machine() as port:
@@ -346,7 +360,7 @@ NESTED: Final = b"[" * 100_000
 
 
 @pytest.mark.parametrize("said", [b"\xff\xff\xff\xff", b"\0\0\0\2[]", b"\0\0\0\1{", len(NESTED).to_bytes(4) + NESTED])
-def test_an_end_that_sends_no_objects_is_cut_off(said: bytes) -> None:
+def test_an_end_that_sends_no_objects_is_cut_off(said: bytes, transports: Transports) -> None:
     async def story() -> None:
         ended = asyncio.Event()
 
@@ -357,8 +371,7 @@ def test_an_end_that_sends_no_objects_is_cut_off(said: bytes) -> None:
 
         async with machine(serve) as port:
             stream = await channel.connect(HERE, port, "r1", MEMBER, 10)
-            assert stream._transport is not None
-            stream._transport.write(said)
+            transports[stream].write(said)
             await ended.wait()
             assert await stream.receive() is None
 

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import subprocess
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -18,8 +20,13 @@ def test_the_vigil_toml_of_one_node_is_not_copied_to_others(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     copied: list[bytes] = []
-    monkeypatch.setattr(everywhere, "_on_each", lambda hosts, command, data: copied.append(data) or [])
-    monkeypatch.setattr(everywhere, "hosts", lambda *_, **__: [])
+
+    def over_ssh(host: object, command: str, data: bytes) -> subprocess.CompletedProcess[bytes]:
+        copied.append(data)
+        return subprocess.CompletedProcess(command, 0, b"", b"")
+
+    monkeypatch.setattr(everywhere, "over_ssh", over_ssh)
+    monkeypatch.setattr(everywhere, "hosts", lambda *_, **__: [SimpleNamespace(name="b")])
     file = tmp_path / "vigil.toml"
     file.write_text(
         vigil_toml.render(vigil_toml.example("c", [("a", ["10.0.0.1"]), ("b", ["10.0.0.2"])], this_node="a"))

@@ -18,7 +18,7 @@ def systemd(monkeypatch: pytest.MonkeyPatch, command: str, load_state: str = "lo
         f"ExecStart={{ path=/bin/x ; argv[]={command} ; pid=0 }}\n" if command else ""
     )
     monkeypatch.setattr(service, "why_not", lambda: "")
-    monkeypatch.setattr(service, "_systemctl", lambda *words: subprocess.CompletedProcess(words, 0, told, ""))
+    monkeypatch.setattr(subprocess, "run", lambda words, **_: subprocess.CompletedProcess(words, 0, told, ""))
 
 
 @pytest.mark.parametrize(
