@@ -71,7 +71,7 @@ def message(alert: Mapping[str, str], sender: str, recipients: list[str]) -> Ema
     mail["Auto-Submitted"] = "auto-generated"
     lines = [subject(alert), "", *(f"{name}: {value}" for name, value in sorted(alert.items()) if value)]
     if alert.get("cause"):
-        lines += ["", f"What led to it and what came of it: crm events --cause {alert['cause']}"]
+        lines += ["", f"Causes and consequences: crm events --cause {alert['cause']}"]
     mail.set_content("\n".join(lines) + "\n")
     return mail
 

@@ -169,7 +169,7 @@ def _not_here(failure: Failure) -> str:
     promoted = failure.rc == OcfCode.FAILED_PROMOTED and failure.status == ExecStatus.NOT_INSTALLED
     if (
         failure.rc != OcfCode.NOT_INSTALLED and not promoted
-    ):  # A stop tells in this way that the instance is still promoted.
+    ):  # With this code, a stop reports that the instance is still promoted.
         return ""
     if "as on Windows" in failure.reason:
         return "save it with Unix line ends: sed -i 's/\\r$//' FILE"

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""How long the event loop of a crm daemon is held in one piece, with a configuration of many resources.
+"""Measures the longest blocks of a crm daemon's event loop, with a configuration of many resources.
 
 Usage: python benchmarks/blocks.py [--groups 2000] [--seconds 60] [--busy 0] [--most 10]
 

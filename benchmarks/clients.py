@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Clients that ask for much: changes of the configuration a second, each durable on every member, and a burst of attribute updates.
+"""Measures how many durable changes of the configuration a cluster takes per second, and a burst of attribute updates.
 
 Usage: python benchmarks/clients.py [--nodes 3] [--clients 8] [--seconds 10] [--updates 5000]
 
@@ -30,7 +30,7 @@ def options_xml(name: str, value: str) -> str:
 
 
 def at_once(clients: int, work: Callable[[int], None]) -> float:
-    """Seconds that `work(number)` took in all the threads together."""
+    """Run `work(number)` in all threads, and return the seconds until the last one has ended."""
     threads = [threading.Thread(target=work, args=(number,)) for number in range(clients)]
     began = time.monotonic()
     for thread in threads:

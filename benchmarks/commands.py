@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""What a command costs on a node of a running cluster: started warm (`crm.warm`), and by itself.
+"""Measures the cost of a command on a running node, with and without the warm process (`crm.warm`).
 
 Usage: python benchmarks/commands.py [--runs 20]
 
-CPU time is that of the client and of the process that ran the command for it. Both ways take turns, so that other work on the machine touches both alike; medians.
+CPU time is that of the client and of the process that ran the command for it. Both ways take turns, so that other work on the machine affects both alike. The figures are medians.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ TICKS = os.sysconf("SC_CLK_TCK")
 
 
 def warm_cpu_s(lab: Lab) -> float:
-    """CPU time of the warm process of n1 and of all commands that it has run."""
+    """Return the CPU time of the warm process of n1 and of all commands that it has run."""
     for pid in ask(lab, "pids", node="n1")["pids"]:
         if b"crm.warm.process" in Path(f"/proc/{pid}/cmdline").read_bytes():
             fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()

@@ -1,4 +1,4 @@
-"""What the web console costs at a large cluster: time of the first page, CPU of an update, memory.
+"""Measures the web console with a large cluster: time of the first page, CPU of an update, memory.
 
     .venv/bin/python benchmarks/console.py [--nodes 32] [--resources 1000] [--browsers 20] [--updates 20]
 
@@ -61,7 +61,7 @@ def cluster(nodes: int, resources: int) -> etree._Element:
 
 
 def serve(folder: Path, document: etree._Element) -> tuple[ApiServer, Hub]:
-    """Return an API server with what the console asks."""
+    """Return an API server with the methods that the console calls."""
     server, hub = ApiServer(folder / "crm.sock"), Hub()
     server.sessions = lambda text: Session("root", "1")
 
@@ -158,7 +158,7 @@ async def measure(options: argparse.Namespace) -> None:
 
 
 async def watch(session: aiohttp.ClientSession, seen: asyncio.Queue[None]) -> None:
-    """Read what a browser with the overview gets. `seen` tells of each change."""
+    """Read the stream of a browser that shows the overview. Report each change to `seen`."""
     async with session.get("http://c/live/", read_bufsize=2**22) as answer:
         async for line in answer.content:
             if line in (b"event: some\n", b"event: all\n"):
@@ -166,7 +166,7 @@ async def watch(session: aiohttp.ClientSession, seen: asyncio.Queue[None]) -> No
 
 
 async def told(seen: asyncio.Queue[None], browsers: int) -> None:
-    """Return when all browsers have been told of a change."""
+    """Wait until all browsers have received a change."""
     for _ in range(browsers):
         await seen.get()
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Two nodes, and the cable of either is cut again and again: who is fenced, who serves, and does the address ever have two owners?
+"""Cuts the cables of two nodes again and again. Checks which node is fenced, and that the address never has two owners.
 
 Usage: python benchmarks/cut_cables.py [--rounds 20] [--tie-breakers none,ping,qdisk,arbiter] [--seed N] [--deadtime-ms 2000]
 
@@ -42,7 +42,7 @@ WAYS = ("out", "deaf", "unheard")
 
 
 class Owners:
-    """Who holds the address, read all the time from the routing tables of each node's network. `doubled`: moments with two owners."""
+    """Reads the owner of the address all the time from each node's routing table. `doubled`: moments with two owners."""
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
@@ -63,7 +63,7 @@ class Owners:
         self._thread.join()
 
     def refresh(self) -> None:
-        """Look which nodes have power now. A node that restarted is another process."""
+        """Check which nodes have power now. A node that has restarted has another process id."""
         nodes = ask(self.lab, "status")["nodes"]
         self._pids = {name: each["pid"] for name, each in nodes.items() if each["power"] == "on" and each["pid"]}
 
@@ -78,13 +78,13 @@ class Owners:
     def _watch(self) -> None:
         while not self._ended.wait(LOOK_S):
             self.looks += 1
-            # One node is read after the other, and the address may move meanwhile: who held it twice in a row held it all the time.
+            # The address may move while the nodes are read one after the other. So only an owner in two readings counts.
             if len(self.now()) > 1 and len(self.now()) > 1:
                 self.doubled.append(time.time())
 
 
 class Rounds:
-    """One tie-breaker."""
+    """The rounds with one tie-breaker."""
 
     def __init__(self, lab: Lab, dice: random.Random) -> None:
         self.lab = lab

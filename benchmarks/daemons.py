@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""What the daemons of a whole cluster cost, without agents, sockets and other processes: three members and their remote nodes run in this process.
+"""Measures the CPU time of a whole cluster's daemons, without agents, sockets and other processes.
 
 Usage: python benchmarks/daemons.py [--remotes 200] [--resources 1000] [--profile 40]
 
-The simulator runs the daemons' own code in virtual time. One change adds the remote nodes and the resources, as in remotes.py; without remote nodes they run on the members, as in
+Three members and their remote nodes run in this process. The simulator runs the daemons' own code in virtual time. One change adds the remote nodes and the resources, as in remotes.py; without remote nodes they run on the members, as in
 start_many.py. The CPU time is that of all daemons together, with the simulator's checkers. The number of callbacks and of decisions does not depend on the machine. `--profile` lists the
 functions that take most.
 """

@@ -1,13 +1,12 @@
 #!/usr/bin/env python3
-"""How long an address does not answer after a power cut, with `failover_ms`, and with keepalived beside it in the same run.
+"""Measures how long an address is silent after a power cut: with `failover_ms`, and with keepalived in the same run.
 
 Usage: python benchmarks/failover.py [--runs 20] [--failover-ms 400] [--keepalived PATH] [--advert-s 0.1] [--minutes 0] [--busy 2]
 
-A client sends an ICMP echo every 2 ms. The machine that holds the address loses its power: its processes are killed and its cable is gone. Counted is
-what the client saw: from the last answer before to the first one after. Vigil runs in a lab of three nodes with a power switch that confirms at once;
+A client sends an ICMP echo every 2 ms. The machine that holds the address loses its power: its processes are killed and its cable is gone. The result is the time between the client's last answer before the cut and its first one after it. Vigil runs in a lab of three nodes with a power switch that confirms at once;
 keepalived (Debian's package, VRRP 3) in two network namespaces. The cuts take turns.
 
-With --minutes both go on for so long beside that many busy loops, and nothing fails: who is taken for dead all the same is a false death.
+With --minutes, both then run beside --busy busy loops without any fault. Each node that counts as dead in this time is a false death.
 """
 
 from __future__ import annotations
@@ -38,7 +37,7 @@ from crm.lab.layout import Isolation, TieBreaker, Timers
 EVERY_S = 0.002
 LIMIT_S = 60.0
 QUIET_S = 1.0
-"""After a cut: the address has answered again for so long."""
+"""A failover is over when the address has answered again for this time."""
 
 CONFIGURATION = """\
 property stonith-enabled=true stonith-action=off
@@ -232,7 +231,7 @@ class Keepalived:
         for left in files:
             left.unlink(missing_ok=True)
         options = ["--vrrp", "--dont-fork", "--log-console", "--log-detail", f"--use-file={self.folder}/{number}.conf"]
-        alone = ["unshare", "--pid", "--fork", "--kill-child"]  # who ends this ends all of it
+        alone = ["unshare", "--pid", "--fork", "--kill-child"]  # killing this process ends all its children
         inside = ["nsenter", "--target", str(self.spaces[number].pid), "--net", "--", *alone, self.program, *options]
         with (self.folder / f"{number}.log").open("ab") as log:
             command = [*inside, f"--pid={files[0]}", f"--vrrp_pid={files[1]}"]

@@ -1,4 +1,4 @@
-"""Watch a lab from outside while faults happen: does anything ever run twice, and which nodes are reset?"""
+"""Watches a lab from outside during faults. Finds services that run twice, and nodes that are reset."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ LOOK_S = 0.1
 
 
 class Judge:
-    """Looks ten times a second. `wrongs` has a sentence for each thing that must never happen, `resets` each node that lost its power."""
+    """Checks the lab ten times a second. `wrongs` describes each broken safety rule. `resets` has the nodes that lost power."""
 
     def __init__(self, site: Site) -> None:
         self.site = site
@@ -73,7 +73,7 @@ class Judge:
             ("have mounted the file system", "mountinfo", f" {MOUNT_POINT} "),
             ("hold the address", "net/fib_trie", address),
         ):
-            # One node is read after the other, and the service may move meanwhile: who had it twice in a row had it all the time.
+            # The service may move while the nodes are read one after the other. So only an owner in two readings counts.
             twice = self._with(now, file, sign) & self._with(now, file, sign)
             if len(twice) > 1:
                 self.wrong(f"{' and '.join(sorted(twice))} {what}")

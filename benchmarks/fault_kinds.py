@@ -1,4 +1,4 @@
-"""Faults of a node, its network, its disk and its power switch. Each function makes one, and returns what ends it, if it does not end by itself."""
+"""Faults of a node, its network, its disk and its power switch. Each function makes one. It returns a function that ends the fault, unless the fault ends by itself."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ ONE_WAY = "table netdev cable {{ chain c {{ type filter hook {hook} device eth0 
 HARMLESS = frozenset(
     ("disk-full", "kill-crm", "kill-messaging", "kill-policy", "kill-vigild", "loss-10", "stop-policy", "stop-vigild")
 )
-"""These must neither reset a node nor interrupt the service."""
+"""Faults that must neither reset a node nor interrupt the service."""
 
 
 def crash(site: Site, _: random.Random, node: str) -> End:
@@ -106,7 +106,7 @@ PROCESSES: dict[str, Callable[[str, str], bool]] = {
     "nginx": lambda own, _: own.startswith("nginx: master"),
 }
 SERVICE = frozenset(("writer", "nginx"))
-"""These run on one node only."""
+"""Processes of the service. They run on one node only."""
 
 
 def _signal(pids: list[int], number: signal.Signals) -> None:

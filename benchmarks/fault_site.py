@@ -171,7 +171,7 @@ class Site:
         return ask(self.lab, "fetch", address=address, port=self.lab.service_port())["node"] or ""
 
     def unwell(self) -> str:
-        """Return the first thing that is not well yet; empty when all nodes and the service are."""
+        """Return the first problem that remains. Empty if all nodes and the service are healthy."""
         for node in self.lab.nodes:
             status = cluster.status(self.lab, node)
             if status is None:

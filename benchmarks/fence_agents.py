@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""How soon a service starts elsewhere once a fence device has confirmed that its node is off.
+"""Measures how soon a service starts elsewhere once a fence device has confirmed that its node is off.
 
 Usage: python benchmarks/fence_agents.py [--runs 5]
 
-Three nodes of machine isolation; the node that runs `svc` loses its power. Measured is the time from the end of the fence agent (`fence_device`) to the order to start `svc`
-(`action`), on the monotonic clock that all nodes of a lab share. In it: the answer of the fencer, the controller's change in all members' status sections, and the
+Three nodes of machine isolation; the node that runs `svc` loses its power. The result is the time from the end of the fence agent (`fence_device`) to the order to start `svc`
+(`action`), on the monotonic clock that all nodes of a lab share. It includes the answer of the fencer, the controller's change in all members' status sections, and the
 order's way to the node that starts the service.
 """
 

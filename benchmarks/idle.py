@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What an idle node costs: CPU share and memory of all Vigil processes of each node of a lab, measured over a while.
+"""Measures the CPU share and the memory of all Vigil processes on each idle node of a lab.
 
 Usage: python benchmarks/idle.py [--nodes 2] [--seconds 60] [--tie-breaker ping]
 

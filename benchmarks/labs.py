@@ -1,4 +1,4 @@
-"""What several benchmarks do with their lab."""
+"""Helpers for the benchmarks that use a lab."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What messaging costs while nothing happens: CPU share of each daemon of a cluster on loopback, at the default timers.
+"""Measures the CPU share of each idle messaging daemon of a cluster on loopback, at the default timers.
 
 Usage: python benchmarks/messaging_idle.py [--nodes 16] [--links 1] [--seconds 30] [--encryption none]
 
@@ -26,7 +26,7 @@ SETTLE_S = 5
 
 
 async def measure(folder: Path, options: argparse.Namespace) -> list[tuple[float, float]]:
-    """CPU in percent and PSS in MiB of each daemon."""
+    """Return the CPU share in percent and the PSS in MiB of each daemon."""
     async with RealCluster(
         folder, options.nodes, links=options.links, deadtime_ms=DEFAULT_DEADTIME_MS, encryption=options.encryption
     ) as cluster:

@@ -1,10 +1,9 @@
 #!/usr/bin/env python3
-"""Recurring monitors: so many a second on one node, and how late they begin.
+"""Measures how late recurring monitors begin when one node runs many of them each second.
 
 Usage: python benchmarks/monitors.py [--rate 500] [--interval 1] [--seconds 20] [--agent ocf:vigil:Dummy]
 
-As many resources as `--rate` needs are started and watched through the executor and the runner, as crm does it; each monitor is a process of the agent. Late is
-what lies between the time at which a monitor was due and the time at which its agent was started.
+As many resources as `--rate` needs are started and watched through the executor and the runner, as crm does it; each monitor is a process of the agent. A monitor's lateness is the time from when it was due to the start of its agent.
 """
 
 from __future__ import annotations
@@ -74,7 +73,7 @@ class Node:
         counted = self.counting and due is not None and operation.interval_ms > 0
         result = await self.runner.run(operation)
         if counted and due is not None:
-            # It may have waited for others to end: its own time begins with its process.
+            # The monitor may have waited in a queue. `run_ms` begins only with its process.
             self.late_ms.append(now_ms() - result.run_ms - due)
         self.perform(self.core.on_result(call_id, result, now_ms(), 0))
 

@@ -1,4 +1,4 @@
-"""Time the policy engine on a large cluster: the first schedule, one with everything running, and what the daemon's worker makes of it.
+"""Time the policy engine on a large cluster: the first schedule, one with everything running, and both in the daemon's worker.
 
 The cluster: of the resources two in five are members of groups of four, a few are clones, the rest primitives with a preferred node; a
 tenth of the groups is ordered after and placed with a clone. "first" has nothing running and every resource to be probed on every

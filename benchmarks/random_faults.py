@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Random faults in a real cluster, judged from outside: is anything ever started twice, lost, or left for a person to repair?
+"""Makes random faults in a real cluster. Checks from outside that nothing runs twice, is lost, or needs a person.
 
 Usage: python benchmarks/random_faults.py [--minutes 30] [--seed N] [--nodes 2] [--tie-breaker ping|none|qdisk|arbiter] [--only FAULT,FAULT]
 
@@ -35,9 +35,9 @@ SETTLE_S = 120.0
 DISTURBANCES = ("", "", "commit", "move", "standby", "cleanup", "restart")
 KEYS = 12
 NOTICED_S = 8
-"""A monitor has seen by then that a process of the service is gone. nginx goes on to answer without its master process."""
+"""Time until a monitor has seen that a process of the service is gone. nginx still answers without its master process."""
 PAUSE_S = 3.0
-"""Lost packets alone cost a client up to this long."""
+"""The longest pause that lost packets alone cause for a client."""
 REPORT = (
     "crm status",
     "crm why ip",
@@ -48,7 +48,7 @@ REPORT = (
 
 
 class Changes:
-    """Attributes that somebody sets on any node. What was refused, not answered or made without quorum may be missing."""
+    """Sets attributes on random nodes. A change may be missing later if it was refused, unanswered or made without quorum."""
 
     def __init__(self, site: Site) -> None:
         self.site = site
@@ -87,7 +87,7 @@ class Trials:
         self.needed_a_person = 0
 
     def settle(self) -> str:
-        """Wait until all is well. Return what is not after the time limit."""
+        """Wait until everything is healthy. Return the problem that remains after the time limit."""
         end = time.monotonic() + SETTLE_S
         while why := self.site.unwell():
             if time.monotonic() > end:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""How soon the cluster reacts: to a failed monitor, to `standby`, to the loss of a node, and to the loss of the node that is DC.
+"""Measures how soon the cluster reacts: to a failed monitor, to `standby`, to the loss of a node, and to the loss of the node that is DC.
 
 Usage: python benchmarks/reactions.py [--runs 5]
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What a record of the event log costs the daemon's loop: made, put into words for the log, encoded for the disk, counted for metrics.
+"""Measures the cost of an event record in the daemon's loop: its creation, log line, encoding and metrics.
 
 Usage: python benchmarks/records.py [--records 20000]
 
@@ -35,7 +35,7 @@ BURST = 50
 
 
 async def measure(folder: Path, records: int) -> float:
-    """Microseconds a record."""
+    """Return the microseconds per record."""
     journal = Journal("n1")
     log = EventLog(Files(folder / "events", 10 << 20, 3), lambda count, why: sys.exit(f"{count} lost: {why}"))
     journal.listeners += [log.append, Counts().on_record]

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""What one `vigil-remote` costs while a member starts services on it, without a cluster.
+"""Measures the cost of one `vigil-remote` while a member starts services on it, without a cluster.
 
 Usage: python benchmarks/remote_machine.py [--machines 5] [--services 5] [--configured 1000] [--profile FILE]
 

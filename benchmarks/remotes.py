@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Three members and many remote nodes: how long it takes until all are connected and run their services, what that costs when nothing happens, and what the loss of one does.
+"""Measures three members with many remote nodes: the time to start, the idle cost, and the loss of one remote node.
 
 Usage: python benchmarks/remotes.py [--remotes 200] [--resources 1000] [--seconds 30]
 
 Each resource is an `ocf:pacemaker:Dummy` that may run on two of the remote nodes (`resource-discovery=exclusive`, so that it is not probed on all others) and is watched every minute. Then
-one remote node loses its power: counted is how long it takes until its resources run on their second nodes, and whether anything else was started or stopped.
+one remote node loses its power. The result is how long it takes until its resources run on their second nodes, and whether anything else was started or stopped.
 """
 
 from __future__ import annotations
@@ -47,7 +47,7 @@ def serving(lab: Lab) -> bool:
 
 
 STEPS = ("remote_lost", "action_result", "decide", "transition", "fenced", "action")
-"""What happens after the loss of a remote node, in this order."""
+"""The steps of the recovery after the loss of a remote node, in their order."""
 
 
 def records(lab: Lab, since_ms: int) -> list[dict[str, Any]]:

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""What browsers cost the nodes that watch a failover: CPU of the consoles and the daemons, with and without browsers.
+"""Measures the CPU time of consoles and daemons during a failover, with and without browsers that watch it.
 
 Usage: python benchmarks/watchers.py [--browsers 50] [--seconds 30]
 
 A lab of three nodes runs the demo's configuration. Browsers show the overview of the first node, as small clients that read the live stream. Then the node that runs the
-service loses its power. Counted is the CPU time (user + system) of all Vigil processes of the other two nodes, as a share of one core, from the power cut on. The first
+service loses its power. The result is the CPU time (user + system) of all Vigil processes of the other two nodes, as a share of one core, from the power cut on. The first
 round is without browsers.
 """
 
@@ -81,7 +81,7 @@ async def _round(lab: Lab, session: aiohttp.ClientSession, browsers: int, second
     if heard[0] < browsers:
         raise SystemExit(f"only {heard[0]} of {browsers} pages are open")
     lost = _run(lab, "crm_resource", "--resource", "web", "--locate", "--quiet").strip()
-    if lost == "n1":  # the browsers' own node stays
+    if lost == "n1":  # the node that serves the browsers must survive
         _run(lab, "crm", "resource", "move", "web-service", "n2", "PT1M")
         cluster.wait_for(
             lambda: "n2" in _run(lab, "crm_resource", "--resource", "web", "--locate", "--quiet"),

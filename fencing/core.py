@@ -555,8 +555,8 @@ def _word(action: str) -> str:
 
 def _nobody(device: Device, target: str, action: str) -> str:
     if device.rule(action).name in device.abilities.on_target:
-        return f"{device.id} acts ({action}) on {target} itself only, which is not there"
-    return f"{device.id} may be used by no member that is there, other than {target} itself"
+        return f"{device.id} acts ({action}) on {target} itself only, which is offline"
+    return f"{device.id} may be used by no online member other than {target} itself"
 
 
 def _why(result: OperationResult) -> str:

@@ -22,7 +22,7 @@ from fencing.types import Event, FenceAction, Outcome
 
 HISTORY_LIMIT: Final = 500
 """Number of finished requests that are stored."""
-LOST: Final = "the node that saw to it is gone, and nobody knows how it ended"
+LOST: Final = "the node that handled it is gone, so its result is unknown"
 
 
 class History:

@@ -8,7 +8,7 @@ message, and fails unless one of Vigil's watchers has signed the slot. On top of
 member, and its agents are used unchanged.
 
 A watcher that has stopped normally proves nothing, either, if its node was a member: somebody may have started the
-cluster there without it. So `fence_vigil_sbd` is told which nodes were members.
+cluster there without it. So `fence_vigil_sbd` gets the list of nodes that were members.
 
 tests/contracts/test_sbd_tools.py checks what this assumes of SBD's tools.
 """

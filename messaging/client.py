@@ -68,7 +68,7 @@ class Puzzle:
             self._parts[sender] = []
         parts = self._parts.get(sender)
         if parts is None:
-            return None  # the beginning was before our time
+            return None  # the first fragment came before this crm attached
         parts.append(body)
         if not flags & _LAST:
             return None

@@ -75,8 +75,8 @@ class Evidence:
         """Make the tie-breaker check now."""
         if self._config.quorum.tie_breaker.kind is not TieBreakerType.NONE:
             self._out.add(AskTieBreaker())
-            if self.until_ms is None:  # evidence that has an end is never older than it may be
-                self._matrix.set_flag(RowFlag.EVIDENCE, False)  # until it is seen now; the answer sets it
+            if self.until_ms is None:  # evidence with an end expires by itself
+                self._matrix.set_flag(RowFlag.EVIDENCE, False)  # the tie-breaker's answer sets the flag again
 
     # --- what the tie-breaker has to know
 
@@ -108,7 +108,9 @@ class Evidence:
         staying = {node_id: flag for node_id, flag in flags.items() if node_id not in gone - {me}}
         may_win = present and self._verdict(flags, evidence=True)
         if self._state.cut_off and len(staying) < len(flags):
-            may_win = may_win and self._verdict(staying, evidence=True)  # let the others have it before they need it
+            may_win = may_win and self._verdict(
+                staying, evidence=True
+            )  # leave the tie-breaker to the others before they need it
         claimants = frozenset(each for each, flag in staying.items() if flag & RowFlag.EVIDENCE) - {me}
         if view is None:
             needs = present and not self._state.looking and self._needs(staying)

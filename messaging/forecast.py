@@ -127,7 +127,7 @@ def _winner(standing: Standing, asking: Sequence[frozenset[int]]) -> frozenset[i
         if standing.holder in members:
             return members
     if standing.rules.tie_breaker == QDISK:
-        return min(asking, key=min, default=None)  # the lowest id of those that could win bids first
+        return min(asking, key=min, default=None)  # the candidate with the lowest id bids first
     heirs = [members for members in asking if members & standing.vote] or asking
     sides = [
         Contender(

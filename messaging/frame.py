@@ -99,7 +99,7 @@ class _Window:
     def admit(self, incarnation: int, sequence: int) -> bool:
         """Return whether this number is new, and remember it."""
         if incarnation != self.incarnation:
-            # What came before the first packet we see counts as seen: it may be a recording.
+            # All earlier numbers count as seen, because such packets may be replays.
             self.incarnation, self.highest, self.seen = incarnation, sequence, _WINDOW_MASK
             return True
         ahead = sequence - self.highest
@@ -235,7 +235,7 @@ class FrameCodec:
             return Rejection.PLAINTEXT
         else:
             payload = data[HEADER.size : -MAC_BYTES]
-        # From here on the packet is by somebody who has the key.
+        # From here on, the sender is known to have the key.
         if sender == self._node_id:
             return Rejection.OWN
         if sender not in self.listed:
@@ -250,7 +250,7 @@ class FrameCodec:
             return Rejection.OLD_INCARNATION
         source = self._source
         if incarnation > newest and source != self._sources.get((sender, link), source) and self.living(sender):
-            # A node that starts again is silent first, or comes from where it was.
+            # A restarted node is silent first, or has its old address. So this is a second machine.
             self.stranger = sender
             return Rejection.TWIN
         if source:
@@ -262,5 +262,9 @@ class FrameCodec:
         if not window.admit(incarnation, sequence):
             return Rejection.REPLAY
         if sealer is not None:
-            self._sealers[sender, link] = (key, incarnation, sealer)  # only of what was authentic: bounded by the nodes
+            self._sealers[sender, link] = (
+                key,
+                incarnation,
+                sealer,
+            )  # kept for authentic packets only, so the nodes limit its size
         return Packet(sender, incarnation, sequence, payload)

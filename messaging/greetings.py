@@ -1,4 +1,4 @@
-"""What the messaging daemons tell each other about themselves, beside the messages of the core.
+"""Exchanges facts between the messaging daemons of the nodes, beside the messages of the core.
 
 The greeting is the first message on each stream. It has the time in which the node's watchdog resets it, the
 fingerprints of its settings, and its last quorate view. Each daemon also sends its time of day at intervals.

@@ -109,7 +109,7 @@ class Matrix:
         if row.node_id == self.own.node_id or row.node_id not in self._votes or age_ms >= self._lifetime_ms:
             return
         if row.node_id in self.direct:
-            return  # its own word comes first
+            return  # the node's own heartbeat counts more than a relayed row
         written_ms = now_ms - age_ms
         known = self.relayed.get(row.node_id)
         if known is not None:

@@ -157,7 +157,7 @@ class PeerStreams:
             state.channel.forget()
         state.dialing = False
         state.lost_ms = None
-        if not replaced:  # else the stream that stands now is the one of its next incarnation
+        if not replaced:  # else the present stream belongs to the next incarnation
             self._out.add(CloseStream(peer_id))
 
     def forget(self, peer_id: int) -> None:

@@ -132,7 +132,7 @@ class Peers:
         name = self.names[by]
         self._out.report(
             Level.ERROR,
-            f"{name} says that {self._me.name} is none of the cluster's nodes: it was removed while it was off, "
+            f"{name} says that {self._me.name} is not a node of the cluster: it was removed while it was off, "
             f"or is still to be added there (crm cluster add on {name}, then crm cluster join here)",
         )
         self.refused_by.add(by)

@@ -117,7 +117,7 @@ class StateStore:
         state = self._read_state()
         self.incarnation = max(state["incarnation"] + 1, self._machine.wall_ms())
         roll, electors = self._read_roll()
-        seen_all = self._read_seen_all() and not self.notes  # what was lost may have been whose votes count
+        seen_all = self._read_seen_all() and not self.notes  # a damaged file may have had the electorate
         self.durable = Durable(state["sequence_ceiling"], seen_all, roll, electors)
         try:
             self.save(self.durable)

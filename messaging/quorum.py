@@ -321,7 +321,9 @@ def _verdict(ballots: Ballots, rules: Rules) -> tuple[bool, str]:
         return True, "majority"
     if ballots.present_votes * 2 != ballots.expected_votes or not ballots.present_votes:
         return False, f"{needed} needed"
-    if ballots.cut_off and (ballots.evidence or rules.tie_breaker != "ping"):  # what ping says below is the same
+    if ballots.cut_off and (
+        ballots.evidence or rules.tie_breaker != "ping"
+    ):  # ping without evidence gets its own reason below
         return False, f"even split, and this half has {NO_NETWORK}: it fences nobody and waits"
     if rules.two_node:
         return True, "two_node: half is enough, fencing decides" + (

@@ -23,7 +23,7 @@ def harden() -> list[str]:
     libc = ctypes.CDLL(None, use_errno=True)
     limit, _ = resource.getrlimit(resource.RLIMIT_MEMLOCK)
     if os.geteuid() != 0 and limit != resource.RLIM_INFINITY:
-        # Within a limit, locking what comes would make a later allocation fail.
+        # With a limit, MCL_FUTURE would make a later allocation fail.
         missing.append(f"memory is not locked (RLIMIT_MEMLOCK is {limit})")
     elif libc.mlockall(_MCL_CURRENT | _MCL_FUTURE | _MCL_ONFAULT) != 0:
         missing.append(f"memory is not locked ({os.strerror(ctypes.get_errno())})")

@@ -173,7 +173,7 @@ class KeyRotation:
 
     def _fail(self, why: str) -> list[Effect]:
         safe = SAFE.get(self._step, "")
-        self._text = f"{why}; {safe}: run crm cluster rotate-key again when that is mended"
+        self._text = f"{why}; {safe}: run crm cluster rotate-key again after you have fixed that"
         self._step, self.due_ms, self._target, self._fresh = Step.FAILED, None, None, b""
         return []
 
@@ -323,7 +323,7 @@ def _plan(
                 continue
             if int(key_id) in sending:
                 raise ValueError(f"key {key_id} of {names[node]} is not key {key_id} of {names[first[0]]}")
-            contradiction = True  # left by two runs at one moment; nobody misses a key that nobody sends with
+            contradiction = True  # two simultaneous rotations left this; an unused key can be dropped
     everywhere: Sequence[bool] = [str(highest) in ring["prints"] for ring in rings.values()]
     if contradiction or (sending == {highest} and all(len(ring["prints"]) == 1 for ring in rings.values())):
         if highest >= MAX_KEY_ID:

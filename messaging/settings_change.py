@@ -42,7 +42,7 @@ def check(present: MessagingConfig, wanted: MessagingConfig) -> None:
     if kind in _EXCLUSIVE and not same:
         what = "quorum disk" if kind is TieBreakerType.QDISK else "arbiter"
         raise ValueError(
-            f"the timers of a cluster with {'a' if what[0] == 'q' else 'an'} {what} cannot change while it runs, because who may go on depends on them. "
+            f"the timers of a cluster with {'a' if what[0] == 'q' else 'an'} {what} cannot change while it runs, because they decide which side may go on. "
             "Stop all nodes, change the file on each, and start them: crm cluster stop --all"
         )
 

@@ -30,7 +30,7 @@ def fingerprints(config: MessagingConfig) -> dict[str, str]:
             for node in sorted(config.nodes, key=lambda node: node.node_id)
         ],
         "[timers]": [timers.keepalive_ms, timers.warntime_ms, timers.deadtime_ms, timers.initdead_ms],
-        # Not what follows from the number of nodes: that would name two sections for one difference.
+        # Values that follow from the number of nodes are left out. One difference would otherwise name two sections.
         "[quorum]": [quorum.ignore, quorum.tie_breaker.kind.value, quorum.auto_tie_breaker, quorum.last_man_standing],
     }
     return {name: hashlib.sha256(json.dumps(value).encode()).hexdigest()[:16] for name, value in sections.items()}

@@ -107,7 +107,7 @@ class Voters:
         """
         rolls = [self.roll, *(accepts[node_id].roll for node_id in sorted(accepts))]
         roll = quorum.newest(rolls)
-        # Who comes from this node's view has got its electorate there.
+        # Members of this node's view have received their electorate in that view.
         mates = (each for each in accepts.values() if view is not None and each.previous == view.view_id)
         self._waits_for_disk = roll == self.roll and any(each.roll != roll for each in mates)
         wishes = [accepts[node_id].wish for node_id in sorted(accepts)]
@@ -176,7 +176,7 @@ class Voters:
         done = self.wish.electorate in (self.roll.current, self.roll.pending)
         if not done and self._wish_views < WISH_VIEWS:
             return
-        said = "agreed" if done else "not taken by the members, who have no quorum or want another"
+        said = "agreed" if done else "the members did not accept it: they have no quorum, or want another change"
         self._out.report(Level.WARNING, f"change of the electorate to {self.wish.electorate.members}: {said}")
         self.wish = self._carried = None
         self._wish_views = 0

@@ -184,7 +184,7 @@ class Watchdog:
         log.info("watchdog %s: %d ms", self._device.path, self._device.timeout_ms)
         if not self._device.outlives_us:
             log.warning(
-                "watchdog %s stops when this daemon is killed, so nobody may rely on it: %s",
+                "watchdog %s stops when this daemon is killed, so the cluster does not rely on it: %s",
                 self._device.path,
                 NOWAYOUT,
             )

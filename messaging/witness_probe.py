@@ -151,7 +151,7 @@ class WitnessProbe:
         with contextlib.ExitStack() as stack:
             askers: dict[tuple[str, int], segment.Asker] = {}
             for way in {(each.interface, each.version) for each in self._outlook.witnesses}:
-                with contextlib.suppress(OSError):  # the interface is gone, and that is no answer
+                with contextlib.suppress(OSError):  # a missing interface counts as no answer
                     askers[way] = asker = self._open(*way)
                     stack.callback(asker.close)
                     loop.add_reader(asker.fileno(), self._read, asker, answers, heard)

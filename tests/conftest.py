@@ -1,9 +1,8 @@
-"""What all tests share: whether the machine has what a test needs, and what its absence means.
+"""Settings for all tests, and the checks whether the machine has what a test needs.
 
-On a developer's machine a test that needs namespaces, a real nginx or the scheduler cases beside the checkout is skipped with a sentence that says
-so. Where VIGIL_TEST_REQUIRE_ALL is set (`.ci/run`), a skipped test is a failure: nothing goes untested unnoticed.
+On a developer's machine a test is skipped if namespaces, nginx or the scheduler cases beside the checkout are missing. Where VIGIL_TEST_REQUIRE_ALL is set (`.ci/run`), a skipped test is a failure: nothing goes untested unnoticed.
 
-Temporary folders have short names, whoever runs the tests and wherever: the path of a Unix socket has 107 bytes at most. They are left behind when a
+Temporary folders have short names, because the path of a Unix socket has 107 bytes at most. They are left behind when a
 test failed.
 """
 
@@ -19,7 +18,7 @@ from collections.abc import Generator
 import pytest
 from hypothesis import HealthCheck, settings
 
-# How long an example takes says how busy the machine is.
+# The time of an example depends on the load of the machine, so it has no limit.
 settings.register_profile("vigil", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("vigil")
 
@@ -41,23 +40,23 @@ SLOW = frozenset(
         "test_workbench",
     ]
 )
-"""Files that take most of the time of the unit tests, by their names."""
+"""Names of the files that take most of the time of the unit tests."""
 
 _SHORT = pytest.StashKey[str]()
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_configure(config: pytest.Config) -> None:
-    """Before pytest chooses its own; workers get a folder below that of the process that started them."""
+    """Choose a short temporary folder before pytest chooses its own. Workers get folders below it."""
     # Some machines forbid Python to keep what it has compiled. Then each of some thousand processes compiles the product again.
     sys.dont_write_bytecode = False
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
-    # Servers do not have this one. A node that has it starts each command anew for callers that do not.
+    # Servers do not set this variable. On a node that has it, callers without it cannot use the warm process.
     os.environ.pop("PYTHONUNBUFFERED", None)
-    # A shell's background job ignores SIGINT, and so would every program under test that is ended by it.
+    # A shell's background job ignores SIGINT. The programs under test would inherit that.
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
-    # The policy worker is forked. From Python 3.12 on that is warned of in a process with threads, which pytest-xdist's workers have.
+    # The policy worker is forked. Python 3.12 warns about a fork in a process with threads, such as a worker of pytest-xdist.
     config.addinivalue_line("filterwarnings", "ignore:This process .* is multi-threaded:DeprecationWarning")
     if config.option.basetemp is None and not hasattr(config, "workerinput"):
         config.option.basetemp = config.stash[_SHORT] = tempfile.mkdtemp(prefix="pytest-", dir="/tmp")

@@ -25,7 +25,7 @@ PROGRAM = "import sys; sys.path.insert(0, {!r}); from agents.shipped.director im
 class Director(Agent):
     """Spreads the connections to a virtual address over real servers that work.
 
-    What keepalived's virtual_server and ldirectord do: each server is checked, a failed one gets no new connections until it answers again, and a sorry server answers when none is left. The virtual
+    It works like keepalived's virtual_server and ldirectord: each server is checked, a failed one gets no new connections until it answers again, and a sorry server answers when none is left. The virtual
     address itself is another resource (IPaddr), in a group with this one. With method=dr the servers need ocf:vigil:RealServer.
 
     It uses IPVS where the kernel has it, and nftables otherwise.
@@ -41,7 +41,7 @@ class Director(Agent):
     )
     protocol: str = parameter("tcp, udp or sctp", default="tcp", choices=PROTOCOLS)
     scheduler: str = parameter(
-        "Who gets the next connection: rr, wrr, lc, wlc, sh, dh and the others of IPVS",
+        "The scheduler that chooses a server for each connection: rr, wrr, lc, wlc, sh, dh and the others of IPVS",
         default="wlc",
         choices=SCHEDULERS,
     )
@@ -49,7 +49,9 @@ class Director(Agent):
         "How packets reach a server: nat, dr (direct routing) or tun", default="nat", choices=tuple(Forward)
     )
     persistence: Seconds = parameter("How long a client stays with its server. 0: not at all", default=Seconds(0))
-    sorry_server: str = parameter("Who answers when no real server is left, as address or address:port", default="")
+    sorry_server: str = parameter(
+        "The server that answers when no real server is left, as address or address:port", default=""
+    )
     masquerade: bool = parameter(
         "With nftables and nat: servers see this machine's address, and need no route back through it", default=True
     )
@@ -57,7 +59,7 @@ class Director(Agent):
     check: str = parameter("How servers are checked", default="tcp", choices=tuple(Kind))
     check_port: int = parameter("The port that is checked. 0: that of the service", default=0, least=0, most=65535)
     check_path: str = parameter(
-        "With http and https: what is asked for. With dns: the name, and the type of the record if it is not SOA",
+        "With http and https: the path to request. With dns: the name, and the type of the record if it is not SOA",
         default="/",
     )
     check_host: str = parameter("With http and https: the name that is asked for", default="")
@@ -78,7 +80,7 @@ class Director(Agent):
     check_retry_delay: Seconds = parameter("Time between a failed check and the next", default=Seconds(1))
     check_rise: int = parameter("Checks that must go well before a server is in again", default=1, least=1)
     checks: str = parameter(
-        'Checks of single servers, separated by semicolons: "10.0.0.11 check=http check_path=/a; 10.0.0.12:8080 check=ping". What an entry leaves out has its default. All entries of a server must succeed',
+        'Checks of single servers, separated by semicolons: "10.0.0.11 check=http check_path=/a; 10.0.0.12:8080 check=ping". Settings that an entry leaves out have their defaults. All entries of a server must succeed',
         default="",
     )
     notify: str = parameter(
@@ -216,7 +218,7 @@ class Director(Agent):
     def monitor(self) -> State:
         if Daemon(self).pid is None:
             if self.state_file.exists() and kernel.choose(self.backend).there(self.plan().services[0]):
-                raise AgentFailure("the balancer has died, and nobody looks after the servers")
+                raise AgentFailure("the balancer has died, so the servers are not checked any more")
             return State.STOPPED
         state = self._state()
         if not state.get("ready"):

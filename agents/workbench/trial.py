@@ -231,7 +231,7 @@ class Trial:
                 *(
                     "no output",
                     agent_output.last_words(lines),
-                    "log what changes, not each look: it runs every few seconds",
+                    "log only changes: the monitor runs every few seconds",
                 ),
             )
         for action in ("reload-agent", "reload"):

@@ -1,7 +1,7 @@
 """Records every callback that holds the event loop of a crm daemon for long. `benchmarks/blocks.py` puts this folder on PYTHONPATH.
 
 Python imports `sitecustomize` at its start. In a crm daemon each callback of asyncio is timed; one that takes longer than `LEAST_MS` becomes a line of
-JSON in the folder VIGIL_BLOCKS, with what a second thread saw it doing meanwhile.
+JSON in the folder VIGIL_BLOCKS, with the stacks that a second thread has sampled meanwhile.
 """
 
 from __future__ import annotations
@@ -60,7 +60,9 @@ if os.environ.get("VIGIL_BLOCKS") and "crm.daemon" in sys.orig_argv:
     first = runners.Runner.run
 
     def begin(self, *args, **kwargs):  # type: ignore[no-untyped-def]
-        _watch(os.environ["VIGIL_BLOCKS"])  # not before: the policy worker is forked from a process with one thread
+        _watch(
+            os.environ["VIGIL_BLOCKS"]
+        )  # start it late: the policy worker must be forked from a process with one thread
         return first(self, *args, **kwargs)
 
     runners.Runner.run = begin  # type: ignore[method-assign]

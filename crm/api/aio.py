@@ -134,7 +134,7 @@ class AsyncClient:
                     else:
                         self._dispatch(frame)
         except wire.WireError as error:
-            ended = ApiError(errors.BAD_REQUEST, f"the daemon on {self.path} sent what is not an answer: {error}")
+            ended = ApiError(errors.BAD_REQUEST, f"the daemon on {self.path} sent an invalid answer: {error}")
         except OSError as error:
             ended = ApiError(errors.UNAVAILABLE, f"the connection to {self.path} broke: {error}")
         finally:

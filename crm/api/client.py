@@ -206,9 +206,7 @@ class Client:
             self._received.extend(self._decoder.feed(data))
         except wire.WireError as error:
             self.close()
-            raise ApiError(
-                errors.BAD_REQUEST, f"the daemon on {self.path} sent what is not an answer: {error}"
-            ) from None
+            raise ApiError(errors.BAD_REQUEST, f"the daemon on {self.path} sent an invalid answer: {error}") from None
 
     def _begin(self, timeout_s: float | None) -> None:
         """Set the time limit for the whole answer, however many pieces it has."""

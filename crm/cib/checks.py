@@ -155,7 +155,7 @@ def _option(nvpair: etree._Element, name: str, table: dict[str, Option], finding
         return
     if option is None:
         names = [each for known_name, option in table.items() for each in (known_name, *option.aliases)]
-        import difflib  # Only wrong input needs it.
+        import difflib  # Only invalid input needs this import.
 
         close = difflib.get_close_matches(name, names, 1)
         if close:

@@ -55,9 +55,7 @@ CLUSTER_PROPERTIES: Final = _table(
         "no-quorum-policy",
         _POLICIES,
         "stop",
-        "What a partition without quorum does: `stop`: it stops all resources; `freeze`: what runs goes on, "
-        "nothing is started and nobody is fenced; `ignore`: it goes on as if it had quorum; `demote`: it "
-        "demotes what is promoted and stops the rest; `fence` (`suicide`): its nodes are fenced.",
+        "What a partition without quorum does: `stop`: it stops all resources; `freeze`: running resources continue, no resource is started and no node is fenced; `ignore`: it goes on as if it had quorum; `demote`: it demotes promoted resources and stops all others; `fence` (`suicide`): its nodes are fenced.",
     ),
     Option(
         "symmetric-cluster", BOOLEAN, "true", "Whether resources may run on every node unless a constraint forbids it."
@@ -71,7 +69,12 @@ CLUSTER_PROPERTIES: Final = _table(
         "Whether one failed start bans a resource from that node; `false`: failed starts count like other "
         "failures, see migration-threshold.",
     ),
-    Option("enable-startup-probes", BOOLEAN, "true", "Whether a node that joins is asked what runs on it already."),
+    Option(
+        "enable-startup-probes",
+        BOOLEAN,
+        "true",
+        "Whether a node that joins is probed for resources that already run on it.",
+    ),
     Option("fencing-enabled", BOOLEAN, "true", "Whether lost nodes and failed stops are fenced.", ("stonith-enabled",)),
     Option(
         "fencing-action",
@@ -92,8 +95,7 @@ CLUSTER_PROPERTIES: Final = _table(
         "fencing-watchdog-timeout",
         SIGNED_INTERVAL,
         "0",
-        "After which time a lost node that is known to be watched is taken to have reset itself, where no "
-        "device can fence it; 0: never; negative: the time that its watchdog needs. See the guide to the "
+        "Time after which a lost node with a watchdog counts as reset, if no device can fence it; 0: never; negative: the time that its watchdog needs. See the guide to the "
         "watchdog.",
         ("stonith-watchdog-timeout",),
     ),
@@ -101,7 +103,7 @@ CLUSTER_PROPERTIES: Final = _table(
         "fencing-reaction",
         one_of("stop", "panic"),
         "stop",
-        "What a node does when it was fenced and is still there, as where only its storage was cut off: `stop`: it "
+        "What a node does if it still runs after it was fenced, for example because only its storage was cut off: `stop`: it "
         "stops its resources, leaves the cluster and stays away; `panic`: its watchdog resets it; without one it stops.",
         ("fence-reaction",),
     ),
@@ -125,8 +127,7 @@ CLUSTER_PROPERTIES: Final = _table(
         "load-threshold",
         PERCENT,
         "80%",
-        "Load of a node (its processes, of one for each core) above which it is given half as many actions at"
-        " a time; 0: never.",
+        "Load of a node (running processes per core) above which it gets half as many actions at a time; 0: never.",
     ),
     Option(
         "node-action-limit",
@@ -181,7 +182,7 @@ CLUSTER_PROPERTIES: Final = _table(
         "cluster-recheck-interval",
         INTERVAL,
         "15min",
-        "After how long without an event everything is evaluated again; 0: never. What is due at a certain time is not waited for so long.",
+        "Time without an event after which the cluster decides again; 0: never. Changes that are due at a known time do not wait for this.",
     ),
     Option(
         "election-timeout",
@@ -189,7 +190,7 @@ CLUSTER_PROPERTIES: Final = _table(
         "2min",
         "How long an election may take. Vigil needs no limit: all members compute the DC from the same facts.",
     ),
-    Option("shutdown-escalation", INTERVAL, "20min", "After how long a shutdown that waits is forced."),
+    Option("shutdown-escalation", INTERVAL, "20min", "Time after which a waiting shutdown is forced."),
     Option(
         "join-integration-timeout",
         INTERVAL,
@@ -217,7 +218,7 @@ CLUSTER_PROPERTIES: Final = _table(
         "cut-off-grace",
         INTERVAL,
         "deadtime + 1s",
-        "Without fencing: how long after the loss of a node nothing is recovered, so that it can stop what it runs.",
+        "Without fencing: how long the recovery waits after the loss of a node, so that the node can stop its resources.",
     ),
     Option(
         "fencing-budget",
@@ -259,7 +260,7 @@ RESOURCE_META: Final = _table(
         one_of("nothing", "quorum", "fencing", "unfencing", ignore_case=True),
         "fencing",
         "What must hold before it may start: `nothing`; `quorum`; `fencing`: quorum, and lost nodes are "
-        "fenced; `unfencing`: and its own node was let in by an unfencing device. Without fencing, and for "
+        "fenced; `unfencing`: and its own node was unfenced. Without fencing, and for "
         "fencing devices, `quorum`.",
     ),
     Option("migration-threshold", SCORE, "INFINITY", "Failures on a node after which it may no longer run there."),
@@ -267,7 +268,7 @@ RESOURCE_META: Final = _table(
         "failure-timeout",
         INTERVAL,
         "0",
-        "After which time the failures of a resource on a node are forgotten; 0: never.",
+        "Time after which the failures of a resource on a node are forgotten; 0: never.",
     ),
     Option(
         "failure-expiry",
@@ -303,7 +304,9 @@ RESOURCE_META: Final = _table(
 CLONE_META: Final = _table(
     Option("clone-max", COUNT, "", "Instances in the cluster; without it one for each node."),
     Option("clone-node-max", COUNT, "1", "Instances on one node."),
-    Option("clone-min", COUNT, "0", "Instances that must run before what is ordered after it may start."),
+    Option(
+        "clone-min", COUNT, "0", "Instances that must run before resources that are ordered after the clone may start."
+    ),
     Option("globally-unique", BOOLEAN, "false", "Whether each instance is something different."),
     Option("interleave", BOOLEAN, "false", "Whether orders between clones concern the instances of one node only."),
     Option("ordered", BOOLEAN, "false", "Whether instances start one after the other."),
@@ -327,13 +330,13 @@ OPERATION_META: Final = _table(
             "ignore", "block", "stop", "restart", "fence", "standby", "restart-container", "demote", ignore_case=True
         ),
         "",
-        "What is done when it fails: `ignore`: nothing; `block`: nothing any more with this resource; `stop`:"
+        "What is done when it fails: `ignore`: nothing; `block`: the cluster leaves this resource alone; `stop`:"
         " it is stopped and stays so; `restart`: stopped and started, perhaps elsewhere; `demote`: demoted; "
         "`standby`: all resources leave the node; `fence`: the node is fenced; `restart-container`: its "
         "container is restarted. Default: `restart`; of a stop, `fence`, or `block` without fencing.",
     ),
     Option("enabled", BOOLEAN, "true", "Whether it is run at all."),
-    Option("record-pending", BOOLEAN, "true", "Whether it is shown while it is under way."),
+    Option("record-pending", BOOLEAN, "true", "Whether the status shows the operation while it runs."),
     Option("role", _ROLE, "", "Role in which a recurring operation is run."),
     Option(
         "start-delay",
@@ -358,7 +361,7 @@ ALERT_META: Final = _table(
         "false",
         "Also run the agent when a node that has joined finds a resource stopped or running.",
     ),
-    Option("timestamp-format", TEXT, "%H:%M:%S.%06N", "Of the time that the agent is told, as for date(1)."),
+    Option("timestamp-format", TEXT, "%H:%M:%S.%06N", "Format of the time that the agent gets, as for date(1)."),
 )
 
 _ACTIONS: Final = ("reboot", "off", "on", "list", "monitor", "status")
@@ -372,8 +375,10 @@ FENCING: Final = _table(
         "",
         "How to find out which nodes it can fence.",
     ),
-    Option("pcmk_delay_max", INTERVAL, "0s", "Wait by chance up to so long before the first device acts."),
-    Option("pcmk_delay_base", TEXT, "0s", "Wait at least so long; may differ by node, as `n1:0;n2:5s`."),
+    Option("pcmk_delay_max", INTERVAL, "0s", "Longest random delay before the first device acts."),
+    Option(
+        "pcmk_delay_base", TEXT, "0s", "Fixed delay before the first device acts; may differ by node, as `n1:0;n2:5s`."
+    ),
     Option("pcmk_action_limit", INTEGER, "1", "Actions at the same time; -1: no limit."),
     *(
         option

@@ -137,7 +137,7 @@ def find(editor: Editor, pattern: etree._Element, scope: etree._Element) -> etre
     known = editor.ids.get(identity)
     if known is not None and known.tag == tag and is_below(known, scope):
         return known
-    # Not in the index: in the status, or an element whose id is a reference.
+    # The index lacks elements of the status, and elements whose id is a reference.
     likely = xml.section(editor.document, SECTION_OF_TAG.get(tag, "")) if scope is editor.document else scope
     if likely is not None and (child := counterpart_of(editor, likely, pattern)) is not None:
         return child

@@ -275,7 +275,7 @@ def _known(name: str, known: Iterable[str]) -> str:
 
 
 def _guess(text: str, choices: Iterable[str]) -> str:
-    import difflib  # Only wrong input needs it.
+    import difflib  # Only invalid input needs this import.
 
     close = difflib.get_close_matches(text, list(choices), 1)
     return f" (did you mean {close[0]}?)" if close else ""

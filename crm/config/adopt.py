@@ -38,7 +38,7 @@ def adopt(text: str, given: str, where: str = "vigil.toml") -> str:
     try:
         after = loads(changed, where)
     except ConfigError:
-        after = before  # such as nodes that are written in one line, and now are there twice
+        after = before  # the edit broke the file, for example by repeating nodes that were written in one line
     _compare(before, wanted, after, where)
     return changed
 

@@ -66,7 +66,7 @@ def ask(names: Iterable[str]) -> dict[str, list[IPv4Address | IPv6Address]]:
         addresses = [address for each in answer if (address := ip_address(str(each[4][0]))) is not None]
         found[name] = sorted(dict.fromkeys(addresses), key=lambda each: each.is_loopback)
 
-    # The process ends without those that still wait.
+    # These are daemon threads, so that a slow look-up does not delay the end of the process.
     threads = [threading.Thread(target=one, args=(name,), daemon=True) for name in sorted(set(names))]
     for thread in threads:
         thread.start()

@@ -52,7 +52,7 @@ _HINTS: Final = (
     (re.compile(r"[^=#]+=\s*0\d+\s*(?:#|$)"), "write the number without a zero before it"),
     (re.compile(r"[^=#]+=\s*\d+\s*[a-zA-Z]+\s*(?:#|$)"), "write the number alone; the key names its unit"),
 )
-"""What is probably wrong with a line, by its beginning."""
+"""The likely mistake in a line, by the line's beginning."""
 _TWICE: Final = re.compile(r"Cannot declare \((.*)\) twice|Cannot overwrite a value")
 """Messages of tomllib about a table or a key that the file has twice."""
 

@@ -74,7 +74,7 @@ class Cover:
     def message(self, text: str) -> str:
         """Return a message without the secrets that were found so far, and without other secrets in it."""
         for value in sorted(self.values.values(), key=len, reverse=True):
-            if len(value) > 3:  # shorter ones are parts of other words
+            if len(value) > 3:  # shorter secrets would match parts of other words
                 text = text.replace(value, HIDDEN)
         return _MARK.sub(HIDDEN, Cover(self.names).text(text))
 

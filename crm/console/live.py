@@ -276,7 +276,7 @@ async def _listen(client: AsyncClient, heard: asyncio.Event, changed: Changed) -
         async for record in client.subscribe("events"):
             changed.on_event(record)
             heard.set()
-    heard.set()  # the connection may be gone: the next question tells
+    heard.set()  # the connection may be gone; the next request shows that
 
 
 async def _notice(client: AsyncClient, heard: asyncio.Event, changed: Changed) -> None:

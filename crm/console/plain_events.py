@@ -23,7 +23,7 @@ def sentence(record: Record) -> str:
     say = _SENTENCES.get(record["event"])
     try:
         return words.sentence(record) if say is None else say(record)
-    except (KeyError, TypeError, ValueError):  # of another version, with other fields
+    except (KeyError, TypeError, ValueError):  # the record is from another version, with other fields
         return words.sentence(record)
 
 

@@ -110,7 +110,7 @@ class Console:
     async def show(self, request: web.Request, visitor: Visitor, page: Page, title: str) -> web.StreamResponse:
         """Return a page with live updates."""
         if not self._looked:
-            await self.ways_out(visitor)  # the headers of this answer allow the page to look there
+            await self.ways_out(visitor)  # the answer's headers have to permit requests to the other nodes
         snapshot = await self.snapshot(visitor)
         self.name = snapshot.status.name
         parts = await self.daemon.verb(visitor.session, lambda target: page.parts(snapshot, target))

@@ -115,7 +115,7 @@ def sentence(record: Record) -> str:
     if say is not None:
         try:
             return say(record)
-        except (KeyError, TypeError, ValueError):  # of another version, with other fields
+        except (KeyError, TypeError, ValueError):  # the record is from another version, with other fields
             pass
     return fields(record)
 

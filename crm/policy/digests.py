@@ -98,7 +98,7 @@ class DigestStore:
     def __init__(self, state: ClusterState, masked: bool = True) -> None:
         self.state = state
         self.masked = masked
-        # What is not masked is the cluster's own CIB, and its histories are those of our executor.
+        # An unmasked CIB is the cluster's own, so our executor has written its histories.
         self._left_out = _NOT_PARAMETERS if masked else _NOT_PARAMETERS | _TRACING
         self._known: dict[tuple[Node | None, str, str, int], Digests] = {}
         self._digest_of: dict[tuple[tuple[str, str], ...], str] = {}

@@ -121,7 +121,7 @@ class Explanation:
         else:
             self._say_not_started(said, leaf)
             if not self.state.quorate and self.state.options.no_quorum_policy != "ignore":
-                # Where it would run without that is no help.
+                # Without quorum, the chosen node is of no interest.
                 return
             said.append(f"  Its node would be {node.name}: {why_chosen(choice, node, leaf)}.")
         self._say_score(said, leaf, view)
@@ -445,7 +445,7 @@ def explain(explanation: Explanation, rsc: Resource, node: Node | None) -> list[
     if node is not None:
         return [*explanation.why_not(rsc, node), *said]
     if blocked := _blocked_members(rsc):
-        # The reason of the others is always this one.
+        # The other members only wait for the blocked ones.
         waiting = [leaf.id for leaf in rsc.leaves() if leaf not in blocked]
         lines = [line for leaf in blocked for line in explanation.why_here(leaf)]
         return [*lines, f"{listed(waiting)} must wait for that (group {rsc.id}).", *said]
@@ -454,7 +454,7 @@ def explain(explanation: Explanation, rsc: Resource, node: Node | None) -> list[
     if idle:
         parts.append(explanation.why_stopped(rsc))
         if isinstance(rsc, Group) and len(idle) < len(rsc.leaves()):
-            # The question is about the stopped part. Of the rest, its place is enough.
+            # The question is about the stopped members. For the running ones, name only the node.
             parts = [parts[1], [line for line in parts[0] if not line.startswith(" ")]]
         conflict = explanation.conflict(rsc)
         # One constraint is named in the sentences above, and one command takes back all bans that were made by hand.

@@ -142,7 +142,7 @@ def operation(cib: _Element, text: str, spec: OperationSpec, now: int) -> list[s
     if spec.rc and not (spec.rc == _NOT_RUNNING and not spec.interval_ms):
         lines += count_failure(state, spec.resource, spec.task, spec.interval_ms, now)
     call = max((parse_integer(e.get("call-id")) or 0 for e in history.iterchildren("lrm_rsc_op")), default=0) + 1
-    # In a history written by hand nothing may say where it comes from; entries of different nodes are told apart by time alone.
+    # A history that was written by hand may lack `on_node`. Entries of different nodes then differ only in their time.
     nameless = len(history) > 0 and all(entry.get("on_node") is None for entry in history)
     history.attrib.pop(SOURCE, "")
     entries = [f"{name}_last_failure_0"] if spec.rc else []
@@ -158,7 +158,7 @@ def operation(cib: _Element, text: str, spec: OperationSpec, now: int) -> list[s
         if old is None:
             SubElement(history, "lrm_rsc_op", values)
         else:
-            for attribute, value in values.items():  # what else it says stays: its digests, for one
+            for attribute, value in values.items():  # the entry keeps its other attributes, such as digests
                 old.set(attribute, value)
     return lines
 

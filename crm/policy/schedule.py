@@ -177,7 +177,7 @@ def without_collection() -> Iterator[None]:
         gc.enable()
 
 
-_REPLANS = 3  # each leaves out restarts that the one before made pointless
+_REPLANS = 3  # each new plan leaves out restarts that the previous one made pointless
 
 
 def plan_transition(state: ClusterState, constraints: Constraints, assignment: Assignment) -> Transition:

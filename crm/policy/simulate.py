@@ -318,7 +318,7 @@ class _StatusSection:
             self.indexed.add(state)
             for element in state.iterfind("lrm/lrm_resources/lrm_resource"):
                 key = (state, str(element.get("id")))
-                # two of a name are as good as none (spec: Exactly one match)
+                # a name that occurs twice counts as missing (spec: Exactly one match)
                 self.resources[key] = None if key in self.resources else element
         return self.resources.get((state, name))
 

@@ -86,7 +86,7 @@ TABLE: Final[Table] = (
     ("d", "daemonize", "", "Run in the background. Requires --output-to or --external-agent"),
     ("p", "pid-file", "FILE", "Where to write the process id (with --daemonize)"),
     ("E", "external-agent", "FILE", "A program to run for each resource operation, and each fencing, that ends"),
-    ("e", "external-recipient", "RCPT", "What the program is to be told as CRM_notify_recipient"),
+    ("e", "external-recipient", "RCPT", "Value of CRM_notify_recipient for the program"),
     ("W", "watch-fencing", "", "Accepted: the program is told of fencing, too"),
     "Deprecated Options:",
     ("h", "as-html", "FILE", "The older form of --output-as=html --output-to=FILE"),

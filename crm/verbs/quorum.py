@@ -27,9 +27,9 @@ _WITHOUT_QUORUM: Final = {
     "demote": "demotes what is promoted and goes on with the rest",
     "fence": "is fenced, by itself if need be",
     "suicide": "is fenced, by itself if need be",
-    "ignore": "goes on all the same, as the other side may do: what runs on shared data is lost",
+    "ignore": "goes on all the same, and so may the other side: shared data can be destroyed",
 }
-"""What a part of the cluster without quorum does, by its `no-quorum-policy`."""
+"""Descriptions of the behaviour of a part without quorum, by its `no-quorum-policy`."""
 
 
 @dataclass(frozen=True, slots=True)

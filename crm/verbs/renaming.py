@@ -4,7 +4,7 @@ Fence devices need most care. A device has its own name for a node, which does n
 switch stays `n2`. So `pcmk_host_map` maps the new name to the plug afterwards. This also applies to devices that list
 their plugs themselves.
 
-What counts are the device's effective parameters, which can come from a template. A changed value becomes the device's
+The effective parameters of a device count, including those of a template. A changed value becomes the device's
 own value, which takes precedence, so that other devices keep theirs.
 """
 

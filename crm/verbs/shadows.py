@@ -116,7 +116,7 @@ def commit(name: str, live: Target, *, force: bool = False, merge: bool = False)
             DocumentTarget(cib, check=False).call("cib.apply", operation="transaction", steps=steps)
         except ApiError as error:
             if not force:
-                text = f"what was changed in the shadow does not fit the configuration any more, which others have changed meanwhile: {error.message}"
+                text = f"the shadow's changes do not fit the configuration, which others have changed meanwhile: {error.message}"
                 raise VerbError(error.code, text, subject="shadow") from None
             _put_objects(cib, before, shadow)
 

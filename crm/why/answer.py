@@ -202,7 +202,7 @@ def _with_commands(
     if ways and len(ways) == 1:
         facts += _next_obstacles(question, facts, ways[0])
     if ways is None and (undone := by_hand(question.part, question.now, question.resource)):
-        # What a person has set hides what no command can end.
+        # A person's setting may hide an obstacle that no command can remove.
         found = question.after(undone)
         commands = " and ".join(f"`{each.command}`" for each in undone)
         facts += [f"After {commands}:", *(f"  {line}" for line in found.lines())]
@@ -244,7 +244,7 @@ def _after_fencing(
         f"{question.resource} starts on {' and '.join(places)} after that. Fencing switches a lost node off: if it still "
         "ran, two nodes would write the same data."
     )
-    # `since` is known of attempts, which are repeated. No device at all has none.
+    # Only a failed attempt has `since`, and it is repeated. Without a device there is no attempt.
     again = any(each.kind == "fencing" and each.since for each in waits)
     devices = [
         each.config_id for each in state.all_resources if isinstance(each, Primitive) and each.standard == "stonith"

@@ -37,7 +37,7 @@ from crm.verbs.values import CLIENT
 
 
 class Kind(IntEnum):
-    """What a proposal does. The first kinds are preferred."""
+    """The kind of change that a proposal makes. The first kinds are preferred."""
 
     REPAIR = 1
     """Brings back what is broken: a node, a failed resource, a missing device."""
@@ -342,7 +342,7 @@ def _of_nodes(cib: _Element, state: ClusterState, node: str | None, places: set[
             undone = _undo(f"crm node online {name}", _attribute(cib, name, "standby"), nodes.online, name)
             yield replace(undone, condition=f"if nobody works on {name} any more")
         for attribute in sorted(each.attributes):
-            # What an agent measures is true until the agent says otherwise.
+            # Do not propose to delete a value that an agent measures.
             if attribute.startswith("#health") and not attribute_setter(state, attribute):
                 command = f"crm node status-attr {name} delete '{attribute}'"
                 condition = f"if {name} is healthy again"

@@ -38,7 +38,7 @@ def origins(target: Target, settings: Collection[str]) -> dict[str, str]:
             if not missing or time.monotonic() > deadline:
                 break
     except ApiError:
-        # Who may not read the history gets the answer without it.
+        # A user who may not read the history gets the answer without it.
         return {}
     return {name: words for name, words in found.items() if words}
 

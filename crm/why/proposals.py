@@ -45,7 +45,7 @@ class Way:
 
 @dataclass(frozen=True, slots=True)
 class _Wanted:
-    """What a resource should do: run, on a node if one was asked for, or be promoted somewhere."""
+    """The goal for a resource: run, on a node if one was asked for, or be promoted somewhere."""
 
     parts: frozenset[str]
     node: str | None
@@ -188,7 +188,7 @@ def changed(cib: _Element, chosen: Sequence[Proposal]) -> _Element:
     copy = deepcopy(cib)
     target = DocumentTarget(copy, check=False)
     for change in chosen:
-        # Something that another change has made pointless, such as a move to where it may not be.
+        # Skip a change that an earlier one has made impossible, such as a move to a banned node.
         with suppress(VerbError):
             change.make(target)
     return copy

@@ -88,7 +88,7 @@ def _attributes(
         missing = [each.name for each in places if name not in each.attributes]
         setter = setter_of(state, name)
         if setter is None:
-            # A value that lasts until the node stops comes from a program that nobody here knows.
+            # A transient value comes from an unknown program, so there is no advice for it.
             if missing and state.cib.find(f"status/node_state/transient_attributes//nvpair[@name='{name}']") is None:
                 yield _not_set(name, expression, missing)
             continue

@@ -55,7 +55,7 @@ def main() -> None:
 
 
 def photograph(lab: Lab, node: str, victim: str) -> None:
-    """Take both pictures at the console of a node that lives."""
+    """Take both pictures at the console of a surviving node."""
     with cluster.api(lab, node) as client:
         link = login_links(client)[0]
     with sync_playwright() as playwright:

@@ -337,10 +337,7 @@ def _cluster(configuration: FenceConfiguration, facts: Facts) -> Iterator[Findin
         text = "there is no fence device: when a node is lost, its resources stay away (docs/guide/fencing.md)"
         yield Finding("error", "no-devices", "", text)
     if facts.registered:
-        text = (
-            f"registered by hand, and gone when the last node of the cluster ends: {', '.join(facts.registered)}; what is to stay belongs into "
-            "the configuration (crm configure)"
-        )
+        text = f"registered by hand, and gone when the last node of the cluster ends: {', '.join(facts.registered)}; to keep them, add them to the configuration (crm configure)"
         yield Finding("warning", "registered", "", text)
     if (
         len(configuration.members) == 2

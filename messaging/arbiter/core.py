@@ -138,12 +138,12 @@ class Arbiter:
     def on_hello(self, connection: int, hello: Hello, now_ms: int) -> list[Effect]:
         """Register a node that has connected. Its right to speak for the cluster was checked before."""
         if connection in self._connections:
-            return [Close(connection), *self.on_closed(connection)]  # it has said who it is
+            return [Close(connection), *self.on_closed(connection)]  # the client has identified itself
         refusal = _refusal(hello)
         docket = self._dockets.setdefault(hello.cluster, Docket(hello.cluster))
         known = docket.voters.get(hello.node_id)
         if not refusal and known is not None and known.hello.incarnation > hello.incarnation:
-            refusal = f"node {hello.name} has connected with a later life of it"
+            refusal = f"node {hello.name} has restarted and connected again"
         if refusal:
             return [
                 Answer(connection, Refused(refusal)),
@@ -245,7 +245,7 @@ class Arbiter:
         """
         reports = self._live(docket, now_ms)
         stale_ms = max(voter.hello.stale_ms for voter in docket.voters.values())
-        # Also among the others: a side that is still finding itself may be the one that goes first.
+        # The other nodes must agree, too. A side whose reports still differ may be the one that wins.
         settled = all(
             frozenset(reports[other].part) == frozenset(report.part)
             for report in reports.values()
@@ -256,7 +256,7 @@ class Arbiter:
             docket.unsettled.pop(part, None)
         else:
             since_ms, last_ms = docket.unsettled.get(part, (now_ms, now_ms))
-            if now_ms - last_ms >= stale_ms:  # it did not go on asking
+            if now_ms - last_ms >= stale_ms:  # this side had stopped asking
                 since_ms = now_ms
             docket.unsettled[part] = (since_ms, now_ms)
             if now_ms - since_ms < stale_ms // PATIENCE_PARTS:

@@ -165,7 +165,7 @@ class Server:
                     except OSError as error:
                         log.critical("the arbiter ends: its record cannot be written: %s", error)
                         self._end(1)
-                        return  # what follows relies on it
+                        return  # the following effects rely on the record
                 case Answer(connection, message):
                     self._send(connection, message)
                 case Close(connection):

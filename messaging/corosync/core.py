@@ -91,7 +91,7 @@ class Core:
         self._verdict: QuorumChanged | None = None
         self._states: dict[int, State] = {}
         self._said: State | None = None
-        self._open = False  # the present view goes on: no change of the group since
+        self._open = False  # true while the group has not changed since the present view
         self._left: dict[int, Reason] = {}
         self._together: set[int] = set()
         """Nodes that have been with this one since the present view began. They have the same messages in it."""
@@ -175,14 +175,14 @@ class Core:
         self._open = False
         self._said = None
         if any(change.reason in MOVED for change in (*event.left, *event.joined)):
-            self._ring = None  # the old one says nothing of this group any more
+            self._ring = None  # the old ring does not describe this group any more
         self._together -= {change.node_id for change in (*event.left, *event.joined)}
         for change in event.left:
             self._left[change.node_id] = change.reason
             name = self._names.get(change.node_id, str(change.node_id))
             self._report(Level.WARNING, f"node {name} has left the group: {change.reason.name.lower()}")
             if change.reason is Reason.NODE_DOWN and self.view and change.node_id in self.view.member_ids:
-                # Corosync has listened for it as long as it had to: it died, and was not just restarted.
+                # Corosync has waited its full timeout. So the node has died, and was not just restarted.
                 self._notify(PeerLate(change.node_id, self._config.timers.deadtime_ms))
 
     def _say(self) -> None:
@@ -202,7 +202,7 @@ class Core:
             self._goodbye,
         )
         said = self._said
-        # A higher number alone is no news: it follows from what was said.
+        # A higher sequence alone needs no message, because the others can derive it.
         if said is None or replace(said, sequence=state.sequence) != state:
             self._said = state
             self._promise(self._highest)
@@ -328,7 +328,7 @@ class Core:
     def _deliver(self, sender: int, view_id: ViewId, token: int, payload: bytes) -> None:
         view = self.view
         if view is None or not self._open or view_id != view.view_id:
-            return  # everywhere alike; the sender is told with the next view
+            return  # all nodes drop it; the sender learns this with the next view
         self._place += 1
         if sender == self.me and token in self._on_the_way:
             self._on_the_way.remove(token)

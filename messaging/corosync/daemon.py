@@ -147,7 +147,7 @@ class Daemon:
         except (MessagingError, OSError) as error:
             log.critical("this node stops: %s: %s", type(error).__name__, error)
             self._finish(1)
-        except Exception:  # the edge: a fault of ours that nobody foresaw; silent is better than wrong
+        except Exception:  # an unforeseen fault: a silent node is better than a wrong one
             log.critical("this node stops", exc_info=True)
             self._finish(1)
 

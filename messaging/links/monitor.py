@@ -185,7 +185,7 @@ class LinkMonitor:
         """Return the peers that seem not to receive packets to the group of this link."""
         if link not in self._groups:
             return []
-        rounds = 1 + (len(self._on[link]) - 1) // REPORTS  # until everybody has been reported on
+        rounds = 1 + (len(self._on[link]) - 1) // REPORTS  # number of reports that cover all peers
         return [
             peer
             for peer in self._on[link]
@@ -242,7 +242,7 @@ class LinkMonitor:
         name = self._names[peer]
         if path.state is LinkState.UP and before is not LinkState.LATE:
             path.up_us = now_us
-        if path.state is LinkState.DOWN and alive:  # of a node that is silent everywhere, the membership tells
+        if path.state is LinkState.DOWN and alive:  # the membership reports a node that is silent on all links
             silent_ms = (now_us - path.heard_us) // 1000
             text = f"link {link} to node {name} is down: silent for {silent_ms} ms; other links go on"
             return [Report(Level.WARNING, text)]

@@ -311,7 +311,11 @@ class Network:
         now, made = now_us(), next((each for each in self.links if link in each.numbers), None)
         if isinstance(made, UdpLink) and now - self._refused_us.get(sender, 0) >= self._refusal_us:
             if sender not in self._refused_us:
-                what = "started before a life that is known of it" if newest else "is none of this cluster's nodes"
+                what = (
+                    "has an older incarnation than the other nodes know"
+                    if newest
+                    else "is none of this cluster's nodes"
+                )
                 log.warning("%s sends heartbeats as node %d, and %s", address[0], sender, what)
             self._refused_us[sender] = now
             made.answer(self.frames.pack(REFUSAL, _REFUSAL.pack(sender, newest)), address)
@@ -328,7 +332,7 @@ class Network:
         if who != self._config.node_id:
             return
         if newest:
-            if newest > self._incarnation:  # else it was a late packet of an earlier life that somebody heard
+            if newest > self._incarnation:  # else the peer has only seen a late packet of an earlier incarnation
                 self.on_outlived(newest)
             return
         now = now_us()

@@ -42,7 +42,7 @@ def client_context(path: str) -> ssl.SSLContext:
     """Return the TLS settings from the file that `vigil-arbiter add` made. Raise SetupError if it is not usable."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.minimum_version = ssl.TLSVersion.TLSv1_3
-    context.check_hostname = False  # its authority makes one kind of server only: the arbiter
+    context.check_hostname = False  # this authority signs no other server than the arbiter
     try:
         text = Path(path).read_text(encoding="ascii")
         authority = text[text.rstrip().rindex("-----BEGIN CERTIFICATE-----") :]
@@ -219,7 +219,7 @@ class NetworkArbiter:
         if why != self._trouble:
             log.warning("arbiter %s: %s", self._rules.address, why)
         self._trouble = why
-        self._answered.set()  # who waits for the others need not wait for an arbiter that is not there
+        self._answered.set()  # wakes callers that wait for the arbiter's answer
 
     # --- reports
 

@@ -81,7 +81,7 @@ class _Icmp:
         kind = 128 if self._v6 else 8
         packet = _ECHO.pack(kind, 0, 0, self._id, sequence)
         packet = _ECHO.pack(kind, 0, checksum(packet), self._id, sequence)
-        with contextlib.suppress(OSError):  # no route is no answer
+        with contextlib.suppress(OSError):  # a missing route counts as no answer
             self._socket.sendto(packet, (address, 0))
 
     def _readable(self) -> None:
@@ -237,7 +237,7 @@ class PingTieBreaker:
         try:
             await asyncio.get_running_loop().sock_connect(made, address)
         except ConnectionRefusedError:
-            pass  # somebody is there to refuse
+            pass  # a refusal shows that the host is reachable
         except OSError:
             return
         finally:

@@ -247,7 +247,7 @@ class _Thread:
             result, failed = None, None
             try:
                 result = job()
-            except Exception as error:  # whoever waits for the result deals with it
+            except Exception as error:  # the caller that waits for the result handles it
                 failed = error
             with contextlib.suppress(RuntimeError):  # the loop has ended
                 self._loop.call_soon_threadsafe(settle, result, failed)
@@ -324,7 +324,7 @@ class QuorumDisk:
         await self.check()
         if self._was_master:
             self.start(on_change)
-            await self._let_another_follow(cycles=2)  # who is there is seen with the first
+            await self._let_another_follow(cycles=2)  # the first cycle only shows which nodes are there
             self._resigning = False
 
     async def hand_over(self) -> None:
@@ -448,7 +448,7 @@ class QuorumDisk:
         try:
             await self._open()
         except (OSError, SetupError) as error:
-            if relabelled:  # it was this one that was made another cluster's
+            if relabelled:  # the old disk now belongs to another cluster
                 self._core = None
                 before.close()
                 self._absent(str(error))
@@ -469,7 +469,9 @@ class QuorumDisk:
             return
         disk = self._disk
         around = self._surroundings()
-        if around.refused:  # its block may be another's now, who would take it for a second machine with one id
+        if (
+            around.refused
+        ):  # this node's id may belong to another node now, which would see a second machine with its id
             if core.claim is not Claim.NONE:
                 self._emit(core.resign())
             self._cycled.set()

@@ -204,7 +204,7 @@ class QuorumDiskCore:
         """Return the blocks to write and to read now. Effects come first, so a claim ends in this node before it ends
         on the disk.
         """
-        if self._quiet_until_ms is None:  # a write of an earlier life of this node may still be on its way
+        if self._quiet_until_ms is None:  # a write of an earlier incarnation may still be in progress
             self._quiet_until_ms = now_ms + self.stale_ms
         if self._relisted is not None:
             self._nodes, self._relisted = self._relisted, None
@@ -413,7 +413,7 @@ class QuorumDiskCore:
             if peer is None or (peer.alive and not peer.stale) or node_id in around.graceful:
                 del self._elsewhere[node_id]
         if now_ms - self._looked_ms >= self.stale_ms:
-            self._claimed = {}  # who knows what has been meanwhile
+            self._claimed = {}  # the claims may have changed since the last reading
         self._looked_ms = now_ms
         self._claimed = {node_id: self._claimed.get(node_id, now_ms) for node_id in sorted(around.claimants)}
         for node_id in sorted(self._claimed.keys() & self.peers.keys() - self._elsewhere.keys()):
@@ -461,7 +461,7 @@ class QuorumDiskCore:
             return []
         self.evicted_by = mark.by_name
         effects = self._give_up(f"is void: node {mark.by_name} has evicted this node")
-        # A later view than the marked one, with the writer in it, means that the mark is about to be taken back.
+        # If the writer is in a later view with this node, it will soon remove its mark.
         together = self._surroundings.view > mark.view and mark.by in {
             each.node_id for each in self._surroundings.members
         }

@@ -30,17 +30,17 @@ class Namespace:
         self._process.communicate()
 
     def enter(self) -> list[str]:
-        """Return the beginning of a command that runs there."""
+        """Return the prefix that runs a command in this network."""
         return ["nsenter", "--target", str(self._process.pid), "--net", "--mount"]
 
     def run(self, script: str, *, check: bool = True) -> str:
-        """Run a shell script there and return its output."""
+        """Run a shell script in this network and return its output."""
         done = subprocess.run([*self.enter(), "sh", "-c", script], capture_output=True, text=True, check=False)
         assert not check or done.returncode == 0, f"{script}: {done.stdout}{done.stderr}"
         return done.stdout
 
     def operate(self, action: str, agent: str = "ocf:vigil:IPaddr", **parameters: str) -> dict[str, Any]:
-        """Run one of our operations there."""
+        """Run an agent's operation in this network."""
         done = subprocess.run(
             [*self.enter(), sys.executable, str(OPERATE), str(self._folder)],
             input=json.dumps([(agent, action, parameters)]),

@@ -1,4 +1,4 @@
-"""Runs agents where a test wants them: `operate.py FOLDER` reads [AGENT, ACTION, PARAMETERS] lists as JSON and prints each result.
+"""Runs agents for a test: `operate.py FOLDER` reads [AGENT, ACTION, PARAMETERS] lists as JSON and prints each result.
 
 The agents are those of FOLDER, those of this machine and ours. The program may run in another machine's namespaces.
 """

@@ -1,4 +1,4 @@
-"""Labs for tests: real nodes, taken down whatever happens; when a test fails, what they have to say is shown (evidence.py)."""
+"""Fixtures for tests with labs of real nodes. Each lab is always taken down. A failed test shows its logs (evidence.py)."""
 
 from __future__ import annotations
 
@@ -33,18 +33,18 @@ FORM_LIMIT_S = 90.0
 ANSWER_LIMIT_S = 90.0
 GONE_LIMIT_S = 20.0
 TEST_LIMIT_S = 600
-"""All limits are for what never comes; on a busy machine everything may take its time."""
+"""Time limit for a wait. It is generous, because a busy machine is slow and only a failing test reaches it."""
 LONGEST = frozenset(
     [
         *("test_exercises", "test_lab_survival", "test_packages", "test_recipes"),
         *("test_console", "test_operators_live", "test_systemd"),
     ]
 )
-"""Files that take minutes. They begin, so that no worker is left with one of them at the end."""
+"""Files that take minutes. They run first, so that no worker is still busy with one of them at the end."""
 
 
 def pytest_configure() -> None:
-    """Who ends the tests ends them as ^C does: their labs and nodes are taken down."""
+    """Treat SIGTERM like ^C, so that the labs and nodes of the tests are taken down."""
     if threading.current_thread() is threading.main_thread():
         signal.signal(signal.SIGTERM, signal.default_int_handler)
 
@@ -73,16 +73,16 @@ def pytest_runtest_makereport() -> Generator[None, pytest.TestReport, pytest.Tes
 PROBE_INTERVAL_MS = 100
 """Pause between two requests of a lab's client. Each request takes more than a millisecond of processor time."""
 CLOSE_MS = 25
-"""The same where a test compares who answered when."""
+"""A shorter pause, for tests that compare which node answered at which time."""
 _OF_THE_PROCESS = threading.Lock()
-"""Held while a command runs in this process: environment and output belong to all threads, and some tests have a lab in each."""
+"""Lock for commands that run in this process. All threads share the environment and the output."""
 UNHURRIED = Timers(keepalive_ms=400, warntime_ms=1200, deadtime_ms=2000, initdead_ms=10_000)
-"""Several labs share the machine: nobody should be taken for dead because it waits for its turn."""
+"""Slow timers for labs that share the machine. A node must not count as dead because it waits for a processor."""
 
 
 @dataclass
 class LabCluster(evidence.Witness):
-    """A lab with the verbs that tests read well with."""
+    """A lab with helper methods for tests."""
 
     lab: Lab
     kept: list[evidence.Section] | None = None
@@ -90,7 +90,7 @@ class LabCluster(evidence.Witness):
     def crm(
         self, node: str, *words: str, text: str | None = None, check: bool = True
     ) -> subprocess.CompletedProcess[str]:
-        """Run a command of the shell on a node, by the program that users call."""
+        """Run `crm` with these arguments on a node, as a user does."""
         result = cluster.run(self.lab, node, ["crm", *words], input=text, text=True, capture_output=True)
         if check:
             assert result.returncode == 0, f"crm {' '.join(words)} on {node}: {result.stdout}{result.stderr}"
@@ -117,7 +117,7 @@ class LabCluster(evidence.Witness):
         assert code == 0, f"crm configure load update on {node}: {said.getvalue()}"
 
     def online(self) -> set[str]:
-        """The nodes that every node's daemon reports online."""
+        """Return the nodes that every node's daemon reports online."""
         return cluster.online(self.lab)
 
     def wait(self, condition: Callable[[], bool], what: str, limit_s: float = ANSWER_LIMIT_S) -> float:
@@ -138,7 +138,7 @@ class LabCluster(evidence.Witness):
         self.wait(idle, f"{node}: the cluster does not become idle")
 
     def places(self, resource: str) -> list[str]:
-        """Where it runs, as the first member that answers knows."""
+        """Return the nodes on which a resource runs, according to the first member that answers."""
         for node in self.lab.nodes:
             if cluster.status(self.lab, node) is not None:
                 words = ["crm_resource", "--locate", "-r", resource]
@@ -147,7 +147,7 @@ class LabCluster(evidence.Witness):
         return []
 
     def place(self, resource: str) -> str:
-        """The only node that it runs on; empty when there is none, or more."""
+        """Return the only node on which a resource runs. Empty if it runs on none or on several."""
         found = self.places(resource)
         return found[0] if len(found) == 1 else ""
 
@@ -181,7 +181,7 @@ class LabCluster(evidence.Witness):
         return found[0]
 
     def server(self) -> str:
-        """Who answers now."""
+        """Return the node that answers now."""
         return self.first_answer(time.time())[1]
 
     def fenced_since(self, at: float) -> list[str]:
@@ -189,9 +189,9 @@ class LabCluster(evidence.Witness):
         return [entry["plug"] for entry in log if entry["at"] >= at and entry["action"] in ("off", "reboot")]
 
     def pids_of(self, node: str) -> dict[str, list[int]]:
-        """Host pids of the node's processes by what they are: init, vigild, messaging, crm, web (a web server), other.
+        """Return the host pids of a node's processes by kind: init, vigild, messaging, crm, web (a web server), other.
 
-        A child that is the same program as its parent is the policy worker, or about to become an agent: other.
+        A child with the same program as its parent counts as other. It is the policy worker, or will become an agent.
         """
         seen: dict[int, tuple[str, int]] = {}
         for pid in self.ask("pids", node=node)["pids"]:
@@ -207,7 +207,7 @@ class LabCluster(evidence.Witness):
         return found
 
     def kill(self, node: str, role: str) -> None:
-        """SIGKILL for a process of the node; returns when it is there again, and all nodes have noticed and are together again."""
+        """Kill a process of the node. Wait until it runs again and all nodes are in one view again."""
         watched = self.other(node)
         before = cluster.view_at(self.lab, watched)
         killed: list[int] = []
@@ -234,7 +234,7 @@ class LabCluster(evidence.Witness):
         self.wait(together, f"not everybody is back after the death of {role} on {node}")
 
     def other(self, node: str) -> str:
-        """Another node than this."""
+        """Return another node than this one."""
         return next(each for each in self.lab.nodes if each != node)
 
     def last_words(self, *, asked: bool = True) -> list[evidence.Section]:
@@ -277,7 +277,7 @@ group web-service web-ip web meta resource-stickiness=100
 
 
 def web_service(lab: Lab, *, fencing: bool = True, action: str = "off") -> str:
-    """The demo's configuration, for the tests."""
+    """Return the demo's configuration, adapted for the tests."""
     if not fencing:
         return "property stonith-enabled=false\n" + WEB.format(address=lab.service_address, port=lab.service_port())
     power = (
@@ -293,7 +293,7 @@ def web_service(lab: Lab, *, fencing: bool = True, action: str = "off") -> str:
 
 @pytest.fixture
 def machines() -> None:
-    """The test needs namespaces."""
+    """Skip the test if this machine cannot make namespaces."""
     try:
         isolation.choose(Isolation.MACHINE)
     except LabError as error:
@@ -302,7 +302,7 @@ def machines() -> None:
 
 @contextmanager
 def make_labs() -> Iterator[Callable[..., LabCluster]]:
-    """A function that makes labs; they are taken down at the end, and nothing of them may be left."""
+    """Yield a function that makes labs. At the end, take them down and check that no process is left."""
     home = Path(tempfile.mkdtemp(prefix="vl", dir="/tmp"))  # short: the paths of Unix sockets are limited
     before = os.environ.get("VIGIL_LAB_HOME")
     os.environ["VIGIL_LAB_HOME"] = str(home)
@@ -367,13 +367,13 @@ def make_labs() -> Iterator[Callable[..., LabCluster]]:
 
 @pytest.fixture
 def make_lab() -> Iterator[Callable[..., LabCluster]]:
-    """`make_labs` for one test."""
+    """Provide `make_labs` for one test."""
     with make_labs() as make:
         yield make
 
 
 def end_leftovers(home: Path) -> list[str]:
-    """Processes that still belong to a lab below `home` after a time in which all should have ended; they are killed."""
+    """Wait until the processes of the labs below `home` have ended. Kill and return those that are left."""
     marks = [f"{MARKER}={home}/".encode(), f"VIGIL_LAB_HOME={home}\0".encode(), f"{home}/".encode()]
     deadline = time.monotonic() + GONE_LIMIT_S
     while (found := evidence.command_lines(marks)) and time.monotonic() < deadline:

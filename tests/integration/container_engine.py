@@ -1,7 +1,7 @@
 """Stands in for `docker` and `podman` where no container engine runs: the part of their commands that the agents of bundles use, with real namespaces.
 
 A container has its own processes, mounts, host name and network (a cable to its host; `-p` leads connections there). Its files are those of the machine, apart from /run, /etc, /var and
-what `-v` names. What is known of containers is in /run/containers-standin, so that it is gone after a power cut.
+what `-v` names. The state of the containers is in /run/containers-standin, so it is gone after a power cut.
 """
 
 from __future__ import annotations
@@ -120,7 +120,7 @@ def run(words: list[str]) -> int:
 
 
 def _mounts(wanted: list[str]) -> tuple[str, str]:
-    """Commands that hold each source elsewhere while /run becomes the container's own, and that put it where it belongs."""
+    """Return the commands that save each mount's source before the container gets its own /run, and those that mount it."""
     held, placed = "", ""
     for number, each in enumerate(wanted):
         source, target, *_ = each.split(":")

@@ -1,7 +1,6 @@
-"""What a failed test leaves for whoever reads its output: the logs of all nodes, what happened on them, what they were told.
+"""Collects the evidence for a failed test: the logs, events and status of all nodes.
 
-Everything is bounded. A cluster that is taken away before the report is made has left its words behind (`keep`); who is asked while it lives is asked
-through its daemons, with a short limit, because a daemon that does not answer may be what failed.
+All output is limited in size. A cluster that is taken down before the report saves its evidence first (`keep`). A running cluster is asked through its daemons, with a short time limit, because a daemon may be what failed.
 """
 
 from __future__ import annotations
@@ -25,7 +24,7 @@ Section = tuple[str, str]
 
 
 class Witness:
-    """Something with words: a lab, or a cluster on loopback."""
+    """A source of evidence: a lab, or a cluster on loopback."""
 
     def __init__(self) -> None:
         self.kept: list[Section] | None = None
@@ -34,7 +33,7 @@ class Witness:
         raise NotImplementedError
 
     def words(self) -> list[Section]:
-        """Those of now, or those kept before it was taken away. Never raises: a failure is being told."""
+        """Return the present evidence, or the saved one. Never raise, because that would hide the test's own failure."""
         if self.kept is not None:
             return self.kept
         try:
@@ -50,12 +49,12 @@ _witnesses: list[Witness] = []
 
 
 def call(witness: Witness) -> None:
-    """From now on failures show what it says."""
+    """Include this witness in the reports of failures from now on."""
     _witnesses.append(witness)
 
 
 def forget_the_dead() -> None:
-    """A new test begins: what was taken away before it has nothing to do with it."""
+    """Forget the witnesses that were taken down before this test began."""
     _witnesses[:] = [each for each in _witnesses if each.kept is None]
 
 
@@ -67,7 +66,7 @@ def sections() -> list[Section]:
 
 
 def tail(title: str, path: Path, lines: int = LOG_LINES) -> list[Section]:
-    """The end of a file; nothing when there is none."""
+    """Return the end of a file. Empty if the file does not exist."""
     try:
         text = path.read_text(errors="replace")
     except OSError:
@@ -77,7 +76,7 @@ def tail(title: str, path: Path, lines: int = LOG_LINES) -> list[Section]:
 
 
 def events(title: str, state_dirs: dict[str, Path]) -> list[Section]:
-    """The last records of all nodes' event logs on disk, in one order."""
+    """Return the last records of all nodes' event logs on disk, merged into one order."""
     found: list[tuple[int, str]] = []
     for folder in state_dirs.values():
         for path in (folder / "events").glob("events.jsonl*"):
@@ -89,7 +88,7 @@ def events(title: str, state_dirs: dict[str, Path]) -> list[Section]:
 
 
 def told_by_daemons(name: str, run_dirs: dict[str, Path]) -> list[Section]:
-    """How each daemon sees the cluster, and the CIB of one that answers."""
+    """Return each daemon's view of the cluster, and the CIB of one daemon that answers."""
     states, cib = [], ""
     for node, run_dir in run_dirs.items():
         status = _ask(run_dir, "status")
@@ -120,7 +119,7 @@ def _short(status: Any) -> str:
 
 
 def command_lines(marks: Iterable[bytes]) -> list[str]:
-    """`PID COMMAND` of every process that has one of these in its environment or its command line."""
+    """Return `PID COMMAND` for each process that has one of these texts in its environment or command line."""
     wanted = list(marks)
     found = []
     for entry in Path("/proc").iterdir():

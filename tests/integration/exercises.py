@@ -1,7 +1,6 @@
-"""Three machines under exercise: what runs on them, what is watched all the while, and the audit after each exercise.
+"""Three machines for fault exercises: their resources, a constant watch, and an audit after each exercise.
 
-What the nodes say of themselves is not believed: the agents' own state files are looked at from outside, on every node that has power. A watcher
-does so all the time; the audit does when the cluster says that it has nothing left to do.
+The checks do not trust the nodes' own reports. They read the agents' state files from outside, on every node that has power. A watcher does so all the time. The audit does so when the cluster is idle.
 """
 
 from __future__ import annotations
@@ -26,7 +25,7 @@ from crm.policy.schedule import schedule
 SETTLE_LIMIT_S = 120.0
 WATCH_S = 0.02
 SINGLE = ("alone", "first", "second", "third", "near", "later")
-"""Primitives of which there is one; `first`, `second`, `third` are a group, `near` goes where it is, `later` starts after it."""
+"""Primitives that are not cloned. `first`, `second` and `third` are a group. `near` runs with that group. `later` starts after `alone`."""
 INTERNAL_ERRORS = ("Traceback", "InvariantBroken", "broken rule", "AssertionError")
 
 CONFIGURATION = """\
@@ -56,18 +55,18 @@ def configuration(made: LabCluster) -> str:
 
 
 def powered(made: LabCluster) -> dict[str, int]:
-    """The nodes that have power, and the process that is their life."""
+    """Return the nodes that have power, each with the id of its first process."""
     nodes = made.ask("status")["nodes"]
     return {name: each["pid"] for name, each in nodes.items() if each["power"] == "on" and each["pid"]}
 
 
 def active(made: LabCluster, node: str) -> dict[str, str]:
-    """What the agents on a node have active, and as what (`` for those without roles)."""
+    """Return the resources that are active on a node, with their roles. The role is empty for an agent without roles."""
     return {name: role for name, role, *_ in _states(made, node)}
 
 
 def _states(made: LabCluster, node: str) -> set[tuple[str, str, int, int]]:
-    """Name and role of what is active, and which state file says so: one that was written anew is another."""
+    """Return name, role and identity of each state file on a node. A file that was written again has another identity."""
     found = set()
     for file in (made.lab.run_dir(node) / "resource-agents").glob("vigil-*.state"):
         with suppress(FileNotFoundError):
@@ -82,10 +81,9 @@ def everywhere(made: LabCluster) -> dict[str, dict[str, str]]:
 
 
 def twice(made: LabCluster) -> list[str]:
-    """Primitives that are active on two nodes with power at one moment.
+    """Return the primitives that are active on two powered nodes at the same moment.
 
-    The files of a node that has just lost its power are still there, so what is found counts only when the very same lives still go on after it.
-    And the nodes are looked at one after the other: what is found counts only when all of it is still the same when they are looked at again.
+    A node that has just lost its power still has its files, and the nodes are read one after the other. So a finding counts only if a second reading shows the same boots and the same files.
     """
     while True:
         before = powered(made)
@@ -99,7 +97,7 @@ def twice(made: LabCluster) -> list[str]:
 
 
 def _doubled(found: dict[str, dict[str, str]]) -> list[str]:
-    """What is active on several nodes, by what is active on each."""
+    """Return the resources that are active on several nodes, given the active resources of each node."""
     owners = {name: [node for node in found if name in found[node]] for name in SINGLE}
     doubled = [f"{name} on {' and '.join(nodes)}" for name, nodes in owners.items() if len(nodes) > 1]
     promoted = [node for node in found if found[node].get("roles") == "promoted"]
@@ -109,7 +107,7 @@ def _doubled(found: dict[str, dict[str, str]]) -> list[str]:
 
 
 class Watcher:
-    """Looks for what must never be, all the time, from a thread of its own."""
+    """Checks all the time, in a thread of its own, that no primitive is active twice."""
 
     def __init__(self, made: LabCluster) -> None:
         self.found: list[str] = []
@@ -128,13 +126,13 @@ class Watcher:
 
     def _watch(self) -> None:
         while not self._end.wait(WATCH_S):
-            with suppress(LabError):  # a machine room that is busy answers the next time
+            with suppress(LabError):  # a busy lab answers the next time
                 self.found += twice(self._made)
                 self.looks += 1
 
 
 def settle(made: LabCluster, nodes: Iterable[str]) -> None:
-    """Wait until exactly these nodes are members, as each of them says, and none has anything left to do."""
+    """Wait until each of these nodes reports exactly these members and is idle."""
     wanted = set(nodes)
 
     def members() -> bool:
@@ -158,13 +156,13 @@ def document(made: LabCluster, node: str) -> str:
 
 
 def left_to_do(made: LabCluster, node: str) -> list[str]:
-    """What the policy engine would do with the CIB as it is."""
+    """Return the actions that the policy engine would take for the present CIB."""
     root = xml.parse(document(made, node).encode())
     return [action.key for action in schedule(root, int(time.time()), masked=False).synapses]
 
 
 def audit(made: LabCluster, members: Iterable[str], marks: dict[str, int]) -> None:
-    """Everything that has to hold when an exercise is over. `marks`: how far each node's log had been read; moved on."""
+    """Check everything that must hold after an exercise. `marks` has the read position in each node's log, and is updated."""
     nodes = sorted(members)
 
     def alike() -> bool:
@@ -187,7 +185,7 @@ def audit(made: LabCluster, members: Iterable[str], marks: dict[str, int]) -> No
 
 
 def orders_hold(made: LabCluster, since_ms: int) -> list[str]:
-    """Starts since then, when everything was running, that came before what they had to wait for: by the nodes' event logs on disk."""
+    """Return the starts since `since_ms` that violated an ordering, from the nodes' event logs. Everything ran at that time."""
     wrong = []
     up = set(SINGLE)
     for record in records(made, since_ms):
@@ -205,7 +203,7 @@ def orders_hold(made: LabCluster, since_ms: int) -> list[str]:
 
 
 def records(made: LabCluster, since_ms: int) -> list[dict[str, Any]]:
-    """What all nodes have written down since then, in one order; what a node wrote before it was reset is there, too."""
+    """Return the records of all nodes since `since_ms` in one order, including those from before a reset."""
     found = []
     for node in made.lab.nodes:
         for file in (made.lab.state_dir(node) / "events").glob("events.jsonl*"):
@@ -225,7 +223,7 @@ def errors_in_logs(made: LabCluster, marks: dict[str, int]) -> list[str]:
 
 
 def repair(made: LabCluster) -> None:
-    """Everything whole and on, whatever the exercise left."""
+    """Repair and switch on everything that the exercise has broken."""
     made.ask("heal")
     for node in made.lab.nodes:
         if node not in powered(made):

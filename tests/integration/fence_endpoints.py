@@ -1,7 +1,6 @@
 """Power devices for tests, as real as they get without hardware: a BMC, a Redfish service, an SNMP switch, a hypervisor behind sshd.
 
-Each is a process of its own on the loopback address. What they switch are files in one folder, `on` or `off` in each; `Plugs` reads them, and the journal of
-what was done to them in which order.
+Each is a process of its own on the loopback address. They switch files in one folder, each of which contains `on` or `off`. `Plugs` reads these files and the journal of their changes.
 """
 
 from __future__ import annotations
@@ -28,13 +27,13 @@ from crm.lab.watchdog import Watchdog
 HERE = Path(__file__).parent / "fence_parts"
 COMES_UP_S = 30.0
 SYSTEM_PYTHON = "/usr/bin/python3"
-"""Debian's pyghmi is there, not in our environment."""
+"""The system's Python. It has Debian's pyghmi, which our environment lacks."""
 PROMPT = """-t '/bin/bash -c "PS1=\\\\[EXPECT\\\\]# /bin/bash --noprofile --norc"'"""
-"""What the agents' own ssh options have: a shell with the prompt that they wait for."""
+"""An ssh option of the fence agents. It starts a shell with the prompt that they wait for."""
 
 
 class Plugs:
-    """What the devices switch."""
+    """The files that the devices switch."""
 
     def __init__(self, folder: Path, *names: str) -> None:
         self.folder = folder
@@ -50,7 +49,7 @@ class Plugs:
 
     @property
     def journal(self) -> list[str]:
-        """`off n1`, `on n1`, in order."""
+        """Return the changes in their order, such as `off n1`, `on n1`."""
         path = self.folder / ".journal"
         return path.read_text().splitlines() if path.exists() else []
 
@@ -66,7 +65,7 @@ def free_port(kind: socket.SocketKind = socket.SOCK_STREAM) -> int:
 def process(
     argv: list[str], log: Path, ready: str = "", environment: Mapping[str, str] | None = None
 ) -> Iterator[subprocess.Popen[bytes]]:
-    """A process that ends with the test. `ready` is what it prints when it serves."""
+    """Run a process until the test ends. `ready` is the text that it prints when it serves."""
     with log.open("wb") as output:
         child = subprocess.Popen(
             argv,
@@ -93,7 +92,7 @@ def process(
 
 @contextlib.contextmanager
 def loop_device() -> Iterator[str]:
-    """A small block device, in memory: some write it sector by sector."""
+    """Yield a small block device. It is in memory, because some tests write it sector by sector."""
     with tempfile.NamedTemporaryFile(dir="/dev/shm") as backing:
         os.truncate(backing.name, 1 << 20)
         made = subprocess.run(["losetup", "-f", "--show", backing.name], capture_output=True, text=True, check=False)
@@ -107,7 +106,7 @@ def loop_device() -> Iterator[str]:
 
 @contextlib.contextmanager
 def watchdog(pipe: Path, reset: Callable[[], None]) -> Iterator[None]:
-    """The lab's emulated watchdog, in a thread: `reset` must end the node."""
+    """Run the lab's emulated watchdog in a thread. `reset` must end the node."""
     ready = threading.Event()
     ending: list[Callable[[], object]] = []
 
@@ -132,7 +131,7 @@ def watchdog(pipe: Path, reset: Callable[[], None]) -> Iterator[None]:
 
 @contextlib.contextmanager
 def bmc(plugs: Plugs, plug: str) -> Iterator[dict[str, str]]:
-    """The management controller of one node. Gives the parameters that every IPMI device needs."""
+    """Run the management controller of one node. Yield the parameters that every IPMI device needs."""
     port = free_port(socket.SOCK_DGRAM)
     argv = [SYSTEM_PYTHON, str(HERE / "bmc.py"), str(port), str(plugs.folder / plug)]
     with process(argv, plugs.folder / f".bmc-{plug}.log", "ready"):

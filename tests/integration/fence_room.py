@@ -1,4 +1,4 @@
-"""The fencer with its real runner and real agents, without a cluster around it. What an agent runs "on" is told to it, as the initiator of its SCSI commands."""
+"""The fencer with its real runner and real agents, without a cluster around it. Each agent gets the name of its node as the initiator of its SCSI commands."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ TIMEOUT_MS = 60_000
 
 
 def device(identity: str, agent: str, **parameters: str) -> Device:
-    """A device as the configuration has it, with what its agent says it can do."""
+    """Return a configured device, with the abilities from its agent's meta-data."""
     named = AgentId("stonith", "", agent)
     described = asyncio.run(Runner(AgentPaths()).run(Operation(named, "metadata", identity)))
     found, problems = read(identity, named, parameters, abilities=abilities.from_metadata(described.stdout))
@@ -29,7 +29,7 @@ def device(identity: str, agent: str, **parameters: str) -> Device:
 
 
 class Room:
-    """Carries out what the fencer wants, and keeps what became of each agent."""
+    """Carries out the fencer's effects, and keeps the result of each agent."""
 
     def __init__(
         self, devices: Iterable[Device], levels: Iterable[Level] = (), paths: AgentPaths | None = None
@@ -41,7 +41,7 @@ class Room:
         self._runner = Runner(paths or AgentPaths())
 
     def fence(self, target: str, action: str = "reboot") -> Answer:
-        """The answer, once everything that follows from the request has ended."""
+        """Fence a node. Return the answer after all agents of the request have ended."""
         return asyncio.run(self._fence(target, FenceAction(action)))
 
     async def _fence(self, target: str, action: FenceAction) -> Answer:

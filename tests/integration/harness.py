@@ -6,11 +6,9 @@
         cluster.call("n1", "status")
 
 Every process of a node carries a mark in its environment, by which `crash` finds and kills all of them at once, as a power cut
-would; the fence agent of the tests does the same. Waiting is always for a condition, within a bound. When a test fails, what the nodes
-have to say is shown (evidence.py).
+would; the fence agent of the tests does the same. Waiting is always for a condition, within a bound. When a test fails, the nodes' logs are shown (evidence.py).
 
-Each cluster has an address of its own in 127.0.0.0/8, and ports that the kernel gives to nobody by itself: a port that was free a moment ago,
-or that belongs to a node which is down just now, is never somebody else's.
+Each cluster has an address of its own in 127.0.0.0/8, and ports outside the kernel's automatic range. So no other program takes the port of a node that is down.
 """
 
 from __future__ import annotations
@@ -41,10 +39,10 @@ from crm.lab.configuration import check
 ROOT = Path(__file__).resolve().parents[2]
 MARK = "VIGIL_TEST_NODE"
 WAIT_S = 90.0
-"""For what never comes: on a busy machine everything may take its time."""
+"""Time limit for a wait. It is generous, because a busy machine is slow and only a failing test reaches it."""
 FIRST_PORT = 15405
 DEADTIME_MS = 2000
-"""Nobody should be taken for dead because it waits for its turn."""
+"""A long deadtime, so that a node does not count as dead because it waits for a processor."""
 VOUCH_MS = 10_000
 
 CONFIG = """\
@@ -139,7 +137,7 @@ with open("{log}", "a") as file:
 
 
 def wait_for(condition: Callable[[], Any], what: str, limit_s: float = WAIT_S) -> Any:
-    """The first true value of `condition()`; AssertionError naming `what` when there is none in time."""
+    """Return the first true value of `condition()`. Raise an AssertionError that names `what` after the time limit."""
     began = time.monotonic()
     while True:
         value = condition()
@@ -172,7 +170,7 @@ class TestNode:
         return f"{MARK}={self.secret}:{self.name}"
 
     def pids(self) -> list[int]:
-        """Every living process of this node, whoever its parent is."""
+        """Return all running processes of this node, including orphans."""
         wanted = f"{self.mark}\0".encode()
         found = []
         for entry in Path("/proc").iterdir():
@@ -184,7 +182,7 @@ class TestNode:
         return found
 
     def pid_of(self, part: str) -> int | None:
-        """The process of `vigild`, `messaging`, `crm` or `policy`; None when there is none."""
+        """Return the process of `vigild`, `messaging`, `crm` or `policy`. None if there is none."""
         if part == "policy":
             with suppress(ApiError), Client(str(self.run_dir), timeout_s=5) as client:
                 return int(client.call("status")["policy_worker"]) or None
@@ -225,7 +223,7 @@ def on_a_server() -> dict[str, str]:
 
 
 def own_address() -> str:
-    """An address of this machine that nobody else uses."""
+    """Return an address of this machine that no other test uses."""
     return "127." + ".".join(str(1 + secrets.randbelow(250)) for _ in range(3))
 
 
@@ -243,7 +241,7 @@ class Cluster(evidence.Witness):
     kept: list[evidence.Section] | None = None
 
     def endpoint(self, number: int) -> str:
-        """Where the node of this number is reached."""
+        """Return the address of the node with this number."""
         return f"{self.address}:{FIRST_PORT + number}"
 
     def __enter__(self) -> Self:
@@ -294,7 +292,7 @@ class Cluster(evidence.Witness):
         return self.folder / "fence.log"
 
     def fenced(self) -> list[str]:
-        """Names of the nodes that the fence agent has ended, in order."""
+        """Return the names of the nodes that the fence agent has ended, in order."""
         with suppress(OSError):
             return [line.split()[2] for line in self.fence_log.read_text().splitlines()]
         return []
@@ -303,7 +301,7 @@ class Cluster(evidence.Witness):
 
     @contextmanager
     def power(self, name: str) -> Iterator[None]:
-        """One hand at a time on the switch of a node: the fence agent takes the same lock."""
+        """Lock the power switch of a node. The fence agent takes the same lock."""
         with (self.folder / f"{name}.power").open("a") as file:
             fcntl.flock(file, fcntl.LOCK_EX)
             yield
@@ -324,7 +322,7 @@ class Cluster(evidence.Witness):
                 )
 
     def crash(self, name: str) -> None:
-        """Every process of the node at once, and what RUN_DIR held is gone, as after a power cut."""
+        """Simulate a power cut: kill all processes of the node at once, and empty RUN_DIR."""
         node = self.nodes[name]
         with self.power(name):
             until = time.monotonic() + WAIT_S
@@ -347,7 +345,7 @@ class Cluster(evidence.Witness):
                         path.rmdir() if path.is_dir() else path.unlink()
 
     def stop(self, name: str, limit_s: float = WAIT_S) -> int:
-        """Ask vigild to end; its exit status."""
+        """Ask vigild to end, and return its exit status."""
         process = self.nodes[name].process
         assert process is not None
         process.terminate()
@@ -356,7 +354,7 @@ class Cluster(evidence.Witness):
         return status
 
     def kill(self, name: str, part: str) -> int:
-        """SIGKILL for one process of a node, as soon as there is one; its id."""
+        """Wait until a node has this process, kill it, and return its id."""
         node = self.nodes[name]
         killed = 0
 
@@ -375,7 +373,7 @@ class Cluster(evidence.Witness):
         return killed
 
     def wait_gone(self, name: str) -> None:
-        """Until no process of the node is left; what its vigild started last may end a moment after it."""
+        """Wait until no process of the node is left. A child of vigild may end a moment after vigild."""
         wait_for(lambda: not self.nodes[name].pids(), f"all processes of {name} to end")
 
     # --- questions ---------------------------------------------------------------------------------------------------
@@ -385,7 +383,7 @@ class Cluster(evidence.Witness):
             return client.call(method, **params)
 
     def status(self, name: str) -> dict[str, Any] | None:
-        """None while the node's daemon does not answer."""
+        """Return the node's status. None while its daemon does not answer."""
         with suppress(ApiError):
             answer: dict[str, Any] = self.call(name, "status", 5)
             return answer
@@ -395,7 +393,7 @@ class Cluster(evidence.Witness):
         return _online(self.status(seen_by))
 
     def wait_online(self, *names: str, limit_s: float = WAIT_S) -> None:
-        """Until each of these nodes (default: all) sees exactly these online."""
+        """Wait until each of these nodes (default: all) sees exactly these online."""
         wanted = set(names or self.nodes)
 
         def sees(name: str) -> bool:
@@ -407,7 +405,7 @@ class Cluster(evidence.Witness):
             wait_for(partial(sees, name), f"{name} to see {sorted(wanted)} online", limit_s)
 
     def wait_settled(self, *names: str, after: str = "") -> None:
-        """Until each of these nodes (default: all) sees exactly these online, in one view, which is another than `after`."""
+        """Wait until each of these nodes (default: all) sees exactly these online, in one view other than `after`."""
         wanted = set(names or self.nodes)
 
         def settled() -> bool:
@@ -420,11 +418,11 @@ class Cluster(evidence.Witness):
         wait_for(settled, f"{sorted(wanted)} to be together" + (f" in a view after {after}" if after else ""))
 
     def view(self, name: str) -> str:
-        """The id of the view that a node's crm is in; empty when it is in none, or does not answer."""
+        """Return the id of the view of a node's crm. Empty if it has no view or does not answer."""
         return _view(self.status(name))
 
     def wait_idle(self, name: str, limit_s: float = WAIT_S) -> None:
-        """Until the DC has nothing left to do; asked anew when a node's death cuts the answer off."""
+        """Wait until the DC is idle. Ask again if a node dies before the answer."""
 
         def idle() -> bool:
             with suppress(ApiError):
@@ -448,16 +446,15 @@ class Cluster(evidence.Witness):
                 yield event
 
     def running(self, resource: str) -> list[str]:
-        """Where an ocf:vigil:Dummy has left its state file: on which nodes it is active."""
+        """Return the nodes on which an ocf:vigil:Dummy is active, according to its state files."""
         return sorted(
             name for name, node in self.nodes.items() if list((node.folder / "rsctmp").glob(f"*{resource}*.state"))
         )
 
     def at_once(self, resource: str) -> list[str]:
-        """On which nodes a resource is active at one and the same moment.
+        """Return the nodes on which a resource is active at the same moment.
 
-        The nodes are looked at one after the other: what moves meanwhile would be seen twice. So they are looked at again, and only a state
-        file that is still the same one counts.
+        The nodes are read one after the other, so a moving resource could be seen twice. A state file therefore counts only if a second reading finds the same file.
         """
         first, second = self._state_files(resource), self._state_files(resource)
         found = sorted({name for name, *_ in first & second})

@@ -52,7 +52,7 @@ class Outside:
         self._stack.close()
 
     def add(self, name: str, number: int, virtual: tuple[str, ...] = ()) -> None:
-        """Who had the number before is taken away: two machines with one address would answer by turns."""
+        """Add a machine. It replaces an earlier one with this number, because both would answer for the same address."""
         if number in self._numbers:
             self._remove(*self._numbers.pop(number))
         script = "echo ready; read -r _"
@@ -86,14 +86,14 @@ class Outside:
         del self._machines[name]
 
     def run(self, name: str, command: list[str], hidden: Path, **options: Any) -> subprocess.CompletedProcess[str]:
-        """A command on the machine, which has another folder in the place of `hidden`."""
+        """Run a command on the machine. The command sees an empty folder at `hidden`."""
         alone = ["unshare", "--mount", "sh", "-c", 'mount -t tmpfs none "$0" && exec "$@"', str(hidden)]
         words = [*self._on(name), *alone, *command]
-        # Not the environment of C, in which readline leaves the width of a terminal.
+        # Pass Python's environment: readline writes the width of a terminal to the environment of C.
         return subprocess.run(words, env=dict(os.environ), capture_output=True, text=True, check=False, **options)
 
     def serve(self, name: str, port: int, certificate: Path | None = None) -> None:
-        """A web server that answers with the machine's name."""
+        """Start a web server that answers with the machine's name."""
         words = [*self._on(name), sys.executable, "-c", PAGE, name, str(port), str(certificate or "")]
         server = subprocess.Popen(words, stdout=subprocess.PIPE, text=True)
         self._servers[name, port] = server

@@ -24,11 +24,11 @@ ROUTER = "10.0.0.254"
 
 class Server(SystemdMachine):
     def type(self, *lines: str) -> str:
-        """What a person types at its prompt, in root's home."""
+        """Run a command line in root's home, as a person at the prompt does."""
         return "".join(self.run("sh", "-ec", f"cd /root && {line}").stdout for line in lines)
 
     def online(self) -> set[str]:
-        """The nodes of its Vigil cluster that are there; nobody when it does not answer."""
+        """Return the online nodes of this server's cluster. Empty if it does not answer."""
         try:
             with Client(str(self.path("/run/vigil")), timeout_s=5) as client:
                 return {node["name"] for node in client.call("status")["nodes"] if node["state"] == "online"}

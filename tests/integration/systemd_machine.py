@@ -73,7 +73,7 @@ exec "$systemd" --system --unit=basic.target --show-status=0 --log-target=journa
 
 
 def why_not() -> str:
-    """Why there can be no such machine here; "" when there can."""
+    """Return why this host cannot run such a machine. Empty if it can."""
     if os.geteuid() != 0:
         return "only root can boot systemd in namespaces"
     if not SYSTEMD.exists():
@@ -112,7 +112,7 @@ class SystemdMachine(evidence.Witness):
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        """Process 1 is killed, and everything in the machine with it."""
+        """Kill process 1, and with it everything in the machine."""
         self.kept = self.words() if error is not None and self.pid else []
         if self.pid:
             with suppress(ProcessLookupError):
@@ -137,11 +137,11 @@ class SystemdMachine(evidence.Witness):
         return self.run("systemctl", "is-active", "basic.target", check=False).stdout == "active\n"
 
     def gone(self) -> bool:
-        """It has switched itself off."""
+        """Whether the machine has switched itself off."""
         return self._outer is not None and self._outer.poll() is not None
 
     def command(self, *words: str) -> list[str]:
-        """What the host runs so that it runs there."""
+        """Return the command line with which the host runs these words in the machine."""
         enter = ["nsenter", "--target", str(self.pid), "--mount", "--pid", "--uts", "--ipc", "--net", "--cgroup", "--"]
         return [*systemd_init.log_in(self._groups), *enter, *words]
 
@@ -153,7 +153,7 @@ class SystemdMachine(evidence.Witness):
         return ran
 
     def path(self, inside: str) -> Path:
-        """A file of the machine, as the host sees it."""
+        """Return the host's path for a file of the machine."""
         return Path(f"/proc/{self.pid}/root{inside}")
 
     def write(self, inside: str, text: str, mode: int = 0o644) -> None:

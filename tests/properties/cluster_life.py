@@ -1,4 +1,4 @@
-"""A dumb world beside the policy engine: what really runs where, kept from executed actions alone, and what must never happen in it."""
+"""A simple model that checks the policy engine. It follows the executed actions, and checks the safety rules."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from crm.policy.schedule import Transition
 
 @dataclass
 class World:
-    """`running` maps a node's name to what is active there: the id that history uses, and how often."""
+    """`running` maps a node's name to its active resources: their ids in the history, and the number of instances."""
 
     fencing: bool
     members: list[str]
@@ -26,11 +26,11 @@ class World:
     faults: list[str] = field(default_factory=list)
 
     def observe_nodes(self, cib: _Element) -> None:
-        """What happened to nodes since the last transition."""
+        """Take over the changes of the nodes since the last transition."""
         for state in cib.iterfind("status/node_state"):
             name = str(state.get("uname"))
             if name not in self.members:
-                continue  # a remote node is there when its connection is
+                continue  # the state of a remote node follows from its connection
             if state.get("in_ccm") == "true":
                 self.lost.discard(name)
                 self.down.discard(name)
@@ -39,7 +39,7 @@ class World:
             elif self.fencing:
                 self.lost.add(name)
             else:
-                self._clear(name)  # nobody will ever know: what ran there is given up
+                self._clear(name)  # without fencing, the cluster assumes that nothing runs there
                 self.down.add(name)
 
     def execute(self, transition: Transition, executed: list[Action]) -> None:
@@ -48,10 +48,10 @@ class World:
             self._execute(action)
 
     def _clear(self, node: str) -> None:
-        """A node is off, with everything in it, guests included."""
+        """Note that a node is off, together with its resources and guests."""
         gone = self.running.pop(node, {})
         for name in gone:
-            if name in self.running:  # a connection: its node is what it carried
+            if name in self.running:  # a connection: its remote node is off, too
                 self._clear(name)
 
     def _execute(self, action: Action) -> None:
@@ -82,7 +82,7 @@ class World:
         if action.task == "start":
             self._check_single(rsc, name, node)
             here[name] = here.get(name, 0) + 1
-            if rsc.is_connection:  # its node is there again
+            if rsc.is_connection:  # its remote node is online again
                 self.down.discard(rsc.id)
                 self.lost.discard(rsc.id)
         elif action.task == "stop":
@@ -104,7 +104,7 @@ class World:
             self.faults.append(f"{action.key} on {where}, which is not online")
 
     def _check_single(self, rsc: Primitive, name: str, node: Node) -> None:
-        """Never active twice: a primitive anywhere, an anonymous instance on one node, a clone beyond its number."""
+        """Check that nothing is active twice: a primitive anywhere, an anonymous instance on one node, a clone beyond its number."""
         clone = next((r for r in _ancestors(rsc) if isinstance(r, Clone)), None)
         if clone is None or clone.unique:
             others = [where for where, names in self.running.items() if name in names]
@@ -131,8 +131,10 @@ def _ancestors(rsc: Resource) -> list[Resource]:
 
 
 def final_faults(transition: Transition) -> list[str]:
-    """Mandatory colocations and orderings that the final state violates. Not judged: what people or failures took out of the
-    cluster's hands (unmanaged, blocked), and what contradictory orderings kept from being done."""
+    """Return the mandatory colocations and orderings that the final state violates.
+
+    Unmanaged and blocked resources are not checked, and neither are plans with contradictory orderings.
+    """
     if transition.plan.unreachable or transition.plan.dropped:
         return []
     state = transition.state
@@ -145,9 +147,9 @@ def final_faults(transition: Transition) -> list[str]:
         if any(end.kind is Kind.BUNDLE for end in ends) or isinstance(colocation.dependent, Clone):
             continue
         if colocation.attribute != "#uname":
-            continue  # near each other, not on one node
+            continue  # the two need nodes with the same attribute, not the same node
         if _leads_to(colocation.primary, colocation.dependent, constraints.colocations):
-            continue  # each is placed with regard to the other: one of the two is placed first
+            continue  # the colocations form a circle, so one of the two is placed first
         if _waits(transition, colocation.primary):
             continue
         here, there = _places(colocation.dependent), _places(_representative(colocation.primary))
@@ -166,7 +168,7 @@ def final_faults(transition: Transition) -> list[str]:
 
 
 def _waits(transition: Transition, rsc: Resource) -> bool:
-    """Some of it has a place but cannot start there yet."""
+    """Return whether a part of the resource has a node but cannot start there yet."""
     plan = transition.plan
     return any(
         not action.flags & (OPTIONAL | RUNNABLE) for leaf in rsc.leaves() for action in plan.by_task(leaf, "start")

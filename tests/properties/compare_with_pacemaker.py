@@ -1,4 +1,4 @@
-"""Random lives of clusters, each decision compared with the installed `crm_simulate` of Pacemaker (a development tool, not a test).
+"""Simulates random histories of clusters, and compares each decision with the installed `crm_simulate` of Pacemaker (a development tool, not a test).
 
     python tests/properties/compare_with_pacemaker.py --seeds 0-200 --keep /tmp/differing
     python tests/properties/compare_with_pacemaker.py --small --inputs --seeds 0-1000
@@ -6,12 +6,11 @@
     python tests/properties/compare_with_pacemaker.py --start ../shared/conformance/random --remix --seeds 0-600
     python tests/properties/compare_with_pacemaker.py --reduce /tmp/differing/17-3.xml
 
-A life starts from `RandomCluster(seed)`, or from one of the CIBs of `--start`, which `--remix` gives other constraints first. After each random event both engines decide on the same CIB; then our
+A history starts from `RandomCluster(seed)`, or from one of the CIBs of `--start`, which `--remix` gives other constraints first. After each random event both engines decide on the same CIB; then our
 decision is carried out on paper. What differs is kept in `--keep`. `--reduce` takes elements out of such a CIB for as long as the two differ in the
 same way, so that the rule behind it can be seen.
 
-The installed version may be older than the one that our engine follows (3.0.2), and its scores of colocated and promotable resources differ. A life is
-therefore compared only where the scores are the same, but for `--all`. Left out, too: actions of Pacemaker that wait for something which never happens.
+The installed version may be older than the one that our engine follows (3.0.2), and its scores of colocated and promotable resources differ. So decisions are compared only where the scores are the same, unless `--all` is given. Actions of Pacemaker that would wait forever are left out, too.
 `--inputs` also compares what each action waits for, but for instances of one clone, whose order among each other has changed since.
 """
 
@@ -49,7 +48,7 @@ Decisions = Counter[tuple[str, str, str]]
 
 @dataclass(frozen=True)
 class How:
-    """What is compared, and how a life begins."""
+    """The options: what is compared, and how a history begins."""
 
     whatever_scores: bool = False
     inputs: bool = False
@@ -64,7 +63,7 @@ class Decided:
 
 
 def decisions(graph: _Element, with_inputs: bool = False) -> Decisions:
-    """The real actions of a transition graph that can be carried out: kind, key and node; `with_inputs` also what each waits for."""
+    """Return kind, key and node of the real actions in a graph that can run. `with_inputs` adds what each waits for."""
     synapses = [
         (_key(action), {_key(needed) for trigger in synapse.iter("trigger") for needed in trigger})
         for synapse in graph.iter("synapse")
@@ -98,7 +97,7 @@ def _key(action: _Element) -> tuple[str, str, str]:
 
 
 def _scores(lines: Iterable[str]) -> frozenset[str]:
-    """Assignment scores, with the words of all versions made the same."""
+    """Return the assignment scores, in words that are the same for all versions."""
     return frozenset(
         re.sub("^.*?: |allocation|assignment", "", line).strip()
         for line in lines
@@ -115,7 +114,7 @@ def ours(cib: _Element, now: int, with_inputs: bool = False) -> Decided:
 
 
 def theirs(cib: _Element, now: int, with_inputs: bool = False) -> Decided | None:
-    """What the installed Pacemaker decides; None where it gives up."""
+    """Return the decision of the installed Pacemaker. None if it gives up."""
     cib = copy.deepcopy(cib)
     cib.set("validate-with", "none")  # older versions do not know today's schema
     for pair in cib.iter("nvpair"):
@@ -128,7 +127,7 @@ def theirs(cib: _Element, now: int, with_inputs: bool = False) -> Decided | None
             [ORACLE, "-x", source, "-t", when, "-sS", "-G", graph],
             capture_output=True,
             check=False,
-            timeout=900,  # for what never ends: the tests run with the time that others leave
+            timeout=900,  # generous, because these tests run with the lowest priority
             text=True,
         ).stdout
         if not graph.exists():
@@ -137,7 +136,7 @@ def theirs(cib: _Element, now: int, with_inputs: bool = False) -> Decided | None
 
 
 def difference(cib: _Element, now: int, how: How) -> tuple[Decisions, Decisions] | None:
-    """What only Pacemaker does, and what only we do. None where they cannot be compared."""
+    """Return the actions that only Pacemaker has, and those that only we have. None if they cannot be compared."""
     expected = theirs(cib, now, how.inputs)
     if expected is None:
         return None
@@ -148,7 +147,7 @@ def difference(cib: _Element, now: int, how: How) -> tuple[Decisions, Decisions]
 
 
 def _life(job: tuple[int, str | None, How]) -> list[tuple[str, bytes, str]]:
-    """The situations of one life in which the engines differ: name, CIB, what differs. The last entry counts what was compared."""
+    """Return name, CIB and difference for each situation in which the engines differ. The last entry counts the comparisons."""
     seed, start, how = job
     now = 1_700_000_000
     perturb = None
@@ -181,7 +180,7 @@ def _text(actions: Decisions) -> str:
 
 
 def kind_of(both: tuple[Decisions, Decisions]) -> tuple[frozenset[str], frozenset[str]]:
-    """The tasks that differ, whatever they are for."""
+    """Return the tasks that differ, without their resources."""
     first, second = (
         frozenset(re.sub(r"^.*_([a-z]+(?:_to|_from)?_\d+)$", r"\1", key) if key else tag for tag, key, _ in side)
         for side in both
@@ -190,7 +189,7 @@ def kind_of(both: tuple[Decisions, Decisions]) -> tuple[frozenset[str], frozense
 
 
 def reduce(cib: _Element, now: int, how: How) -> _Element:
-    """A smaller CIB in which the engines still differ in the same way."""
+    """Return a smaller CIB in which the engines still differ in the same way."""
     wanted = difference(cib, now, how)
     assert wanted is not None and any(wanted), "the engines do not differ here"
     kind, smaller = kind_of(wanted), True
@@ -214,7 +213,7 @@ def reduce(cib: _Element, now: int, how: How) -> _Element:
 
 
 def _removable(cib: _Element) -> Iterator[str]:
-    """Paths of elements, large ones first; the last of each kind first, so that the paths that follow stay true."""
+    """Return the paths of elements, large ones first. The last of each kind comes first, so removals keep the other paths valid."""
     tree = etree.ElementTree(cib)
     for query in (
         "status/node_state",

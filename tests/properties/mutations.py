@@ -1,4 +1,4 @@
-"""Damage to a CIB, all from one random source: what editors, scripts and broken disks make of configuration and status.
+"""Damages a CIB at random, as editors, scripts and broken disks do.
 
 `mutate` changes an lxml tree in place and says what it did. Attributes are lost, emptied, or get values that mean something elsewhere in
 the document or nothing anywhere; ids come twice, references point at themselves or at anything; elements are lost, repeated, or stand
@@ -21,11 +21,11 @@ HOSTILE = (
     "0:0;", ";:::", "1:2:3:4:5:6", "-9223372036854775809", "Promoted", "Master", "Stopped", "started", "a b", "a:0", "x:-1",
     ":", "../..", "<&>\"'", "ÿ\u2028", "pacemaker-9.9", "pacemaker-1", "monitor", "start", "_", "@", "a@b=c",
 )  # fmt: skip
-"""Values for any attribute at all."""
+"""Values that any attribute may get."""
 
 
 def mutate(root: _Element, source: random.Random) -> str:
-    """One piece of damage, somewhere; what it was."""
+    """Damage one random place, and return a description of the damage."""
     elements = [element for element in root.iter() if isinstance(element.tag, str)]
     element = source.choice(elements)
     damage = source.choice(_DAMAGE)
@@ -50,7 +50,7 @@ def _lose_attribute(root: _Element, element: _Element, elements: list[_Element],
 
 
 def _borrow(root: _Element, element: _Element, elements: list[_Element], source: random.Random) -> str:
-    """An attribute's value from elsewhere: an id taken twice, a reference to itself or to something of another kind."""
+    """Copy a value from another attribute. This makes duplicate ids and wrong references."""
     other = source.choice(elements)
     if not element.attrib or not other.attrib:
         return "nothing"
@@ -103,7 +103,7 @@ def _rename(root: _Element, element: _Element, elements: list[_Element], source:
 
 
 def _clutter(root: _Element, element: _Element, elements: list[_Element], source: random.Random) -> str:
-    """What a parser keeps and a reader must pass over."""
+    """Add comments, unknown elements or text. A parser keeps them, and a reader must skip them."""
     element.insert(0, source.choice((etree.Comment("x"), etree.ProcessingInstruction("x", "y"), etree.Element("x"))))
     element.text = "text"
     return f"clutter in {element.tag}"

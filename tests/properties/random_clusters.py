@@ -30,7 +30,7 @@ KINDS = (
     "remote",
 )
 SCORES = ("INFINITY", "INFINITY", "-INFINITY", "100", "-100", "50", "500000")
-# Meta-attributes: how often each is there, and the values it may have.
+# For each meta-attribute: its probability and its possible values.
 COMMON = {
     "resource-stickiness": (0.3, ("0", "1", "100", "INFINITY")),
     "priority": (0.2, ("1", "5", "10")),
@@ -75,7 +75,7 @@ class RandomCluster:
         self.events = Events(self.cib, self.random)
 
     def perturb(self, now: int) -> str:
-        """Something happens; a few words on what."""
+        """Apply a random event, and return a short description of it."""
         if self.chance(0.05):
             text = self._constraint()
             if text:
@@ -93,7 +93,7 @@ class RandomCluster:
         return self.random.random() < probability
 
     def some(self, table: Mapping[str, tuple[float, tuple[str, ...]]]) -> dict[str, str]:
-        """Each of these names with its probability, and one of its values."""
+        """Choose each of these names with its probability, together with one of its values."""
         return {name: self.random.choice(values) for name, (often, values) in table.items() if self.chance(often)}
 
     # --- configuration ------------------------------------------------------------------------------------------------

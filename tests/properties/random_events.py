@@ -1,4 +1,4 @@
-"""What befalls a cluster: one random event after the other, on any CIB, all from one random source.
+"""Applies random events to any CIB, one after the other, all from one random source.
 
 `Events(cib, source).happen(now)` changes the CIB in place and returns a few words on what it did: nodes are lost, leave, come back, go into standby or
 maintenance; operations fail or are under way; attributes, promotion scores and tickets change; an administrator edits the configuration.
@@ -140,7 +140,7 @@ class Events:
     # --- operations ---------------------------------------------------------------------------------------------------
 
     def _histories(self) -> list[tuple[_Element, _Element]]:
-        """Each history of a node that is there, with its node_state."""
+        """Return each resource history of an online node, with its node_state."""
         return [
             (state, history)
             for state in self.cib.iterfind("status/node_state")
@@ -150,7 +150,7 @@ class Events:
         ]
 
     def fail_monitor(self, now: int) -> str:
-        """The newest recurring monitor of something that runs fails."""
+        """Let the newest recurring monitor of a running resource fail."""
         found = [
             (state, history, entry)
             for state, history in self._histories()
@@ -163,7 +163,7 @@ class Events:
         return self._fail(state, history, entry, self.random.choice((1, 1, 7, 8, 9)), now)
 
     def _fail_last(self, now: int) -> str:
-        """The last start, stop, promotion or probe was a failure after all."""
+        """Turn the last start, stop, promotion or probe into a failure."""
         found = [
             (state, history, entry)
             for state, history in self._histories()
@@ -192,7 +192,7 @@ class Events:
         return f"{task} of {name} on {state.get('uname')} fails with {rc}"
 
     def _under_way(self, now: int) -> str:
-        """A start was ordered and has not ended."""
+        """Add a pending start."""
         found = [(state, history) for state, history in self._histories() if _is_inactive(history)]
         if not found:
             return "nothing"
@@ -268,7 +268,7 @@ class Events:
         return f"parameter {pair.get('id')} changed"
 
     def _remove(self, now: int) -> str:
-        """A resource is taken out of the configuration with everything that names it, running or not."""
+        """Remove a resource and all references to it from the configuration, even if it runs."""
         rsc = self._any_resource()
         if rsc is None:
             return "nothing"
@@ -295,7 +295,7 @@ class Events:
         return f"constraint {constraint.get('id')} removed"
 
     def _prefer(self, now: int) -> str:
-        """`crm resource move` or `ban`."""
+        """Add the constraint of `crm resource move` or `ban`."""
         rsc, nodes = self._any_resource(), list(self.cib.iterfind("configuration/nodes/node"))
         if rsc is None or rsc.get("class") == "stonith":
             return "nothing"
@@ -307,7 +307,7 @@ class Events:
 
 
 def _is_inactive(history: _Element) -> bool:
-    """Nothing but a stop, or a probe that found nothing."""
+    """Return whether a history has only stops, and probes that found nothing."""
     return all(
         entry.get("operation") == "stop" or (entry.get("operation") == "monitor" and entry.get("rc-code") == "7")
         for entry in history
@@ -315,7 +315,7 @@ def _is_inactive(history: _Element) -> bool:
 
 
 def a_failure(source: random.Random, operations: list[tuple[str, str, int, str]]) -> tuple[OperationSpec, ...]:
-    """One of the operations that are to be done will fail: (resource, task, interval in ms, node)."""
+    """Choose one of the planned operations to fail: (resource, task, interval in ms, node)."""
     if not operations:
         return ()
     resource, task, interval_ms, node = source.choice(operations)

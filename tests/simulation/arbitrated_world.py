@@ -1,4 +1,4 @@
-"""The small world with a network arbiter: its core, and the node's side of it, at every node; reached from everywhere."""
+"""The world of `messaging_world` with a network arbiter that all nodes reach. It runs the real cores of both sides."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ LATENCY_MS = 2
 
 
 class ArbitratedWorld(World):
-    """See the module's text."""
+    """A world in which each node is a client of the arbiter."""
 
     def __init__(self, seed: int, count: int, quorum: QuorumConfig) -> None:
         super().__init__(seed, count, quorum)
@@ -42,7 +42,7 @@ class ArbitratedWorld(World):
         self.carry_out(self.judge.on_closed(self.connections.pop(node_id)))
 
     def _evidence(self, machine: Machine, life: int) -> None:
-        """The core has asked: report at once."""
+        """Report to the arbiter at once, because the core has asked the tie-breaker."""
         if machine.life == life and machine.core is not None:
             self.clients[machine.node_id].ask(self.now)
             self.tick(machine, life)

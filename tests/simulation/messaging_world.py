@@ -1,4 +1,4 @@
-"""The simulator's world for scenarios: a calm network, nodes that start and stop when the test says so, and what their crms heard.
+"""The simulator's world for scenarios: a calm network, nodes that start and stop when the test says so, and a record of the events that their crms get.
 
 The nodes, network, disks and checkers are those of `crm.simulator`; nothing happens here that the test does not ask for. The
 arithmetic of quorum is checked by the simulator only where the votes are simply one each.
@@ -54,7 +54,7 @@ class Scenario(Swarm):
 
 @dataclass(slots=True)
 class Machine(simulated.Machine):
-    """With what its crm heard since it attached."""
+    """A machine with the events that its crm has received since it attached."""
 
     crm_view: View | None = None
     views: list[View] = field(default_factory=list)
@@ -72,7 +72,7 @@ class Machine(simulated.Machine):
 
 
 class Recorder(Checkers):
-    """The simulator's checkers, and a record of what crms are told."""
+    """The simulator's checkers. They also record the events that each crm gets."""
 
     counts_votes = True
 
@@ -95,9 +95,9 @@ class Recorder(Checkers):
 
 
 class World(SimulatedWorld):
-    """See the module's text. `log` collects a readable trace, each line with the virtual time in milliseconds.
+    """A calm world that the test controls.
 
-    `witnesses`: somebody outside the cluster answers the nodes while `see_outside` does not say otherwise.
+    `log` collects a readable trace, each line with the virtual time in milliseconds. `witnesses`: a machine outside the cluster answers the nodes, unless `see_outside` turns that off.
     """
 
     machines: dict[int, Machine]  # type: ignore[assignment]
@@ -119,7 +119,7 @@ class World(SimulatedWorld):
             mode=Mode.MAJORITY,
             timers=timers,
             faults=(),
-            weights=(1,) if witnesses else (),  # what `Swarm.witnesses` goes by
+            weights=(1,) if witnesses else (),  # `Swarm.witnesses` depends on this
             drift_ppm=(0,) * count,
             loss=0.0,
             duplication=0.0,
@@ -149,7 +149,7 @@ class World(SimulatedWorld):
         self.clock.run_until(self.now + how_long)
 
     def wait(self, condition: Callable[[], bool], limit: int, what: str) -> int:
-        """Run until the condition holds; how long it took. Violation when it does not within the limit."""
+        """Run until the condition holds, and return the time that this took. Raise Violation after the limit."""
         start = self.now
         while not condition():
             if self.now - start >= limit:
@@ -194,12 +194,12 @@ class World(SimulatedWorld):
             self.attach(node_id)
 
     def crash(self, node_id: int) -> None:
-        """The daemon is gone, and so may be the machine: `boot` says."""
+        """Kill the daemon. The next call of `boot` decides whether the machine was off, too."""
         self._gone(node_id, f"n{node_id} crashes", at_once=self.rng.random() < 0.5)
         self.machines[node_id].disk.sync()
 
     def split(self, *sides: set[int]) -> None:
-        """Only nodes on the same side reach each other."""
+        """Split the network, so that only nodes on the same side reach each other."""
         self.note(f"split {sides}")
         side = {node_id: number for number, part in enumerate(sides) for node_id in part}
         self.cut = {
@@ -212,7 +212,7 @@ class World(SimulatedWorld):
         self.network.loss = self.network.duplication = 0.0
 
     def half_break(self, a: int, b: int) -> None:
-        """The stream ends at `a` and `b` does not hear of it: the farewell went the way of the link that failed."""
+        """End the stream at `a` only. `b` does not notice it, because the last packet was lost with the link."""
         self.note(f"the stream to n{b} ends at n{a} only")
         self.network.end_at_one(a, b)
 
@@ -257,14 +257,14 @@ class World(SimulatedWorld):
         self.at(self.now + self.random.randint(1, 300), lambda: self._evidence(machine, life))
 
     def _evidence(self, machine: Machine, life: int) -> None:
-        """The core has asked for it a while ago."""
+        """Give the core the tie-breaker's answer, for which it has asked."""
         if machine.life == life and machine.core is not None:
             self.give(machine.node_id, EvidenceChanged(machine.evidence))
 
     # --- what must come true
 
     def agree(self, members: set[int], *, fates: bool = False) -> bool:
-        """Whether these nodes, and only they, share one view with all their crms that are attached."""
+        """Return whether exactly these nodes share one view, with all their attached crms."""
         views = [machine.installed for n in members if (machine := self.machines[n]).core is not None]
         attached = {n for n in members if self.machines[n].attached}
         first = views[0] if views else None

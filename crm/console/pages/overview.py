@@ -83,7 +83,7 @@ class Overview:
         view = self._html.parts("overview.parts.html")
         head = headline(status)
         if head.health is Health.GOOD and services and all(each.health is Health.OFF for each in services):
-            head = replace(head, health=Health.OFF)  # nothing is wrong, but nobody is served
+            head = replace(head, health=Health.OFF)  # all services are stopped on purpose
         fenced = lately(status) if head.health is Health.GOOD else ()
         narrow = len(nodes) > grid.MANY_NODES
         found = {

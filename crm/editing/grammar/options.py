@@ -364,7 +364,7 @@ def _read_specification(cursor: Cursor, word: Word, permission: etree._Element) 
     if kind not in _SPECIFICATIONS or not value:
         cursor.refuse(
             word,
-            f"{word.text!r} says nothing about what; expected xpath:X, ref:ID, tag:ELEMENT, "
+            f"{word.text!r} names no target; expected xpath:X, ref:ID, tag:ELEMENT, "
             "attribute:NAME, or a shortcut such as meta:RESOURCE:target-role, status, cib",
         )
     name = _SPECIFICATIONS[kind]

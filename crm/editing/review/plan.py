@@ -42,7 +42,7 @@ class Disturbed:
     what: str
     within: frozenset[str] = frozenset()
     leaves: frozenset[str] = frozenset()
-    """Nodes that the resource leaves without stopping for good. It moves, or another instance runs elsewhere."""
+    """Nodes that the resource leaves although it keeps running: it moves, or another instance runs elsewhere."""
     ends: bool = False
     """True if the resource runs nowhere afterwards. For an instance of a clone: if no instance runs, or if this one is
     promoted and none will be."""

@@ -93,7 +93,7 @@ class Plan(ActionStore):
         self.online = list(assignment.online)
         self.unclean = [now or then for now, then in zip(self.unclean, assignment.unclean, strict=True)]
         for node in self.state.nodes:
-            # a connection that will run makes a node clean again that was only never seen (spec: Assigning connections)
+            # A remote node that was never seen is clean if its connection will run (spec: Assigning connections).
             if not assignment.unclean[node.index] and node.unclean:
                 self.unclean[node.index] = False
         self.shutdown = list(assignment.shutdown)

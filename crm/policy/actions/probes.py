@@ -123,7 +123,7 @@ def _probe_bundle(plan: Plan, bundle: Bundle, node: Node) -> bool:
             made = True
             probes = plan.find_exact(connection, "monitor", node, 0)
             if probes:
-                # the connection can be asked about only once its container runs, if it runs in a guest
+                # a connection can be probed only after its container has started
                 plan.declare_before(container, "start", probes[0], NESTPROBE)
     return made
 
@@ -150,7 +150,7 @@ def _probe_leaf(plan: Plan, rsc: Primitive, node: Node) -> bool:
         node not in plan.tables[i] or plan.discovery[i].get(node) is not Discovery.EXCLUSIVE
     ):
         return False
-    # an entry that a constraint made for a bundle's node does not open it to others
+    # a constraint's entry for a bundle's node does not permit probes of other resources there
     if plan.discovery[i].get(node, node.base_discovery) is Discovery.NEVER:
         return False
     if node.is_guest and _guest_not_ready(plan, rsc, node, top):

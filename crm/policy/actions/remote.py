@@ -142,7 +142,9 @@ def _on_guest(plan: Plan, action: Action, node: Node, connection: Resource) -> N
         if not failed:
             _then_stop(plan, action, connection)
     elif _is_recurring(action):
-        if action.task == "monitor":  # a cancellation needs no connection: what ends the guest ends what recurs there
+        if (
+            action.task == "monitor"
+        ):  # a cancellation needs no connection, because recurring operations end with the guest
             _start_then(plan, connection, action, 0 if _is_left_behind(plan, action, node) else THENREQ)
     else:
         _start_then(plan, connection, action)

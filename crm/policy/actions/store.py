@@ -102,7 +102,7 @@ def declared_bits(first: Action, then: Action) -> int:
 def can_migrate(rsc: Resource) -> bool:
     if isinstance(rsc, Primitive):
         return rsc.allow_migrate and not rsc.not_migratable
-    return truthy(rsc.meta.get("allow-migrate"))  # a group that allows it takes part in the declarations, too
+    return truthy(rsc.meta.get("allow-migrate"))  # a group with this option takes part in migration orderings, too
 
 
 class ActionStore:

@@ -98,7 +98,7 @@ def _why_stopped(run: Run, rsc: Primitive) -> Cause:
         return Cause("no-partner", run.unpaired[rsc].id, run.unpaired[rsc].primary.id)
     if rsc.meta.get("target-role", "").lower() == "stopped":
         return Cause("target-role", rsc.id)
-    return Cause("on-fail", rsc.id, "what a failure (or its node) demands is that it stays stopped")
+    return Cause("on-fail", rsc.id, "a failure (or its node) demands that it stays stopped")
 
 
 def _freeze(run: Run, rsc: Primitive) -> None:

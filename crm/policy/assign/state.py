@@ -110,7 +110,7 @@ class Run:
         count = len(state.all_resources)
         self.settled = [False] * count
         self.busy = [False] * count  # being assigned further up the stack
-        self.quiet: Quiet | None = None  # from when tables are complete but for assigning itself
+        self.quiet: Quiet | None = None  # set as soon as only the assignment itself still changes the tables
         self.uniform = Uniform(self)
         self.gathering = bytearray(count)  # on the current path of gathering (spec: Gathering)
         self.counts: dict[Resource, dict[Node, int]] = {}  # instances of a collective on a node

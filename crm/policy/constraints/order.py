@@ -55,7 +55,7 @@ class OrderSet:
     resources: list[Resource]
     action: str
     sequential: bool = True
-    single: bool = False  # explicitly sequential: its first or last stands for it towards other sets
+    single: bool = False  # explicitly sequential: only its first or last member is ordered with other sets
     require_all: bool = True
     kind: OrderKind = OrderKind.MANDATORY
     symmetric: bool = True
@@ -198,7 +198,7 @@ class _Reader:
             sides.append(side)
         if listed:
             for side, attribute in zip(sides, ("first-action", "then-action"), strict=True):
-                # an action that the constraint does not give does not move to the set
+                # the default is start, even if the other side has an action
                 side.action = self.xml.get(attribute) or "start"
             return sides
         if sides[0].resources[0] is sides[1].resources[0] and first_action == then_action:

@@ -37,7 +37,7 @@ class ResourceSet:
     role_text: str | None = None
     score: int | None = None  # None: the constraint's
     sequential: bool = True
-    with_previous: bool = True  # the deprecated `ordering` other than `group` turns this round
+    with_previous: bool = True  # false if the deprecated `ordering` is not `group`
     listed: bool = False
 
 

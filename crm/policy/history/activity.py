@@ -53,7 +53,9 @@ def add_active_node(state: ClusterState, rsc: Resource, node: Node, failed: bool
             add_score(state, rsc, node, INFINITY, Cause("unmanaged", rsc.id, "stays where it is"))
         parent = rsc.parent
         while parent is not None:
-            parent.active_nodes.append(node)  # again for each such member: instances with more are placed later
+            parent.active_nodes.append(
+                node
+            )  # once for each such member, so instances with more of them are placed later
             parent = parent.parent
         return
     if isinstance(rsc, Primitive) and _is_multiply_active(rsc):

@@ -133,7 +133,7 @@ class FailCounts:
             count = parse_score(node.attributes.get(f"fail-count-{name}")) or 0
             times = failure_times.read(node.attributes, name)
             recent = sum(now <= time + timeout for time in times)
-            # A count of INFINITY is one failure that nobody may repeat, such as that of a start.
+            # A count of INFINITY stands for one fatal failure, such as a failed start.
             whole = recent == len(times) or (recent and count >= INFINITY)
             total = add_scores(total, count if whole else recent)
         return total

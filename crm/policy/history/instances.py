@@ -119,7 +119,7 @@ def add_removed(reader: Reader, element: _Element) -> Primitive | None:
         return None
     mark_removed(rsc)
     if rsc.standard.lower() == "stonith":
-        # It can still fence. Without it nothing could be changed any more, not even its own clean-up.
+        # A removed device can still fence. Without a device the cluster could not even stop that device.
         state.has_fence_device = True
     if state.options.stop_removed_resources:
         ban_everywhere(state, rsc, Cause("removed", rsc.id, "it is no longer configured"))

@@ -74,7 +74,7 @@ def read_cluster_node(state: ClusterState, node: Node, element: _Element) -> Non
     else:
         _without_fencing(state, node, element, member, process)
     if not node.online or node.shutdown:
-        node.base_score = -INFINITY  # for entries that tables get from now on; assignment looks at availability
+        node.base_score = -INFINITY  # the score of new entries in tables; the assignment checks availability itself
     if node.online and not state.quorate and state.options.no_quorum_policy == "fence":
         request_fencing(state, node, "cluster does not have quorum")
 

@@ -72,7 +72,7 @@ class Propagation:
         self.plan = plan
         self.changes = Changes(plan)
         self.summaries = Summaries(self.changes)
-        # Keys of actions of which the first must not demand the other (`ordering.pointless`).
+        # Pairs of action keys in which the first action must not make the second required (`ordering.pointless`).
         self.pointless = pointless
         self.dependents = assignment.dependents
         self.family = self.changes.family
@@ -277,7 +277,7 @@ class Propagation:
     ) -> int:
         """Apply each bit of a relation in turn. Return which of the two actions changed."""
         flags = self.summaries.ordering_flags(first, then_node)
-        # Judging a collective by its children changes it for good, and that does not count as a change by this relation.
+        # This call may change the flags of a collective permanently. That does not count as a change by this relation.
         then_flags = self.summaries.ordering_flags(then, first_node)
         node = then.node
         if relation.bits & THENREQ1:
@@ -395,7 +395,7 @@ class Propagation:
             return result
         instances = instances_of(self.plan, then.rsc)
         if bit & _ORDER_ONLY and instances and instances[0].kind is Kind.PRIMITIVE:
-            return result  # order alone changes nothing of them
+            return result  # a mere ordering changes no flags of primitive instances
         for instance in instances:
             action = self.plan.newest(instance, then.task, node)
             if action is None or not self.summaries.of(action) & RUNNABLE:

@@ -105,5 +105,5 @@ def _plain(plan: Plan, action: Action) -> str:
     if action.task in ("migrate_to", "migrate_from") and assigned is not None:
         return f"{rsc.id} is to run on {assigned.name} and can move there live"
     if action.task == "notify":
-        return f"{rsc.id} is told of what happens to other instances"
+        return f"{rsc.id} is notified about the actions of other instances"
     return f"{action.task} of {rsc.id}{where}"

@@ -131,7 +131,7 @@ def _sentences(problem: _Problem, constraints: list[str]) -> list[str]:
     lines = [f"The {noun} {names} {verb} no node for {rsc.id}; without any one of them it could run:"]
     elements = [constraint_element(problem.state, each) for each in constraints]
     if any(each is not None and depends_on_circumstances(each) for each in elements):
-        # Nobody should think of removing a rule that protects.
+        # Do not suggest the removal of a rule that protects the service.
         lines = [f"The {noun} {names} {verb} no node for {rsc.id}:"]
     elif len(constraints) == 1:
         lines = [f"The {noun} {names} {verb} no node for {rsc.id}; without it, {rsc.id} could run:"]

@@ -93,7 +93,7 @@ class Placement:
             return down
         ban = next((change for change in changes if change.result <= -INFINITY), None)
         if ban is None and node.kind is NodeKind.BUNDLE:
-            return f"{node.name} is the inside of a container and takes only what belongs there"
+            return f"{node.name} is the inside of a container and runs only the resources of its bundle"
         if ban is None:
             parts = [f"{signed(change.change)} {self.describe(change)}" for change in changes if change.change]
             made_of = f" ({', '.join(parts)})" if parts else ""
@@ -164,7 +164,7 @@ class Placement:
             return host
         if not self.assignment.managed[idle.index] or self.assignment.blocked[idle.index]:
             return why_hands_off(self.state, idle)
-        # A host or a connection never runs on remote nodes, which says nothing of its trouble.
+        # A host or a connection never runs on remote nodes, so they do not explain its trouble.
         members = [each for each in self.state.nodes if each.connection is None] or self.state.nodes
         found = []
         for each in (node,) if node is not None else members:

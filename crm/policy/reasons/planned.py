@@ -125,7 +125,7 @@ class PlannedActions:
         start, stop = self._first(leaf, "start"), self._first(leaf, "stop")
         move = self._first(leaf, "migrate_to")
         if stop is not None and not stop.runnable and leaf.blocked:
-            # That it is blocked, and by what, is said as the reason of its place.
+            # The explanation of its placement already says why it is blocked.
             return found
         if stop is not None and not stop.runnable:
             found.append(

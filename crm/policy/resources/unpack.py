@@ -106,7 +106,9 @@ class Builder:
         if self.state.options.symmetric:
             rsc.table = dict(self.default_table())
         elif isinstance(rsc, Primitive) and rsc.is_internal and rsc.is_connection:
-            rsc.table = {node: node.base_score for node in self.state.nodes}  # nobody could opt in for it
+            rsc.table = {
+                node: node.base_score for node in self.state.nodes
+            }  # no constraint can allow nodes for an implicit connection
 
     def default_table(self) -> dict[Node, int]:
         nodes = self.state.nodes

@@ -55,5 +55,5 @@ def _save(store: CibStore, cluster: str) -> None:
     xml.set_version(document, Version(0, 1, 0))
     data = durable_bytes(document)
     store.load()
-    # One change that no view has seen: it counts for more than the empty configuration of a node that joins.
+    # Record one change outside of any view. It ranks above the empty configuration of a node that joins.
     store.save(data, xml.version(document), xml.digest(data), str(Lineage().recorded((0, 0), False)))

@@ -26,13 +26,13 @@ INSTEAD: Final[dict[str, dict[str, str]]] = {
     },
     "options": dict.fromkeys(_PREFERENCE_COMMANDS, _PREFERENCES),
     "cluster": {
-        "crash_test": "crm lab up, and then crash, cut and hang: failures are rehearsed in a lab, not on what people use",
+        "crash_test": "crm lab up, and then crash, cut and hang: rehearse failures in a lab, not in production",
         "geo_init": _GEO,
         "geo_join": _GEO,
         "geo_init_arbitrator": _GEO,
     },
 }
-"""What to use instead of each command, by level ("" is the top level) and name."""
+"""The replacement of each command, by level ("" is the top level) and name."""
 
 
 def of(level: str, name: str) -> str:

@@ -99,7 +99,7 @@ def _from_cluster(shell: Shell) -> tuple[list[dict[str, Any]], int, list[str]]:
     limits = []
     if missing:
         names = ", ".join(sorted(missing))
-        limits.append(f"{names} did not answer: what only these nodes recorded is missing")
+        limits.append(f"{names} did not answer: events that only these nodes recorded are missing")
     if not complete:
         limits.append(f"only the last {len(records)} records were read")
     return records, int(time.time() * 1000), limits

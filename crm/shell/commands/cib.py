@@ -227,7 +227,7 @@ def history(
         client = document.get("update-client") or "the cluster"
         who = document.get("update-user") or client
         if who != client and "(" in client:
-            who += f" via {client}"  # With the reason that was given.
+            who += f" via {client}"  # the client's name includes the reason that was given
         where = f" on {origin}" if (origin := document.get("update-origin")) else ""
         shell.say(
             f"  {each['serial']:>5}  {versions.when(each['written'])}  {each['version']:<10} {who}{where}: {what or 'no object'}"

@@ -77,9 +77,9 @@ def test(
 
     shell = shell_of(context)
     if action not in ("reboot", "off"):
-        raise ShellError(f"{action!r} is not what a test does; expected reboot or off")
+        raise ShellError(f"{action!r} is no action for a test; expected reboot or off")
     if shell.preview:
-        raise ShellError("a test cannot be previewed: it is what really happens")
+        raise ShellError("a test cannot be previewed: it really fences the node")
     running = verbs.affected(_live(shell), node)
     what = f"It runs {', '.join(running)}, which will be interrupted." if running else "It runs nothing."
     lost = leaving.cost(_live(shell), [node], power=True)

@@ -213,7 +213,7 @@ def session(
         case ["delete", name]:
             event_files.path_of(name, there=True).unlink()
         case ["pack", *_]:
-            raise ShellError("crm report packs everything that somebody needs who is to help")
+            raise ShellError("crm report packs the logs and decisions for support")
         case _:
             raise ShellError("expected session save, load or delete NAME, or session list")
 

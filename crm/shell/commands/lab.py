@@ -35,7 +35,7 @@ class IsolationChoice(StrEnum):
 Name = Annotated[str, typer.Option("--name", "-n", help="Which lab.")]
 NodeArgument = Annotated[str, typer.Argument(help="Which node, such as n1.")]
 IsolationOption = Annotated[
-    IsolationChoice, typer.Option(help="What a node is: a machine of namespaces, or a tree of processes.")
+    IsolationChoice, typer.Option(help="How nodes are isolated: as machines of namespaces, or as trees of processes.")
 ]
 
 

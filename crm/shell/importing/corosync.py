@@ -329,7 +329,7 @@ class _Conf:
             if not found["two_node"] and "last_man_standing" not in found:
                 found.setdefault("wait_for_all", False)
         if not needs and "wait_for_all" in quorum.values and len(nodes) in (0, 2):
-            # The file says it, so the default for a pair, which waits, does not count.
+            # The file sets the option, so Vigil's default for two nodes does not apply.
             found.setdefault("wait_for_all", False)
         return found
 

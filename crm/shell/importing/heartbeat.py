@@ -305,7 +305,7 @@ class _Heartbeat:
             return short[0]
         self.note(
             place,
-            f"{node} is none of the nodes of ha.cf ({', '.join(self.nodes) or 'it has none'}): these resources prefer no node",
+            f"{node} is not a node of ha.cf ({', '.join(self.nodes) or 'it has none'}): these resources prefer no node",
         )
         return ""
 

@@ -323,7 +323,9 @@ class VirtualServers:
         for line in (*check.inside, *(url.inside if url else ())):
             line.is_read |= line.name == "connect_ip" and line.text == real.words[0]
         if kind in OF_TCP and not own_port and server.first("protocol").lower() in ("udp", "sctp"):
-            own_port = _words(real, server.words[-1])[1]  # the Director wants to read that the port answers by TCP, too
+            own_port = _words(real, server.words[-1])[
+                1
+            ]  # the Director needs an explicit port for a TCP check of UDP or SCTP
         values = {"check": kind, "check_port": own_port}
         if is_web:
             text = url.value("regex") if url else ""

@@ -29,7 +29,7 @@ def begin(shell: Shell) -> int:
         if not sys.stdin.isatty():
             text = textfile.read("-")
             if not text:
-                # A person whose terminal is not known as one would see nothing at all.
+                # A person would otherwise see no output at all if the terminal is not recognised.
                 words = " ".join(("crm", "help", *path))
                 print(f"crm: no commands came from standard input; {words} lists them", file=sys.stderr)
             return run_text(shell, text, "standard input", path)

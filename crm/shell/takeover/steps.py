@@ -216,7 +216,7 @@ def back(shell: Shell, folder: Path) -> list[str]:
             _remember(folder, state, known)
         pills = sbd.is_used(cib)
         if _has_watchdog():
-            # A node that loses quorum is reset by its watchdog, so nobody may stay behind.
+            # All nodes stop together, because the watchdog resets a node that loses quorum.
             processes = running_processes(shell.run_dir)
             shell.live.call("shutdown", everywhere=True)
             await_end(processes)

@@ -109,7 +109,7 @@ def stopped_service(status: ClusterStatus) -> Notice | None:
         since = f" since {time.strftime('%Y-%m-%d %H:%M', time.localtime(worst.since))}" if worst.since else ""
         # With several services, the reason needs the name of the one that it is about.
         between = ": " if len(down) == 1 else f". {worst.about}: "
-        # What stops everything has a notice of its own.
+        # An obstacle that stops all services has a notice of its own.
         general = _obstacle(status) is not None and not _failures_of(status, down)
         reason = f"{between}{worst.reason}" if worst.reason and not general else ""
         texts.append(ended(f"{worst.text}{since}{reason}"))
@@ -391,7 +391,7 @@ def _away(status: ClusterStatus, node: NodeStatus) -> str:
         return f"{node.name} is {word}"
     if fenced.reason == "confirmed by hand" or " on the word of " in fenced.text:
         return f"{node.name} is {word}: somebody has confirmed that it is off"
-    if fenced.reason.startswith("peer "):  # what the policy engine says of a node that fell silent
+    if fenced.reason.startswith("peer "):  # the policy engine's words for a node that fell silent
         return f"{node.name} is {word}: it fell silent and was fenced"
     because = f", because {fenced.reason}" if " " in fenced.reason else ""
     return f"{node.name} is {word}: it was fenced{because}"

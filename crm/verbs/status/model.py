@@ -68,7 +68,7 @@ class State(StrEnum):
 
 
 class Effect(StrEnum):
-    """What the subject of a notice means for the whole cluster."""
+    """The effect of a notice's subject on the whole cluster."""
 
     NONE = ""
     NOTHING_STARTS = "nothing starts"
@@ -140,7 +140,7 @@ class Ban:
     expired: bool = False
     role: str = ""
     owner: str = ""
-    """Who made it, and where: `alice on n1`. Empty when that is not known."""
+    """The user who made it, and the node: `alice on n1`. Empty when that is not known."""
 
 
 @dataclass(frozen=True, slots=True)

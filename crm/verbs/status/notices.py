@@ -27,7 +27,7 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     would be wrong.
     """
     if about.get("restricted"):
-        return (Notice(Level.NOTICE, "You see what the access control lists let you read; the rest is left out here."),)
+        return (Notice(Level.NOTICE, "This status has only the parts that the access control lists let you read."),)
     found: list[Notice] = []
     found.extend(_fencing(state))
     waits = waiting.read(state.cib, state, about, quorate=quorate) if live or state.has_fence_device else ()
@@ -64,7 +64,7 @@ def _versions(controller: Mapping[str, Any]) -> list[Notice]:
             Notice(
                 Level.NOTICE,
                 f"Mixed versions: an upgrade is under way (feature sets: {each}).",
-                "Until it is complete the cluster works with what the oldest node can; after that none that is older can come back.",
+                "During the upgrade, the cluster uses only the features of the oldest node. After it, nodes with an older version cannot rejoin.",
             )
         )
     return found
@@ -148,7 +148,7 @@ def _quorum(state: ClusterState, about: Mapping[str, Any], waits: Sequence[Waiti
         return [Notice(Level.ERROR, text, hint, Effect.NOTHING_STARTS, (here,))]
     lost = [node for node in state.nodes if node.unclean and not node.online and not node.is_remote]
     if hint and len((about.get("view") or {}).get("members") or ()) == 1:
-        # From here a node without network looks like a node that has lost all others.
+        # A node without network cannot tell its own fault from the loss of all others.
         here = about.get("node") or "this node"
         hint = f"{here} reaches no other node. {BETWEEN}\n{hint}"
     elif hint and lost:

@@ -47,7 +47,7 @@ def read(cib: etree._Element, overview: Mapping[str, Any] | None, now: int) -> C
     live = overview is not None
     about: Mapping[str, Any] = overview or {}
     quorum = about.get("quorum") or {}
-    # A file that was only ever configured says nothing of quorum, which is no reason for alarm.
+    # A file without a status has no quorum attribute. That is no reason for alarm.
     quorate = bool(quorum.get("quorate")) if live else state.quorate or cib.get("have-quorum") is None
     dc = about.get("dc") if live else (state.dc_node.name if state.dc_node is not None else "")
     return ClusterStatus(

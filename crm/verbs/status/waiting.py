@@ -161,7 +161,7 @@ def _quorum(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Waiting]:
         return
     names = " and ".join(away)
     if trouble := about.get("own_network"):
-        # From here the others look lost, and it is this node that is.
+        # The other nodes look lost, but this node is the one that is cut off.
         here = str(about.get("node"))
         yield Waiting(QUORUM, f"{here} has no network: {trouble['text']}", trouble["command"], f"on {here}", (here,))
         return

@@ -1,4 +1,4 @@
-"""Switching a plug: a file with `on` or `off`, and a line in the journal beside it."""
+"""Switches a plug: writes `on` or `off` to its file, and adds a line to the journal beside it."""
 
 from pathlib import Path
 

@@ -1,4 +1,4 @@
-"""Clusters with a history: CIB text from a few words, and what the status listing says of it.
+"""Builds the CIB of a cluster with a history from a few words, and reads its status listing.
 
 `entry` is one operation's record, `history` a resource's on a node, `node` a node's state with histories, `read` unpacks all of it. Nodes are n1, n2, ...
 in the order given; entries are numbered in the order written, so a later one is newer.
@@ -36,7 +36,7 @@ def entry(
     like: Mapping[str, str] | None = None,
     **attributes: str,
 ) -> str:
-    """One operation, with RSC for the resource; `every` in seconds, `age` since it ended, `name` instead of the usual id.
+    """Return the record of one operation, with RSC for the resource. Parameters: `every` in seconds, `age` since it ended, `name` instead of the usual id.
 
     Further attributes by name, or several at once as `like`.
     """
@@ -79,7 +79,7 @@ def state(
     like: Mapping[str, str] | None = None,
     **attributes: str,
 ) -> str:
-    """A node_state with NUMBER to be filled in, or that of a Remote node; online unless said otherwise."""
+    """Return a node_state with the placeholder NUMBER, or that of a remote node. The node is online by default."""
     identity = remote or "NUMBER"
     values = {"id": identity, "uname": remote or "nNUMBER"}
     if remote is None:
@@ -98,7 +98,7 @@ OFFLINE = {"in_ccm": "false", "crmd": "offline", "join": "down", "expected": "do
 
 @dataclass(frozen=True)
 class Cluster:
-    """A cluster as it was read."""
+    """The state that the policy engine has read from a CIB."""
 
     state: ClusterState
 
@@ -111,13 +111,13 @@ class Cluster:
         return [line.strip() for line in header_lines(self.state) if line.strip()]
 
     def shown(self, name: str) -> str:
-        """What the listing says of a primitive, after its agent."""
+        """Return the text that the listing has for a primitive, after its agent."""
         found = [line.partition("\t ")[2].strip() for line in self.lines if line.startswith(f"{name}\t")]
         assert len(found) == 1, f"{name} is listed {len(found)} times in {self.lines}"
         return found[0]
 
     def clone(self, name: str) -> list[str]:
-        """The lines below a clone, group or bundle."""
+        """Return the lines below a clone, group or bundle."""
         lines = status_lines(self.state)
         start = next(i for i, line in enumerate(lines) if f": {name} [" in line or f"Group: {name}:" in line)
         depth = len(lines[start]) - len(lines[start].lstrip())
@@ -129,13 +129,13 @@ class Cluster:
         return found
 
     def banned(self, name: str) -> list[str]:
-        """Nodes where history forbids a resource."""
+        """Return the nodes from which the history bans a resource."""
         table = self.state.by_id[name].table
         return sorted(node.name for node, score in table.items() if score <= -1_000_000)
 
     @property
     def fenced(self) -> dict[str, str]:
-        """Nodes to be fenced, with the first reason."""
+        """Return the nodes to be fenced, each with its first reason."""
         found: dict[str, str] = {}
         for request in self.state.requests:
             if isinstance(request, FenceNode):
@@ -143,7 +143,7 @@ class Cluster:
         return found
 
     def requests(self, kind: type) -> list[str]:
-        """Requests of a kind, as RESOURCE NODE, each once."""
+        """Return the requests of a kind as RESOURCE NODE, each once."""
         found = (
             f"{request.resource.id} {request.node.name}"  # type: ignore[union-attr]
             for request in self.state.requests
@@ -165,7 +165,7 @@ def text(
     schema: str = "pacemaker-4.0",
     quorate: bool = True,
 ) -> str:
-    """CIB text. Without fencing unless an option says so; `more` are further sections, `root` attributes of the cib element."""
+    """Return the text of a CIB. Fencing is off by default. `more`: further sections. `root`: attributes of the cib element."""
     filled = [each.replace("NUMBER", str(i)) for i, each in enumerate(states, 1)]
     number = nodes if nodes is not None else sum(1 for each in filled if 'uname="n' in each)
     settings = {"fencing-enabled": "false", **(options or {})}
@@ -188,7 +188,7 @@ def read(*args: object, now: int = NOW, **kwargs: object) -> Cluster:
 def dummy(
     name: str, *ops: str, meta: Mapping[str, str] | None = None, agent: str = "Dummy", parameters: str = ""
 ) -> str:
-    """A primitive; an op is `monitor 10s on-fail=block role=Promoted`."""
+    """Return a primitive. An operation has the form `monitor 10s on-fail=block role=Promoted`."""
     found = []
     for op in ops:
         task, interval, *extra = op.split()

@@ -1,4 +1,4 @@
-"""What the policy engine plans for a small cluster, asked in few words.
+"""Short queries about the policy engine's plan for a small cluster.
 
 Actions are named `TASK RESOURCE` or `TASK RESOURCE on NODE`; `before(a, b)` follows inputs transitively.
 """
@@ -20,12 +20,12 @@ class Planned:
 
     @property
     def real(self) -> list[str]:
-        """What will really be done, sorted."""
+        """Return the actions that will really run, sorted."""
         return sorted(_name(action) for action in self.transition.synapses if not action.flags & PSEUDO)
 
     @property
     def changes(self) -> list[str]:
-        """The lines about resources, blanks squeezed: `Move A ( n1 -> n2 )`."""
+        """Return the lines about resources, with single blanks: `Move A ( n1 -> n2 )`."""
         return [" ".join(line[4:].split()) for line in self.transition.summary.lines()]
 
     def action(self, name: str) -> Action:
@@ -34,7 +34,7 @@ class Planned:
         return found[0]
 
     def before(self, first: str, then: str) -> bool:
-        """Is `first` done before `then` can begin?"""
+        """Return whether `first` has to end before `then` can begin."""
         wanted, waiting, seen = self.action(first), [self.action(then)], set()
         while waiting:
             action = waiting.pop()
@@ -48,7 +48,7 @@ class Planned:
         return False
 
     def next(self) -> Planned:
-        """The plan after this one has been carried out."""
+        """Return the next plan, after this one has been carried out."""
         assert execute(self.cib, self.transition, self.now, realistic=True).complete
         following = Planned.__new__(Planned)
         following.cib, following.now = self.cib, self.now + 10

@@ -1,4 +1,4 @@
-"""Small clusters for scenarios: CIB text from a few words, and what the policy engine makes of it.
+"""Builds the CIBs of small clusters from a few words, and lets the policy engine assign their resources.
 
 `cib(...)` writes a CIB with nodes n1, n2, ... online and nothing active unless said; `placed(...)` assigns its resources.
 """
@@ -22,7 +22,7 @@ _NO_PARAMETERS = "f2317cad3d54cec5d7d7aa7d0bf35cf8"  # digest of an operation wi
 def primitive(
     name: str, meta: Mapping[str, str] | None = None, *, utilization: str = "", stateful: bool = False
 ) -> str:
-    """A Dummy, or a Stateful, with meta-attributes and `cpu=1 memory=2` as utilization."""
+    """Return a Dummy or a Stateful with meta-attributes. Its utilization has the form `cpu=1 memory=2`."""
     agent = "Stateful" if stateful else "Dummy"
     parts = pairs("meta_attributes", name, meta or {})
     parts += pairs("utilization", name, dict(item.split("=") for item in utilization.split()))
@@ -68,7 +68,7 @@ def cib(
     state: Mapping[str, Mapping[str, str]] | None = None,
     quorate: bool = True,
 ) -> str:
-    """CIB text. `active` maps a node to what runs there, `x promoted` for a promoted instance; `state` overrides a node's state."""
+    """Return the text of a CIB. `active` maps a node to its resources (`x promoted` for a promoted one). `state` overrides a node's state."""
     names = [f"n{i}" for i in range(1, nodes + 1)]
     settings = {"stonith-enabled": "false", **(options or {})}
     node_list = "".join(
@@ -104,7 +104,7 @@ def _node_state(node_id: str, name: str, active: tuple[str, ...], state: Mapping
 
 
 def _history(text: str, call: int) -> str:
-    """What a started (or promoted) resource leaves behind: one successful start, and one promotion."""
+    """Return the history of a running resource: one successful start, and one promotion if it is promoted."""
     name, _, role = text.partition(" ")
     agent = "Stateful" if role else "Dummy"
     tasks = ("start", "promote") if role == "promoted" else ("start",)
@@ -120,18 +120,18 @@ def _history(text: str, call: int) -> str:
 
 @dataclass(frozen=True)
 class Placed:
-    """An assigned cluster, asked by ids."""
+    """The result of an assignment, with queries by resource id."""
 
     state: ClusterState
     assignment: Assignment
 
     def node(self, name: str) -> str | None:
-        """Where a primitive or instance will run."""
+        """Return the node on which a primitive or instance will run."""
         node = self.assignment.node[self.state.by_id[name].index]
         return None if node is None else node.name
 
     def nodes(self, name: str) -> list[str]:
-        """Where the parts of a collective will run, by name."""
+        """Return the nodes on which the parts of a collective will run, by name."""
         found = [self.assignment.node[leaf.index] for leaf in self.state.by_id[name].leaves()]
         return sorted(node.name for node in found if node is not None)
 
@@ -139,11 +139,11 @@ class Placed:
         return self.assignment.next_role[self.state.by_id[name].index]
 
     def scores(self, name: str, step: str = "primitive") -> tuple[int, ...]:
-        """The scores that were printed last for a resource in a step, nodes in name order."""
+        """Return the scores that were printed last for a resource in a step, with the nodes in name order."""
         return self.all_scores(name, step)[-1]
 
     def all_scores(self, name: str, step: str = "primitive") -> list[tuple[int, ...]]:
-        """Every set of scores that was printed for a resource in a step."""
+        """Return every set of scores that was printed for a resource in a step."""
         head = f"pcmk__{step}_assign: {name} allocation score on "
         found: list[list[int]] = []
         seen: set[str] = set()

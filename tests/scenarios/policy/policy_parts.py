@@ -49,7 +49,7 @@ def with_parameters(text: str, owner: str, **values: str) -> str:
 def runs_monitor(
     text: str, node: int, rsc: str, interval_ms: int = 10000, rc: int = 0, expected: int = 0, timeout: str = TIMEOUT_MS
 ) -> str:
-    """The CIB's text with a recurring monitor in the history that `cib(active=...)` wrote for a resource on node number `node`."""
+    """Add a recurring monitor to the history that `cib(active=...)` wrote for a resource on node number `node`."""
     digest = attribute_digest({"CRM_meta_timeout": timeout})
     key = f"77:1:{expected}:11111111-2222-3333-4444-555555555555"
     entry = (
@@ -63,14 +63,14 @@ def runs_monitor(
 
 
 def transient(text: str, node: int, **values: str) -> str:
-    """The CIB's text with transient attributes of node number `node`."""
+    """Return the CIB's text with transient attributes of node number `node`."""
     attributes = pairs("instance_attributes", f"status-{node}", values)
     mark = f'<lrm id="{node}">'
     return text.replace(mark, f'<transient_attributes id="{node}">{attributes}</transient_attributes>{mark}', 1)
 
 
 def with_status(text: str, element: str) -> str:
-    """The CIB's text with one more element in the status section."""
+    """Return the CIB's text with one more element in the status section."""
     return text.replace("</status>", f"{element}</status>", 1)
 
 
@@ -81,5 +81,5 @@ def remote(name: str, meta: Mapping[str, str] | None = None) -> str:
 
 
 def guest_host(name: str, guest: str) -> str:
-    """A resource that carries a guest node."""
+    """Return a resource that contains a guest node."""
     return primitive(name, {"remote-node": guest})

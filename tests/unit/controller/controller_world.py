@@ -1,6 +1,6 @@
 """A few controllers with a perfect network: messages are delivered to all in one order, one at a time.
 
-Executors only keep what they were told to run; a test says how it ended. The policy engine is a function that the test gives.
+Executors only store their orders, and the test sets the results. The policy engine is a function that the test gives.
 """
 
 from __future__ import annotations
@@ -109,12 +109,12 @@ class Node:
     refused: str = ""
     strangers: list[tuple[tuple[str, str], ...]] = field(default_factory=list)
     places: Mapping[str, bool] = field(default_factory=dict)
-    """What may be active here, as it is kept for the next crm."""
+    """The resources that may be active on this node, as they are stored for the next crm."""
     wishes: list[str] = field(default_factory=list)
-    """Feature sets that it wanted the cluster to use, as the DC."""
+    """The feature sets that this node has requested as the DC."""
 
     def run(self, key: str) -> Order:
-        """Take the order with this operation key off the pile."""
+        """Remove the order with this operation key from the open orders, and return it."""
         found = next((order for order in self.orders if order.action.key == key), None)
         assert found is not None, f"{self.name} has no order {key}, only {[order.action.key for order in self.orders]}"
         self.orders.remove(found)
@@ -160,10 +160,9 @@ class World:
         abrupt: bool = False,
         late_news: bool = False,
     ) -> View:
-        """Everybody named installs the next view; what was on the wire dies with the old one.
+        """Install the next view on the named nodes. Messages in transit are lost with the old view.
 
-        With `late_news` its senders hear of that only after the new view, because they sent when it was agreed already.
-        Those who are gone were silent before (`PeerLate`), unless the loss is `abrupt`, as when messaging is restarted.
+        With `late_news`, their senders learn of the loss only after the new view. Departed nodes are first reported as late (`PeerLate`), unless the loss is `abrupt`, as after a restart of messaging.
         """
         dead = [entry for entry in self._wire if entry[0] in members]
         self._wire.clear()
@@ -197,7 +196,7 @@ class World:
             self.effects(self.nodes[sender], self.nodes[sender].controller.on_undelivered(tag, self.now_ms))
 
     def deliver(self, limit: int = 100_000) -> None:
-        """Deliver everything that is on the wire, and what follows from it."""
+        """Deliver all messages in transit, and those that they cause."""
         while self._wire and limit:
             limit -= 1
             sender, message, tag = self._wire.popleft()
@@ -210,7 +209,7 @@ class World:
                 self.effects(node, effects)
 
     def pass_time(self, ms: int) -> None:
-        """Time passes; controllers are woken when they asked for it."""
+        """Let time pass, and wake each controller at the time that it has asked for."""
         end = self.now_ms + ms
         while True:
             group = self.view.group if self.view else frozenset()
@@ -233,7 +232,7 @@ class World:
         deliver: bool = True,
         took_ms: int = 0,
     ) -> None:
-        """The executor of `node` reports how an order ended (as expected without `rc`)."""
+        """Report the result of an order on `node`. Without `rc`, it is the expected result."""
         action = order.action
         rc = action.target_rc if rc is None else rc
         entry: dict[str, str] | None = None
@@ -274,7 +273,7 @@ class World:
             self.deliver()
 
     def answer(self, node: Node) -> None:
-        """The policy engine answers the oldest question of `node`."""
+        """Let the policy engine answer the oldest request of `node`."""
         number = node.decisions.pop(0).number
         graph = parse(self.policy(node.replica.document))
         self.effects(node, node.controller.on_decision(number, graph, self.epoch_s * 1000, self.now_ms))

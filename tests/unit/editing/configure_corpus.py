@@ -19,7 +19,7 @@ from crm.editing.grammar.statements import parse
 
 
 def statements(text: str) -> list[str]:
-    """A text cut into statements, comments with what follows them."""
+    """Cut a text into statements. A comment belongs to the statement after it."""
     found: list[str] = []
     current = ""
     for line in text.splitlines(keepends=True):
@@ -31,7 +31,7 @@ def statements(text: str) -> list[str]:
 
 
 def forms(texts: list[str]) -> list[str]:
-    """What statements mean; members are left to their own statements."""
+    """Return the meaning of statements. Members of a collective count in their own statements only."""
     bare = []
     for parsed in parse("".join(texts)):
         for child in [each for each in parsed.element if each.tag in ("primitive", "group")]:

@@ -415,7 +415,7 @@ def test_a_shortcut_of_a_role_stands_for_an_xpath(shortcut: str, xpath: str) -> 
 
 @pytest.mark.parametrize("shortcut", ["meta:web:a:b", "meta:", "meta:we'b", "cib:x", "metal:web"])
 def test_what_is_no_shortcut_is_refused(shortcut: str) -> None:
-    with pytest.raises(LanguageError, match="says nothing about what"):
+    with pytest.raises(LanguageError, match="names no target"):
         parse(f'role ops write "{shortcut}"')
 
 

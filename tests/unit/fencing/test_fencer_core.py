@@ -477,7 +477,7 @@ def test_a_device_that_only_the_target_may_use_is_named() -> None:
     room.fencer.on_members(["n2", "n3"], {})
     room.fence()
     assert room.answers[0].text == (
-        "no device can fence n2: power may be used by no member that is there, other than n2 itself"
+        "no device can fence n2: power may be used by no online member other than n2 itself"
     )
 
 
@@ -503,7 +503,7 @@ def test_a_node_is_let_in_by_itself_and_only_by_the_devices_that_want_it() -> No
 def test_a_node_that_is_not_there_cannot_let_itself_in() -> None:
     room = Room(device("scsi", SCSI))
     room.fence(action="on")
-    assert room.answers[0].text == "no device can fence n2: scsi acts (on) on n2 itself only, which is not there"
+    assert room.answers[0].text == "no device can fence n2: scsi acts (on) on n2 itself only, which is offline"
 
 
 def test_a_node_is_not_let_in_again_by_the_level_that_cut_it_off() -> None:

@@ -32,7 +32,7 @@ LIMIT_S: Final = 30.0
 
 
 class Node:
-    """Inside `with` both run. `host` is where users connect."""
+    """The API server and the gateway. Both run inside `with`. Users connect to `host`."""
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
@@ -85,7 +85,7 @@ class Node:
         return asyncio.run_coroutine_threadsafe(work, self._loop).result(LIMIT_S)
 
     def user(self, name: str, *, listed: bool = True, **issue: Any) -> Path:
-        """The file with a certificate of this cluster for a user (or `role`)."""
+        """Return a file with a certificate of this cluster for a user (or `role`)."""
         made = Authorities(self.ring).issue(name, issue.pop("role", Role.USER), **issue)
         if listed:
             self.change(lambda: certificates.add(self.document, Listed(number(made), name, "9999-01-01"), "2000-01-01"))
@@ -94,12 +94,12 @@ class Node:
         return path
 
     def replace_key(self) -> None:
-        """As `crm cluster rotate-key` leaves it."""
+        """Replace the cluster's key, as `crm cluster rotate-key` does."""
         self.ring = keyring.parse(keyring.generate(), "keys")
         self._own = Authorities(self.ring).issue("n1", Role.GATEWAY).text()
 
     def change(self, work: Any) -> None:
-        """Changes the document where the server reads it, which then looks again at who is connected."""
+        """Change the server's document. The server then checks the rights of its connected users again."""
 
         async def run() -> None:
             work()

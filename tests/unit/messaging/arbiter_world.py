@@ -1,8 +1,7 @@
 """A world for the network arbiter: the cores of arbiter and nodes, with uneven clocks, slow and breaking connections, pauses, an arbiter
 that is killed or loses its disk, and a network that splits. One seed decides everything.
 
-What is checked, in true time: a node *counts* on the arbiter from the moment it was told so until its end by the node's own
-clock, while all nodes of the grant are in its own part. Of any two nodes that count at one time, the parts have a node in common.
+The check uses true time. A node *counts* on a grant from its arrival until it expires by the node's own clock, as long as all nodes of the grant are in the node's part. If two nodes count on grants at the same time, their parts must have a node in common.
 """
 
 from __future__ import annotations
@@ -232,7 +231,7 @@ class World(Timeline):
             what()
 
     def sense(self, machine: Machine, life: int) -> None:
-        """Which nodes this one hears: what is so, a while ago."""
+        """Update the set of nodes that this one hears, after a delay."""
 
         def go() -> None:
             near = {m.node_id for m in self.machines if m.side == machine.side and m.core is not None}
@@ -299,7 +298,7 @@ class World(Timeline):
         if machine.connection:
             connection, machine.connection = machine.connection, 0
             self._connections.pop(connection, None)
-            # A power cut says nothing; a killed process closes its connections.
+            # A killed process closes its connections, but a power cut does not.
             if self.random.random() < 0.5:
                 self.tell_closed(connection, self.arbiter_life)
 

@@ -1,4 +1,4 @@
-"""The time of a small world: what is to happen, in its order."""
+"""The virtual time of a small simulation: a queue of planned calls."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A strict reader of the Prometheus text format, written from its description: what it takes, any scraper takes."""
+"""A strict reader of the Prometheus text format, written from its description. Any scraper accepts what it accepts."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ Samples = dict[tuple[str, frozenset[tuple[str, str]]], float]
 
 
 def read(text: str) -> Samples:
-    """All samples by name and labels. AssertionError says what is wrong with which line."""
+    """Return all samples by name and labels. Raise an AssertionError that names a wrong line."""
     assert text.endswith("\n"), "the last line must end"
     found: Samples = {}
     finished: set[str] = set()
@@ -54,7 +54,7 @@ def _labels(text: str, line: str) -> Iterator[tuple[str, str]]:
 
 
 def value(samples: Samples, name: str, **labels: str) -> float:
-    """The one sample of this name that has these labels, whatever others it has."""
+    """Return the only sample of this name that has at least these labels."""
     found = [each for (known, own), each in samples.items() if known == name and labels.items() <= dict(own).items()]
     assert len(found) == 1, f"{name}{labels}: {len(found)} samples"
     return found[0]

@@ -147,7 +147,7 @@ def test_who_may_not_read_everything_is_told_so_and_nothing_that_would_follow_fr
         '<primitive id="web" class="ocf" provider="vigil" type="Dummy"/></resources></configuration></cib>'
     )
     (notice,) = read(part, {**OVERVIEW, "restricted": True}, NOW).notices
-    assert "what the access control lists let you read" in notice.text
+    assert "that the access control lists let you read" in notice.text
 
 
 def test_who_changed_the_configuration_is_told_as_far_as_it_is_known(running: etree._Element) -> None:

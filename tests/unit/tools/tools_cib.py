@@ -116,7 +116,7 @@ class Bench:
         return etree.parse(self.path).getroot()
 
     def find(self, xpath: str) -> list[dict[str, str]]:
-        """The attributes of what an XPath selects."""
+        """Return the attributes of the elements that an XPath selects."""
         found = self.document().xpath(xpath)
         assert isinstance(found, list)
         return [
@@ -136,7 +136,7 @@ def write(path: Path) -> Path:
 
 @pytest.fixture
 def on_a_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Bench:
-    """Commands that work on a file; what an agent's environment would say is not set."""
+    """Return commands that work on a file. The variables of an agent's environment are not set."""
     path = write(tmp_path / "cib.xml")
     monkeypatch.setenv("CIB_file", str(path))
     for name in ("OCF_RESOURCE_INSTANCE", "OCF_RESKEY_CRM_meta_on_node"):
@@ -145,7 +145,7 @@ def on_a_file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.Ca
 
 
 def configuration_of(text: str) -> Sequence[str]:
-    """The configuration's lines, in a form in which order of attributes and white space say nothing."""
+    """Return the configuration's lines in a form that ignores white space and the order of attributes."""
     parser = etree.XMLParser(remove_blank_text=True)
     root = etree.fromstring(text.encode(), parser)
     part = root.find("configuration")

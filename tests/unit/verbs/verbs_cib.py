@@ -1,4 +1,4 @@
-"""A small configuration, and what verbs make of it, as text that can be compared."""
+"""A small configuration for tests of verbs, and helpers that show their results as text."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ def document(on: DocumentTarget) -> etree._Element:
 
 
 def values(on: DocumentTarget, name: str) -> dict[str, str]:
-    """Who has a pair of this name in the configuration, and its value."""
+    """Return the value of each pair with this name in the configuration, by the object that has it."""
     found = {}
     for pair in document(on).iterfind("configuration//nvpair"):
         holder = pair.getparent()
