@@ -95,7 +95,9 @@ def probe_on_2(document: etree._Element) -> str:
 
 def test_a_dc_remembers_no_order_whose_end_may_be_told_to_others() -> None:
     world = two(probe_on_2)
-    memory = world.nodes[1].controller._memory
+    coordinator = world.nodes[1].controller.coordinator
+    assert coordinator is not None
+    memory = coordinator.memory
     assert list(memory.ordered) == [("n2", "web_monitor_0")]
     world.nodes[1].controller.on_disconnected(world.now_ms)  # its messaging is restarted; it lives on
     assert not memory.ordered

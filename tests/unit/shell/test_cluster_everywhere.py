@@ -26,7 +26,7 @@ def test_the_vigil_toml_of_one_node_is_not_copied_to_others(
         return subprocess.CompletedProcess(command, 0, b"", b"")
 
     monkeypatch.setattr(everywhere, "over_ssh", over_ssh)
-    monkeypatch.setattr(everywhere, "hosts", lambda *_, **__: [SimpleNamespace(name="b")])
+    monkeypatch.setattr(everywhere, "hosts", lambda *_, **__: [SimpleNamespace(node="b")])
     file = tmp_path / "vigil.toml"
     file.write_text(
         vigil_toml.render(vigil_toml.example("c", [("a", ["10.0.0.1"]), ("b", ["10.0.0.2"])], this_node="a"))
