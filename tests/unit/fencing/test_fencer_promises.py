@@ -45,7 +45,7 @@ class FencerPromises(RuleBasedStateMachine):
         self.members = {"n1"}
         self.listening: set[tuple[int, str]] = set()
         self.let_in: set[str] = set()
-        """Nodes that somebody wants to be let in."""
+        """Nodes whose unfencing was requested."""
         self.now = 0
         self.token = 0
         self.waiting: dict[int, str] = {}
@@ -141,7 +141,7 @@ class FencerPromises(RuleBasedStateMachine):
         assert not self.waiting or self.running or self.timers or self.listening
 
     def teardown(self) -> None:
-        for _ in range(500):
+        for _ in range(10_000):  # each request may try every device on every member several times
             if self.running:
                 call = min(self.running)
                 del self.running[call]
@@ -151,6 +151,8 @@ class FencerPromises(RuleBasedStateMachine):
                 self.take(self.fencer.on_heartbeats(self.listening.pop()[0], "", self.now, 1))
             elif self.timers:
                 self.take(self.fencer.on_timer(self.timers.pop(), self.now, 1))
+            else:
+                break
         assert not self.waiting
         assert not self.fencer.pending()
 
