@@ -215,10 +215,14 @@ def judge(shell: Shell, configuration: Configuration, *, force: bool) -> None:
     for advice in new_risks(configuration.base, configuration.root)[:MAX_SHOWN]:
         shell.warn(f"warning: {advice.element}: {advice.message}")
     if shell.session.live:
-        from crm.verbs import fencing
+        from crm.verbs import fencing, secrets
 
         for text in fencing.new_duels(shell.live, configuration.base, configuration.root):
             shell.warn(f"warning: cluster: {text}")
+        known = set(secrets.referred_to(configuration.base))
+        new = [each for each in secrets.referred_to(configuration.root) if each not in known]
+        for text in secrets.lacking(shell.live.target, new)[:MAX_SHOWN]:
+            shell.warn(f"warning: {text}")
 
 
 def may_commit(shell: Shell, configuration: Configuration) -> bool:

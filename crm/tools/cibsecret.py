@@ -60,7 +60,9 @@ def work(given: Given) -> int:
         case _:
             missing = secrets.share(cluster)
     if missing:
-        print(f"{NAME}: {', '.join(missing)} are not there; when they are: {NAME} sync", file=sys.stderr)
+        # A sync on the node that comes back would spread its old values.
+        later = f"After the return, type on this node:  {NAME} sync"
+        print(f"{NAME}: not here, and so without the new value: {', '.join(missing)}. {later}", file=sys.stderr)
     return exits.OK
 
 

@@ -10,13 +10,42 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from crm.api import errors
+from crm.api.errors import ApiError
 from crm.verbs import values
 from crm.verbs.problems import VerbError
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from lxml.etree import _Element
+
     from crm.verbs.target import Target
 
 MARK: Final = "lrm://"
+
+
+def referred_to(cib: _Element) -> list[tuple[str, str]]:
+    """Return the resource and the name of each parameter that the configuration marks as secret."""
+    pairs = cib.iterfind(f"configuration/resources//primitive/instance_attributes/nvpair[@value='{MARK}']")
+    return [(str(next(pair.iterancestors("primitive")).get("id")), str(pair.get("name"))) for pair in pairs]
+
+
+def lacking(target: Target, wanted: Iterable[tuple[str, str]]) -> list[str]:
+    """Return a sentence for each of these secrets that this node lacks, with the command that helps.
+
+    The files are not a part of the CIB. A node that was absent has not got them, and a renamed resource leaves them behind.
+    """
+    found = []
+    for resource, name in wanted:
+        try:
+            target.call("secret.get", resource=resource, name=name)
+        except ApiError as error:
+            if error.code == errors.NOT_FOUND:  # Only root may ask. Other users learn nothing.
+                found.append(
+                    f"this node cannot use {resource} without the secret value of {name}. On a node that has it:  "
+                    f"cibsecret sync. Or:  cibsecret set {resource} {name} VALUE"
+                )
+    return found
 
 
 def hide(target: Target, resource: str, name: str, value: str, *, cib: bool = True) -> list[str]:

@@ -58,7 +58,6 @@ def watchdog_line(answer: dict[str, Any]) -> str:
 @app.command()
 def health(context: typer.Context) -> None:
     """Check everything that must be right. Exit code 1: something is wrong."""
-    from crm.shell.cluster import usable
     from crm.shell.cluster.links import silent_links
     from crm.shell.status import show
     from crm.verbs.status.headline import shown_notices
@@ -87,12 +86,21 @@ def health(context: typer.Context) -> None:
         ("nothing in the way", not errors, " ".join(errors)),
     ]
     if not shell.host:
-        unusable = usable.of_running(Path(socket_path(shell.run_dir)).parent)
+        unusable = _wrong_files(shell)
         points.append(("files of this node", not unusable, "; ".join(unusable)))
     for title, good, text in points:
         shell.say(f"{'good' if good else 'BAD '}  {title}{'' if good else ': ' + text}", MARKS)
     if not all(good for _, good, _ in points):
         raise typer.Exit(1)
+
+
+def _wrong_files(shell: Shell) -> list[str]:
+    """Return what is wrong with the files of this node, and which secret values it lacks."""
+    from crm.shell.cluster import usable
+    from crm.verbs import secrets
+
+    lacking = secrets.lacking(shell.live.target, secrets.referred_to(shell.live.query_cib()))
+    return [*usable.of_running(Path(socket_path(shell.run_dir)).parent), *lacking]
 
 
 def _fencing_errors(shell: Shell, named: set[str]) -> list[str]:
@@ -157,7 +165,7 @@ def doctor(
         findings = trial.by_daemon(shell.live)
         risks = list((shell.live.call("status").get("quorum") or {}).get("risks") or ())
         if not shell.host:
-            risks += usable.of_running(Path(socket_path(shell.run_dir)).parent)
+            risks += _wrong_files(shell)
             risks += [f"{item.element}: {item.message}" for item in self_starting.find(shell.live.query_cib())]
     else:
         shell.say(

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Final
 from crm.api.errors import ApiError
 from crm.shell.cluster.setup import File
 from crm.shell.session import ShellError
-from crm.verbs.secrets import MARK
+from crm.verbs.secrets import referred_to
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -35,15 +35,11 @@ def read(cib: etree._Element, value_of: Callable[[str, str], str]) -> tuple[Secr
     """
     found: Secrets = {}
     missing = []
-    for primitive in cib.iterfind("configuration//primitive"):
-        for pair in primitive.iterfind("instance_attributes/nvpair"):
-            if pair.get("value") != MARK:
-                continue
-            resource, name = primitive.get("id", ""), pair.get("name", "")
-            try:
-                found.setdefault(resource, {})[name] = value_of(resource, name)
-            except (ApiError, OSError):
-                missing.append(f"{resource} {name}")
+    for resource, name in referred_to(cib):
+        try:
+            found.setdefault(resource, {})[name] = value_of(resource, name)
+        except (ApiError, OSError):
+            missing.append(f"{resource} {name}")
     return found, missing
 
 
