@@ -52,14 +52,15 @@ _INTERPRETER: Final = re.compile(
     |Warning:\ (?:Permanently\ added|The\ unit\ file,)\ [^\n]*  # ssh; systemctl before a daemon-reload
     |Pseudo-terminal\ will\ not\ be\ allocated[^\n]*|Connection\ to\ \S+\ closed\.
     |\([^\s:()]*:\d+\):\ [\w-]*-?(?:WARNING|CRITICAL)\ \*\*:[^\n]*  # GLib
-    )(?:\n|\Z)""",
+    )(?:\n|\Z)""",  # noqa: E501
     re.MULTILINE | re.VERBOSE,
 )
 _HARMLESS: Final = re.compile(r"AH00558: .*?to suppress this message\s*", re.DOTALL)
 """Apache's remark about its name, which comes before the cause of each failed start."""
 _PROGRAM: Final = re.compile(r"[\w./+-]+(?:\[\d+\])?: ")
 _FAILURE: Final = re.compile(
-    r"\b(?:error|fail(?:ed|ure|s)?|cannot|can't|can not|could not|couldn't|unable|denied|refused|expired|not found|no such|invalid|"
+    r"\b(?:error|fail(?:ed|ure|s)?|cannot|can't|can not|could not|couldn't|unable|denied|refused|expired|not "
+    r"found|no such|invalid|"
     r"timed? ?out|unreachable|missing|problem|already in use|no space|no route|not permitted|unknown|exception)\b",
     re.IGNORECASE,
 )
@@ -92,7 +93,9 @@ def covered(text: str, parameters: Mapping[str, str]) -> str:
 
 
 def without_warnings(text: str) -> str:
-    """Return the text without messages of interpreters and libraries that explain no failure, such as warnings about source code."""
+    """Return the text without messages of interpreters and libraries that explain no failure, such as warnings about
+    source code.
+    """
     return _HARMLESS.sub("", _INTERPRETER.sub("", text))
 
 

@@ -166,7 +166,9 @@ def _endpoint(text: str, port: int) -> tuple[str, int]:
 
 
 def _trust(parameters: Mapping[str, str]) -> ssl.SSLContext:
-    """Return the SSL context for checking a server's certificate, with the system's authorities or those of `ca_file`."""
+    """Return the SSL context for checking a server's certificate, with the system's authorities or those
+    of `ca_file`.
+    """
     path = parameters.get("ca_file") or None
     try:
         return ssl.create_default_context(cafile=path)

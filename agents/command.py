@@ -131,7 +131,10 @@ def _compiler_error(paths: Sequence[str], lines: Sequence[str]) -> str:
         inside = [place for place in places if ", in " in place and not place.endswith(", in <module>")]
         return "" if inside else lines[-1]
     script = f"({'|'.join(map(re.escape, paths))})"
-    perl = rf"(BEGIN failed--compilation aborted at {script} line \d+|Execution of {script} aborted due to .*|{script} has too many errors)\."
+    perl = (
+        rf"(BEGIN failed--compilation aborted at {script} line \d+|Execution of {script} aborted due to .*|{script} "
+        rf"has too many errors)\."
+    )
     if re.fullmatch(perl, lines[-1]):
         return next((line for line in lines if line.startswith("Can't locate ")), lines[-1])
     return ""

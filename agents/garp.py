@@ -3,8 +3,10 @@
 Theory of operation. The module runs as a program with only the standard library (`python3 -I -S garp.py ...`), so that
 it starts in milliseconds, even on a machine without this package:
 
-    garp.py announce NIC ADDRESS COUNT INTERVAL_MS    gratuitous ARP (RFC 5227 3) or unsolicited neighbour advertisement (RFC 4861 7.2.6)
-    garp.py probe NIC ADDRESS PATIENCE_MS             ARP probe (RFC 5227 2.1.1); prints the owner and ends with 1 if there is one
+    garp.py announce NIC ADDRESS COUNT INTERVAL_MS    gratuitous ARP (RFC 5227 3) or unsolicited neighbour
+                                                      advertisement (RFC 4861 7.2.6)
+    garp.py probe NIC ADDRESS PATIENCE_MS             ARP probe (RFC 5227 2.1.1); prints the owner and ends
+                                                      with 1 if there is one
 
 An announcement is sent as request and as reply, because some equipment learns only from one of them.
 """

@@ -2,9 +2,9 @@
 
 Theory of operation. The script is called as in `haresources`: first its arguments in their order, then the action. The
 resource's parameters `1`, `2`, ... are the arguments. `status` says in words whether the service runs, and its exit
-code means nothing. "running" or "OK" means that it runs. "stopped", "not running" and no output mean that it does not. If the shell could not
-execute a command of the script, the script has not examined the service, unless it says one of these words.
-`start` and `stop` must return 0 even if there is nothing to do.
+code means nothing. "running" or "OK" means that it runs. "stopped", "not running" and no output mean that it does not.
+If the shell could not execute a command of the script, the script has not examined the service, unless it says one of
+these words. `start` and `stop` must return 0 even if there is nothing to do.
 """
 
 from __future__ import annotations

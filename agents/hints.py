@@ -41,9 +41,14 @@ _SYSTEM: Final = {
     "address already in use": "another program has {port} (ss -tulpn shows which): stop it",
     "no space left on device": "the disk is full: make room on it (df -h{folder} shows it)",
     "disk quota exceeded": "the quota of the service's user is used up: make room, or raise it",
-    "read-only file system": "the file system is read-only (findmnt{folder} shows it): after an error of the disk (dmesg), check it with fsck",
+    "read-only file system": (
+        "the file system is read-only (findmnt{folder} shows it): after an error of the disk (dmesg), "
+        "check it with fsck"
+    ),
     "too many open files": "raise the limit of open files (ulimit -n) for the service",
-    "cannot assign requested address": "this machine does not have the address: compare it with the output of ip address, and names with /etc/hosts",
+    "cannot assign requested address": (
+        "this machine does not have the address: compare it with the output of ip address, and names with /etc/hosts"
+    ),
     "certificate has expired": "renew the certificate (openssl x509 -noout -enddate -in FILE shows its end)",
     "certificate is not yet valid": "compare the clocks (date): the certificate is from the future",
     "name or service not known": "a host name cannot be resolved: check it, and /etc/resolv.conf",
@@ -52,7 +57,9 @@ _SYSTEM: Final = {
     "permission denied": "the user of the service may not use{file}: compare owner and mode{listing}",
     "no route to host": "the other machine does not answer: check its address, its power, and the network (ip route)",
     "network is unreachable": "no route leads there: check the interfaces and routes (ip address, ip route)",
-    "connection refused": "the other machine answers, and nothing listens on the port: check the port, and start the program there",
+    "connection refused": (
+        "the other machine answers, and nothing listens on the port: check the port, and start the program there"
+    ),
 }
 """Errors of the system, and what to do about each. `{folder}`, `{file}` and `{port}` come from the message."""
 _PACKAGES: Final[Mapping[tuple[str, str], str]] = {
@@ -178,7 +185,10 @@ def _not_here(failure: Failure) -> str:
     if failure.status == ExecStatus.NOT_INSTALLED:
         package = _PACKAGES.get((failure.standard, failure.provider))
         what = f" (Debian: apt install --reinstall {package})" if package else ""
-        return f"install the package that has the agent {failure.type}{what}, then: crm resource cleanup {failure.resource}"
+        return (
+            f"install the package that has the agent {failure.type}{what}, then: "
+            f"crm resource cleanup {failure.resource}"
+        )
     return f"{_missing(failure.reason)}, then: crm resource cleanup {failure.resource}"
 
 
@@ -281,7 +291,10 @@ def _full_disk(failure: Failure) -> str:
     if found is None:
         return ""
     folder = found[1]
-    return f"make room on {folder} (du -xh --max-depth=2 {folder} | sort -h shows the largest folders), then: crm resource cleanup {failure.resource}"
+    return (
+        f"make room on {folder} (du -xh --max-depth=2 {folder} | sort -h shows the largest folders), then: "
+        f"crm resource cleanup {failure.resource}"
+    )
 
 
 _MOUNT_MISSING: Final = re.compile(r"(/\S+) is not mounted, although")
@@ -317,7 +330,10 @@ def _no_network(failure: Failure) -> str:
     """Return the advice for an IP address that fits none of the node's networks."""
     if "unable to find nic" not in failure.reason.lower():
         return ""
-    return f"no network there fits its address and netmask (ip address shows the networks); if one is wrong: crm resource param {failure.resource} set ip ADDRESS"
+    return (
+        f"no network there fits its address and netmask (ip address shows the networks); if one is wrong: "
+        f"crm resource param {failure.resource} set ip ADDRESS"
+    )
 
 
 def _short_life(failure: Failure) -> str:

@@ -45,7 +45,10 @@ _ACTIVATING: Final = frozenset(("start", "promote", "migrate_to", "migrate_from"
 
 
 class UnwritableLedgerError(Exception):
-    """Raised when an operation must be recorded in a file, but the file cannot be written. The message has the reason."""
+    """Raised when an operation must be recorded in a file, but the file cannot be written.
+
+    The message has the reason.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -230,7 +233,10 @@ def _pids_by_token() -> dict[str, list[int]]:
 
 
 def _token_of(pid: int) -> str | None:
-    """Return the token in a process's environment, or None if it has none or has ended. Only leaders of sessions count."""
+    """Return the token in a process's environment, or None if it has none or has ended.
+
+    Only leaders of sessions count.
+    """
     wanted = TOKEN.encode() + b"="
     try:
         environment = Path(f"/proc/{pid}/environ").read_bytes()

@@ -67,7 +67,7 @@ LOG_PREFIX: Final = r"plugin\[\d+\]:\s+\w+:\s+\+?\w{3} +\d+ [\d:]+ "
 """Beginning of a line from `ha_log.sh`."""
 _SECTION: Final = "--- vigil: next section ---"
 _ASK_ALL: Final = f"""for what in getinfo-devname getinfo-devdescr getconfignames; do "$0" $what || exit; echo "{_SECTION}"; done
-exec "$0" getinfo-xml"""
+exec "$0" getinfo-xml"""  # noqa: E501
 
 
 class UnusablePluginError(ValueError):

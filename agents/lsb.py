@@ -4,7 +4,8 @@ Theory of operation. `monitor` is the script's `status`. Actions that only OCF h
 parameters. The exit codes of `status` have other meanings than those of the other actions:
 
     status   0 running   1 dead, pid file left   2 dead, lock file left   3 not running   4 unknown
-    others   0 success   1 error 2 invalid arguments 3 unimplemented 4 privileges 5 not installed 6 not configured 7 not running
+    others   0 success   1 error 2 invalid arguments 3 unimplemented 4 privileges 5 not installed
+             6 not configured 7 not running
 """
 
 from __future__ import annotations

@@ -309,7 +309,7 @@ def load(agent: AgentId, paths: AgentPaths | None = None) -> AgentMetadata:
     return asyncio.run(fetch())
 
 
-# --- checking -------------------------------------------------------------------------------------------------------------
+# --- checking ---------------------------------------------------------------------------------------------------------
 
 
 def check_parameters(metadata: AgentMetadata, params: Mapping[str, str]) -> list[ParameterProblem]:

@@ -30,7 +30,10 @@ from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResul
 FUNCTIONS: Final = ("lib/heartbeat/ocf-shellfuncs", "resource.d/heartbeat/.ocf-shellfuncs")
 """Files with the shell functions of agents, in OCF_ROOT. The second is the old name of the first."""
 PARTS: Final = ("ocf-returncodes", "ocf-binaries", "ocf-directories")
-"""Files that `ocf-shellfuncs` reads in its folder. Without the return codes, an agent ends with its last command's code."""
+"""Files that `ocf-shellfuncs` reads in its folder.
+
+Without the return codes, an agent ends with its last command's code.
+"""
 
 LOCALE: Final = ("LANG", "LANGUAGE", "LC_ALL")
 """Variables that the shell functions replace by `LC_ALL=C`."""

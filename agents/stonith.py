@@ -110,7 +110,10 @@ class StonithConvention:
 
 
 def _plugin_printed(operation: Operation, ended: Ended) -> OperationResult:
-    """Convert the output of a Linux-HA plugin to the format of fence agents. It is a list of hosts, or a description."""
+    """Convert the output of a Linux-HA plugin to the format of fence agents.
+
+    It is a list of hosts, or a description.
+    """
     result = finished(ended, OcfCode.OK)
     if operation.action == "list":
         return replace(result, stdout=linux_ha.hosts(result.stdout))

@@ -16,21 +16,22 @@ An upgrade of systemd replaces process 1 (`systemctl daemon-reexec`), which cuts
 nothing about the unit, so the command is repeated until the operation's time is up.
 
 An unknown unit is "not installed", but stopping it succeeds: it cannot run. The same holds for every unit where systemd
-does not run (`sd_booted(3)`): in containers, and on machines with another init. If only `systemctl` is missing, units may
-still run, and nobody can stop them.
+does not run (`sd_booted(3)`): in containers, and on machines with another init. If only `systemctl` is missing, units
+may still run, and nobody can stop them.
 
 While the cluster runs a unit, systemd must leave it alone in four ways. It must not restart the unit, because fail
 counts would miss the failure. It must not stop the unit at a shutdown before the cluster does. It must not refuse the
-sixth start within ten seconds (systemd.unit(5), StartLimitBurst=), because the cluster has its own limit. It must not reboot
-the machine when the unit fails (`FailureAction=`), because other resources run there. A drop-in (`DROP_IN`) ensures all four. It is removed before the unit is stopped: otherwise the stop would wait for the end of
-vigild, which waits for the stop.
+sixth start within ten seconds (systemd.unit(5), StartLimitBurst=), because the cluster has its own limit. It must not
+reboot the machine when the unit fails (`FailureAction=`), because other resources run there. A drop-in (`DROP_IN`)
+ensures all four. It is removed before the unit is stopped: otherwise the stop would wait for the end of vigild, which
+waits for the stop.
 
-Other units can start a stopped one again. The unit would then run here and on another node. So the stop includes the timers,
-sockets, paths and automounts that trigger the unit (`agents.unit_triggers`). `Upholds=` or a start job that cancels the stop
-(systemd.unit(5)) can start it nevertheless. So a unit that runs or starts after its stop is stopped once more, with a drop-in
-(`_KEPT_OFF`) that lets no start succeed until the cluster starts the unit. The same drop-in permits the stop of units with
-`RefuseManualStop=yes`. A start job can also cancel this second stop, while the unit is on its way down. So only the state
-afterwards counts.
+Other units can start a stopped one again. The unit would then run here and on another node. So the stop includes the
+timers, sockets, paths and automounts that trigger the unit (`agents.unit_triggers`). `Upholds=` or a start job that
+cancels the stop (systemd.unit(5)) can start it nevertheless. So a unit that runs or starts after its stop is stopped
+once more, with a drop-in (`_KEPT_OFF`) that lets no start succeed until the cluster starts the unit. The same drop-in
+permits the stop of units with `RefuseManualStop=yes`. A start job can also cancel this second stop, while the unit is
+on its way down. So only the state afterwards counts.
 """
 
 from __future__ import annotations
@@ -62,9 +63,12 @@ _KEPT_OFF: Final = """\
 [Unit]
 RefuseManualStop=no
 ConditionPathExists=!/run/systemd/system
-"""
+"""  # noqa: E501
 _RELOAD_FIRST: Final = '"$0" daemon-reload; "$0" "$@"; exit $?'
-PROPERTIES: Final = "LoadState,ActiveState,SubState,Result,Type,RemainAfterExit,ActiveEnterTimestampMonotonic,KillMode,ControlGroup,TriggeredBy,Triggers,Wants,Requires"
+PROPERTIES: Final = (
+    "LoadState,ActiveState,SubState,Result,Type,RemainAfterExit,ActiveEnterTimestampMonotonic,"
+    "KillMode,ControlGroup,TriggeredBy,Triggers,Wants,Requires"
+)
 STATES: Final[Mapping[str, OcfCode | None]] = {
     "active": OcfCode.OK,
     "reloading": OcfCode.OK,
@@ -97,8 +101,8 @@ VERBS: Final[Mapping[str, str]] = {
 }
 """Commands of systemctl by action. `after-...` follows a successful job, `stop-for-good` a stop without effect.
 
-`disarm` stops the triggers of a unit, `stop-triggered` what the unit itself has triggered, `stop-members` the units of a
-target.
+`disarm` stops the triggers of a unit, `stop-triggered` what the unit itself has triggered, `stop-members` the units of
+a target.
 """
 _OTHERS: Final = "units"
 """Parameter of an action with the units that trigger the resource's unit, or are triggered by it."""
@@ -112,7 +116,8 @@ _CGROUPS: Final = (Path("/sys/fs/cgroup/systemd"), Path("/sys/fs/cgroup/unified"
 """Folders where systemd's control groups may be mounted: cgroup v1, hybrid, v2."""
 _SUFFIXES: Final = (".service", ".socket", ".target", ".timer", ".path", ".mount", ".automount", ".swap", ".slice")
 _CUT_OFF: Final = re.compile(
-    rb"connection (reset|refused|closed|terminated|timed out)|(not|peer|recipient) (dis)?connected|to connect to (the )?bus|receive a reply|broken pipe",
+    rb"connection (reset|refused|closed|terminated|timed out)|(not|peer|recipient) (dis)?connected|to connect to (the "
+    rb")?bus|receive a reply|broken pipe",
     re.IGNORECASE,
 )
 """Errors of systemctl after it lost its connection to systemd or the message bus.

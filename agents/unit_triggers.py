@@ -1,14 +1,14 @@
 """Keeps timers, sockets, paths and automounts from starting a unit where the cluster does not run it.
 
-Theory of operation. `systemctl stop docker` succeeds, and warns that `docker.socket` can still activate the unit. The next
-connection would start it here while it runs on another node. So the stop of a unit includes its active triggers (`DISARM`;
-`TriggeredBy` in `systemctl show`). A drop-in in `/run` lists them as `Wants=` of the unit. So they return with the next start
-of the unit, also with a start by hand, for example in maintenance mode. systemd orders triggers before their unit. A trigger
-that is a resource itself is left to the cluster.
+Theory of operation. `systemctl stop docker` succeeds, and warns that `docker.socket` can still activate the unit. The
+next connection would start it here while it runs on another node. So the stop of a unit includes its active triggers
+(`DISARM`; `TriggeredBy` in `systemctl show`). A drop-in in `/run` lists them as `Wants=` of the unit. So they return
+with the next start of the unit, also with a start by hand, for example in maintenance mode. systemd orders triggers
+before their unit. A trigger that is a resource itself is left to the cluster.
 
-The other way round, a timer, socket, path or automount that is a resource may have started a unit, and systemd would leave
-that running. Then another node could run the same a second time. So the stop of such a resource ends that unit, too
-(`Triggers`).
+The other way round, a timer, socket, path or automount that is a resource may have started a unit, and systemd would
+leave that running. Then another node could run the same a second time. So the stop of such a resource ends that unit,
+too (`Triggers`).
 
 The same holds for a target. Its stop leaves the units running that it has pulled in, unless they have `PartOf=`
 (systemd.target(5), systemd.unit(5)). So those that nothing else pulls in are stopped as well (`STOP_MEMBERS`).
@@ -39,7 +39,7 @@ done
 mkdir -p "${file%/*}" && printf '# Written by Vigil: they start with this unit.\\n[Unit]\\nWants=%s\\n' "$active" >"$file"
 "$0" daemon-reload
 exec "$0" --no-ask-password --quiet stop -- $active "$unit"
-"""
+"""  # noqa: E501
 """Shell script that stops the active triggers of a unit, and then the unit. Arguments: the unit, `WANTS`, the triggers.
 
 systemctl begins a job for each unit in turn. A trigger that is still active would cancel the stop of the unit.
@@ -52,18 +52,22 @@ for each; do
     [ "$by" ] || members="$members $each"
 done
 [ "$members" ] || exit 0
-exec "$0" --no-ask-password --quiet stop -- $members"""
-"""Shell script that stops the units that only one target pulls in. Arguments: the target, all units that it pulls in."""
+exec "$0" --no-ask-password --quiet stop -- $members"""  # noqa: E501
+"""Shell script that stops the units that only one target pulls in.
+
+Arguments: the target, all units that it pulls in.
+"""
 _AT_BOOT: Final = frozenset(("enabled", "enabled-runtime", "linked", "alias"))
 _TIMEOUT_MS: Final = 10_000
 _PROPERTIES: Final = "Id,Names,ActiveState,UnitFileState,TriggeredBy"
 
 
 def self_starting(paths: AgentPaths, units: Collection[str]) -> dict[str, list[str]]:
-    """Return how systemd can start each of these units without the cluster: the unit if it is enabled, and its triggers.
+    """Return how systemd can start each of these units without the cluster: the unit if it is enabled, and its
+    triggers.
 
-    Triggers count if they are enabled, or active although the unit is not. Units without any are left out. The result is
-    empty if systemd does not answer.
+    Triggers count if they are enabled, or active although the unit is not. Units without any are left out. The result
+    is empty if systemd does not answer.
     """
     shown = _show(paths, units)
     triggers = _show(paths, {each for unit in shown.values() for each in unit.get("TriggeredBy", "").split()})

@@ -3,9 +3,10 @@
 
 Usage: python benchmarks/blocks.py [--groups 2000] [--seconds 60] [--busy 0] [--most 10]
 
-Three nodes of machine isolation without fencing. Groups of five `ocf:vigil:Dummy` each are loaded, all stopped by `target-role`; every primitive is probed on every node. Then 198 groups
-are started, a crm is killed and joins again, and clients ask for status and the whole CIB. Each callback that takes longer than 40 ms of processor time is listed, the longest first.
-The limit is a tenth of `vouch_ms`: 300 ms.
+Three nodes of machine isolation without fencing. Groups of five `ocf:vigil:Dummy` each are loaded, all stopped by
+`target-role`; every primitive is probed on every node. Then 198 groups are started, a crm is killed and joins again,
+and clients ask for status and the whole CIB. Each callback that takes longer than 40 ms of processor time is listed,
+the longest first. The limit is a tenth of `vouch_ms`: 300 ms.
 """
 
 from __future__ import annotations
@@ -36,7 +37,8 @@ def resources(groups: int) -> str:
     return (
         "<resources>"
         + "".join(
-            f'<group id="g{group}">{_role(group, "Stopped")}{"".join(one.format(group, each) for each in range(MEMBERS))}</group>'
+            f"<group "
+            f'id="g{group}">{_role(group, "Stopped")}{"".join(one.format(group, each) for each in range(MEMBERS))}</group>'  # noqa: E501
             for group in range(groups)
         )
         + "</resources>"
@@ -44,7 +46,10 @@ def resources(groups: int) -> str:
 
 
 def _role(group: int, role: str) -> str:
-    return f'<meta_attributes id="g{group}-a"><nvpair id="g{group}-t" name="target-role" value="{role}"/></meta_attributes>'
+    return (
+        f'<meta_attributes id="g{group}-a"><nvpair id="g{group}-t" name="target-role" '
+        f'value="{role}"/></meta_attributes>'
+    )
 
 
 def drive(lab: Lab, groups: int, seconds: float) -> None:
@@ -108,7 +113,8 @@ def main() -> int:
     ]
     found.sort(key=lambda block: -block["cpu_ms"])
     print(
-        f"{results} operations done; {len(found)} blocks; a crm was taken out of its group {lost} times; load {os.getloadavg()[0]:.1f}"
+        f"{results} operations done; {len(found)} blocks; a crm was taken out of its group {lost} times; "
+        f"load {os.getloadavg()[0]:.1f}"
     )
     for block in found[: options.most]:
         print(f"{block['cpu_ms']} ms of CPU, {block['wall_ms']} ms: {block['what']}")

@@ -3,8 +3,9 @@
 
 Usage: python benchmarks/clients.py [--nodes 3] [--clients 8] [--seconds 10] [--updates 5000]
 
-Each client is a thread with a connection of its own and waits for each answer. A configuration change sets one value, which differs each time. While
-the attributes are updated, `status` is asked all the time, and its slowest answer is reported; `crm status` is run as a command, too.
+Each client is a thread with a connection of its own and waits for each answer. A configuration change sets one value,
+which differs each time. While the attributes are updated, `status` is asked all the time, and its slowest answer is
+reported; `crm status` is run as a command, too.
 """
 
 from __future__ import annotations
@@ -109,7 +110,8 @@ def updates(lab: Lab, clients: int, count: int) -> None:
         watcher.join()
     cpu_ms = (sum(cpu_s(pids)) - before) * 1000 / count
     print(
-        f"{count} attribute updates in {elapsed:.1f} s ({count / elapsed:.0f} a second), {cpu_ms:.1f} ms of CPU each in all processes of all nodes; "
+        f"{count} attribute updates in {elapsed:.1f} s ({count / elapsed:.0f} a second), "
+        f"{cpu_ms:.1f} ms of CPU each in all processes of all nodes; "
         f"meanwhile `status` of the API: median "
         f"{statistics.median(answers) * 1000:.0f} ms, slowest {max(answers) * 1000:.0f} ms; `crm status` as a command: "
         f"median {statistics.median(commands) * 1000:.0f} ms, slowest {max(commands) * 1000:.0f} ms"

@@ -3,7 +3,8 @@
 
 Usage: python benchmarks/commands.py [--runs 20]
 
-CPU time is that of the client and of the process that ran the command for it. Both ways take turns, so that other work on the machine affects both alike. The figures are medians.
+CPU time is that of the client and of the process that ran the command for it. Both ways take turns, so that other work
+on the machine affects both alike. The figures are medians.
 """
 
 from __future__ import annotations
@@ -90,7 +91,8 @@ def main() -> int:
             cpu, wall = (statistics.median(column) for column in zip(*warm, strict=True))
             cpu_cold, wall_cold = (statistics.median(column) for column in zip(*cold, strict=True))
             print(
-                f"{' '.join(words[:2])}: {cpu + behind:.0f} ms of CPU, {wall:.0f} ms; by itself {cpu_cold:.0f} ms of CPU, {wall_cold:.0f} ms; load {os.getloadavg()[0]:.0f}",
+                f"{' '.join(words[:2])}: {cpu + behind:.0f} ms of CPU, {wall:.0f} ms; "
+                f"by itself {cpu_cold:.0f} ms of CPU, {wall_cold:.0f} ms; load {os.getloadavg()[0]:.0f}",
                 flush=True,
             )
     finally:

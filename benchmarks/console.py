@@ -2,7 +2,8 @@
 
     .venv/bin/python benchmarks/console.py [--nodes 32] [--resources 1000] [--browsers 20] [--updates 20]
 
-The daemon is the real API server in front of a made-up CIB. `vigil-console` is the real process. Each update is the result of an operation that moves a resource.
+The daemon is the real API server in front of a made-up CIB. `vigil-console` is the real process. Each update is the
+result of an operation that moves a resource.
 """
 
 from __future__ import annotations
@@ -27,8 +28,10 @@ from crm.cib.brief import brief
 
 TICKS = os.sysconf("SC_CLK_TCK")
 ENTRY = (
-    '<lrm_resource id="{name}" class="ocf" provider="heartbeat" type="Dummy"><lrm_rsc_op id="{name}_last_0" operation_key="{name}_{task}_0" '
-    'operation="{task}" transition-key="1:1:{rc}:a" transition-magic="0:{rc};1:1:{rc}:a" call-id="1" rc-code="{rc}" op-status="0" interval="0"/></lrm_resource>'
+    '<lrm_resource id="{name}" class="ocf" provider="heartbeat" type="Dummy"><lrm_rsc_op id="{name}_last_0" '
+    'operation_key="{name}_{task}_0" '
+    'operation="{task}" transition-key="1:1:{rc}:a" transition-magic="0:{rc};1:1:{rc}:a" call-id="1" rc-code="{rc}" '
+    'op-status="0" interval="0"/></lrm_resource>'
 )
 
 
@@ -37,7 +40,7 @@ def cluster(nodes: int, resources: int) -> etree._Element:
     names = [f"r{number}" for number in range(resources)]
     groups = "".join(
         f'<group id="g{first}">'
-        + "".join(f'<primitive id="{name}" class="ocf" provider="heartbeat" type="Dummy"/>' for name in names[first : first + 4])
+        + "".join(f'<primitive id="{name}" class="ocf" provider="heartbeat" type="Dummy"/>' for name in names[first : first + 4])  # noqa: E501
         + "</group>"
         for first in range(0, resources, 4)
     )  # fmt: skip
@@ -50,12 +53,14 @@ def cluster(nodes: int, resources: int) -> etree._Element:
             for number, name in enumerate(names)
         )
         states.append(
-            f'<node_state id="{node}" uname="n{node}" in_ccm="true" crmd="online" join="member" expected="member"><lrm id="{node}">'
+            f'<node_state id="{node}" uname="n{node}" in_ccm="true" crmd="online" join="member" '
+            f'expected="member"><lrm id="{node}">'
             f"<lrm_resources>{''.join(entries)}</lrm_resources></lrm></node_state>"
         )
     listed = "".join(f'<node id="{node}" uname="n{node}"/>' for node in range(1, nodes + 1))
     return xml.parse(
-        '<cib admin_epoch="0" epoch="1" num_updates="0" validate-with="pacemaker-3.0" have-quorum="1"><configuration><crm_config/>'
+        '<cib admin_epoch="0" epoch="1" num_updates="0" validate-with="pacemaker-3.0" '
+        'have-quorum="1"><configuration><crm_config/>'
         f"<nodes>{listed}</nodes><resources>{groups}</resources><constraints/></configuration><status>{''.join(states)}</status></cib>"
     )
 
@@ -144,7 +149,8 @@ async def measure(options: argparse.Namespace) -> None:
                 costs.append(cpu_s(process.pid) - started)
             print(f"{options.nodes} nodes, {options.resources} resources, {options.browsers} browsers")
             print(
-                f"first page: {pages[0] * 1000:.0f} ms, then {statistics.median(pages[1:]) * 1000:.0f} ms ({len(text) / 1024:.0f} KiB, {page_cpu * 1000:.0f} ms of CPU)"
+                f"first page: {pages[0] * 1000:.0f} ms, then {statistics.median(pages[1:]) * 1000:.0f} ms "
+                f"({len(text) / 1024:.0f} KiB, {page_cpu * 1000:.0f} ms of CPU)"
             )
             print(
                 f"CPU of an update: {statistics.median(costs) * 1000:.0f} ms; memory: {memory_mib(process.pid):.0f} MiB"

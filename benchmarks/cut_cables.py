@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 """Cuts the cables of two nodes again and again. Checks which node is fenced, and that the address never has two owners.
 
-Usage: python benchmarks/cut_cables.py [--rounds 20] [--tie-breakers none,ping,qdisk,arbiter] [--seed N] [--deadtime-ms 2000]
+Usage: python benchmarks/cut_cables.py [--rounds 20] [--tie-breakers none,ping,qdisk,arbiter] [--seed N]
+           [--deadtime-ms 2000]
 
-A lab of machine isolation for each tie-breaker, one after the other, with an address as the service and a power switch as the fence device.
-Each round cuts the cable of one node: pulled out (no carrier), deaf or unheard. The healthy node has to fence the other and hold the address. Meanwhile
-the kernel's own tables of both nodes are read every few milliseconds. Then the victim gets a new cable and power. Both nodes are cut equally often, in
-an order from the seed, which is printed. Exit code 1 when a healthy node was reset, or the address had two owners.
+A lab of machine isolation for each tie-breaker, one after the other, with an address as the service and a power switch
+as the fence device. Each round cuts the cable of one node: pulled out (no carrier), deaf or unheard. The healthy node
+has to fence the other and hold the address. Meanwhile the kernel's own tables of both nodes are read every few
+milliseconds. Then the victim gets a new cable and power. Both nodes are cut equally often, in an order from the seed,
+which is printed. Exit code 1 when a healthy node was reset, or the address had two owners.
 """
 
 from __future__ import annotations
@@ -35,14 +37,17 @@ CONFIGURATION = """\
 property stonith-enabled=true stonith-action=off
 primitive power stonith:fence_vigil_lab params ip={power} ipport={port} pcmk_host_list="{nodes}"
 primitive addr ocf:vigil:IPaddr params ip={address} cidr_netmask={prefix} op monitor interval=5s meta resource-stickiness=100
-"""
+"""  # noqa: E501
 ONE_WAY = "table netdev cable {{ chain c {{ type filter hook {hook} device eth0 priority 0; policy drop; }}; }}"
 HOOKS = {"deaf": "ingress", "unheard": "egress"}
 WAYS = ("out", "deaf", "unheard")
 
 
 class Owners:
-    """Reads the owner of the address all the time from each node's routing table. `doubled`: moments with two owners."""
+    """Reads the owner of the address all the time from each node's routing table.
+
+    `doubled`: moments with two owners.
+    """
 
     def __init__(self, lab: Lab) -> None:
         self.lab = lab
@@ -78,7 +83,8 @@ class Owners:
     def _watch(self) -> None:
         while not self._ended.wait(LOOK_S):
             self.looks += 1
-            # The address may move while the nodes are read one after the other. So only an owner in two readings counts.
+            # The address may move while the nodes are read one after the other. So only an owner in two readings
+            # counts.
             if len(self.now()) > 1 and len(self.now()) > 1:
                 self.doubled.append(time.time())
 
@@ -102,7 +108,10 @@ class Rounds:
                 client.call("wait", timeout_ms=60_000)
 
     def at_rest(self) -> bool:
-        """Return whether the next cut may begin. With an arbiter: both nodes are connected to it, and neither still holds its vote."""
+        """Return whether the next cut may begin.
+
+        With an arbiter: both nodes are connected to it, and neither still holds its vote.
+        """
         if self.lab.tie_breaker is not TieBreaker.ARBITER:
             return True
         for node in self.lab.nodes:

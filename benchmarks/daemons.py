@@ -3,9 +3,10 @@
 
 Usage: python benchmarks/daemons.py [--remotes 200] [--resources 1000] [--profile 40]
 
-Three members and their remote nodes run in this process. The simulator runs the daemons' own code in virtual time. One change adds the remote nodes and the resources, as in remotes.py; without remote nodes they run on the members, as in
-start_many.py. The CPU time is that of all daemons together, with the simulator's checkers. The number of callbacks and of decisions does not depend on the machine. `--profile` lists the
-functions that take most.
+Three members and their remote nodes run in this process. The simulator runs the daemons' own code in virtual time. One
+change adds the remote nodes and the resources, as in remotes.py; without remote nodes they run on the members, as in
+start_many.py. The CPU time is that of all daemons together, with the simulator's checkers. The number of callbacks and
+of decisions does not depend on the machine. `--profile` lists the functions that take most.
 """
 
 from __future__ import annotations
@@ -40,7 +41,8 @@ def configuration(remotes: int, resources: int) -> Configuration:
     made = Configuration(options={"stonith-enabled": "true" if remotes else "false"})
     devices = f'<nvpair id="hosts" name="pcmk_host_list" value="{" ".join(["n1 n2 n3", *names])}"/>'
     made.resources = [
-        f'<primitive id="power" class="stonith" type="fence_sim"><instance_attributes id="power-ia">{devices}</instance_attributes></primitive>'
+        f'<primitive id="power" class="stonith" type="fence_sim"><instance_attributes '
+        f'id="power-ia">{devices}</instance_attributes></primitive>'
     ]
     for name in names:
         made.resources.append(
@@ -57,7 +59,8 @@ def configuration(remotes: int, resources: int) -> Configuration:
         for each, score in ((0, 100), (1, 50)) if remotes else ():
             place = names[(number + each) % remotes]
             made.constraints.append(
-                f'<rsc_location id="l{number}-{each}" rsc="d{number}" node="{place}" score="{score}" resource-discovery="exclusive"/>'
+                f'<rsc_location id="l{number}-{each}" rsc="d{number}" node="{place}" score="{score}" '
+                f'resource-discovery="exclusive"/>'
             )
     return made
 
@@ -122,7 +125,8 @@ def measure(world: ClusterWorld, resources: int, rows: int) -> None:
             break
     profile.disable()
     print(
-        f"{running} of {resources} resources run on {len(world.remotes.boxes) or 3} nodes after {(world.now - virtual) / 1000:.1f} virtual s: "
+        f"{running} of {resources} resources run on {len(world.remotes.boxes) or 3} nodes after "
+        f"{(world.now - virtual) / 1000:.1f} virtual s: "
         f"{time.process_time() - began:.2f} s of CPU, {decisions} decisions"
     )
     if rows:

@@ -1,12 +1,16 @@
 #!/usr/bin/env python3
 """Measures how long an address is silent after a power cut: with `failover_ms`, and with keepalived in the same run.
 
-Usage: python benchmarks/failover.py [--runs 20] [--failover-ms 400] [--keepalived PATH] [--advert-s 0.1] [--minutes 0] [--busy 2]
+Usage: python benchmarks/failover.py [--runs 20] [--failover-ms 400] [--keepalived PATH] [--advert-s 0.1]
+           [--minutes 0] [--busy 2]
 
-A client sends an ICMP echo every 2 ms. The machine that holds the address loses its power: its processes are killed and its cable is gone. The result is the time between the client's last answer before the cut and its first one after it. Vigil runs in a lab of three nodes with a power switch that confirms at once;
-keepalived (Debian's package, VRRP 3) in two network namespaces. The cuts take turns.
+A client sends an ICMP echo every 2 ms. The machine that holds the address loses its power: its processes are killed and
+its cable is gone. The result is the time between the client's last answer before the cut and its first one after it.
+Vigil runs in a lab of three nodes with a power switch that confirms at once; keepalived (Debian's package, VRRP 3) in
+two network namespaces. The cuts take turns.
 
-With --minutes, both then run beside --busy busy loops without any fault. Each node that counts as dead in this time is a false death.
+With --minutes, both then run beside --busy busy loops without any fault. Each node that counts as dead in this time is
+a false death.
 """
 
 from __future__ import annotations
@@ -284,7 +288,8 @@ def endure(peers: list[Vigil | Keepalived], minutes: float, busy: int) -> None:
             loop.kill()
     for each, count in zip(peers, before, strict=True):
         print(
-            f"{each.name}: {each.deaths() - count} false deaths in {minutes:g} minutes beside {busy} busy loops, {load()}",
+            f"{each.name}: {each.deaths() - count} false deaths in {minutes:g} minutes beside {busy} busy loops, "
+            f"{load()}",
             flush=True,
         )
 
@@ -321,7 +326,8 @@ def main() -> int:
             if found:
                 ms = sorted(round(1000 * each) for each in found)
                 print(
-                    f"{name}: median {statistics.median(ms):.0f} ms, {ms[0]} to {ms[-1]} in {len(ms)} power cuts, {load()}",
+                    f"{name}: median {statistics.median(ms):.0f} ms, {ms[0]} to {ms[-1]} in {len(ms)} power cuts, "
+                    f"{load()}",
                     flush=True,
                 )
         if options.minutes:

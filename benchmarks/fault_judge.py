@@ -15,7 +15,10 @@ LOOK_S = 0.1
 
 
 class Judge:
-    """Checks the lab ten times a second. `wrongs` describes each broken safety rule. `resets` has the nodes that lost power."""
+    """Checks the lab ten times a second.
+
+    `wrongs` describes each broken safety rule. `resets` has the nodes that lost power.
+    """
 
     def __init__(self, site: Site) -> None:
         self.site = site
@@ -73,7 +76,8 @@ class Judge:
             ("have mounted the file system", "mountinfo", f" {MOUNT_POINT} "),
             ("hold the address", "net/fib_trie", address),
         ):
-            # The service may move while the nodes are read one after the other. So only an owner in two readings counts.
+            # The service may move while the nodes are read one after the other. So only an owner in two readings
+            # counts.
             twice = self._with(now, file, sign) & self._with(now, file, sign)
             if len(twice) > 1:
                 self.wrong(f"{' and '.join(sorted(twice))} {what}")

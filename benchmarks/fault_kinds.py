@@ -1,4 +1,7 @@
-"""Faults of a node, its network, its disk and its power switch. Each function makes one. It returns a function that ends the fault, unless the fault ends by itself."""
+"""Faults of a node, its network, its disk and its power switch.
+
+Each function makes one. It returns a function that ends the fault, unless the fault ends by itself.
+"""
 
 from __future__ import annotations
 

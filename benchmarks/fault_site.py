@@ -31,7 +31,7 @@ primitive web ocf:heartbeat:nginx params configfile={folder}/nginx.conf status10
 primitive ip ocf:heartbeat:IPaddr2 params ip={address} cidr_netmask={prefix} op monitor interval=5s timeout=30s
 group service disk writer web ip
 rsc_defaults resource-stickiness=100 failure-timeout=60s
-"""
+"""  # noqa: E501
 WRITER = """\
 #!{python} -SE
 # Writes its node and the time of its start, 20 times a second. After another one has begun, it must never write again.
@@ -187,6 +187,9 @@ class Site:
         return "" if self.serving() else "the web server does not answer"
 
     def attributes(self, node: str) -> dict[str, str] | None:
-        """Return the permanent attributes of the first node, as the daemon of `node` has them. None when it does not answer."""
+        """Return the permanent attributes of the first node, as the daemon of `node` has them.
+
+        None when it does not answer.
+        """
         status = cluster.status(self.lab, node)
         return dict(status["nodes"][0]["attributes"]) if status else None

@@ -3,9 +3,10 @@
 
 Usage: python benchmarks/fence_agents.py [--runs 5]
 
-Three nodes of machine isolation; the node that runs `svc` loses its power. The result is the time from the end of the fence agent (`fence_device`) to the order to start `svc`
-(`action`), on the monotonic clock that all nodes of a lab share. It includes the answer of the fencer, the controller's change in all members' status sections, and the
-order's way to the node that starts the service.
+Three nodes of machine isolation; the node that runs `svc` loses its power. The result is the time from the end of the
+fence agent (`fence_device`) to the order to start `svc` (`action`), on the monotonic clock that all nodes of a lab
+share. It includes the answer of the fencer, the controller's change in all members' status sections, and the order's
+way to the node that starts the service.
 """
 
 from __future__ import annotations

@@ -3,8 +3,9 @@
 
 Usage: python benchmarks/idle.py [--nodes 2] [--seconds 60] [--tie-breaker ping]
 
-CPU is user + system time of the node's Vigil processes (as a share of one core), and beside it that of the agents they ran (monitors); memory is PSS from
-/proc/PID/smaps_rollup, summed over the node's Vigil processes (not the services they run). The lab runs the demo's configuration.
+CPU is user + system time of the node's Vigil processes (as a share of one core), and beside it that of the agents they
+ran (monitors); memory is PSS from /proc/PID/smaps_rollup, summed over the node's Vigil processes (not the services they
+run). The lab runs the demo's configuration.
 """
 
 from __future__ import annotations

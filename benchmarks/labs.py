@@ -78,7 +78,9 @@ class Usage:
 
 
 def configure(lab: Lab, template: str, **further: str) -> None:
-    """Load a configuration in crmsh's language; {power}, {port}, {nodes}, {address} and {prefix} in it are the lab's."""
+    """Load a configuration in crmsh's language; {power}, {port}, {nodes}, {address} and {prefix} in it are
+    the lab's.
+    """
     text = template.format(
         power=lab.power_address,
         port=lab.power_port(),

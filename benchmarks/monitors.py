@@ -3,7 +3,8 @@
 
 Usage: python benchmarks/monitors.py [--rate 500] [--interval 1] [--seconds 20] [--agent ocf:vigil:Dummy]
 
-As many resources as `--rate` needs are started and watched through the executor and the runner, as crm does it; each monitor is a process of the agent. A monitor's lateness is the time from when it was due to the start of its agent.
+As many resources as `--rate` needs are started and watched through the executor and the runner, as crm does it; each
+monitor is a process of the agent. A monitor's lateness is the time from when it was due to the start of its agent.
 """
 
 from __future__ import annotations

@@ -1,14 +1,16 @@
-"""Time the policy engine on a large cluster: the first schedule, one with everything running, and both in the daemon's worker.
+"""Time the policy engine on a large cluster: the first schedule, one with everything running, and both in the daemon's
+worker.
 
-The cluster: of the resources two in five are members of groups of four, a few are clones, the rest primitives with a preferred node; a
-tenth of the groups is ordered after and placed with a clone. "first" has nothing running and every resource to be probed on every
-node; "running" is the same cluster once all that is done. Each figure is the best of several runs: user and system time of the process (the
-worker's figures: elapsed), so that other work on the machine counts little.
+The cluster: of the resources two in five are members of groups of four, a few are clones, the rest primitives with a
+preferred node; a tenth of the groups is ordered after and placed with a clone. "first" has nothing running and every
+resource to be probed on every node; "running" is the same cluster once all that is done. Each figure is the best of
+several runs: user and system time of the process (the worker's figures: elapsed), so that other work on the machine
+counts little.
 
     python benchmarks/policy.py --size 32x1000
 
-The members of a group depend on each other, so the work could grow with the square of their number. This times one group alone, on
-three nodes, and then a clone of it on eight nodes:
+The members of a group depend on each other, so the work could grow with the square of their number. This times one
+group alone, on three nodes, and then a clone of it on eight nodes:
 
     python benchmarks/policy.py --group 1000
 """
@@ -72,7 +74,8 @@ def new_cluster(nodes: int, resources: str, constraints: str = "") -> bytes:
     return (
         '<cib crm_feature_set="3.20.0" validate-with="pacemaker-4.0" epoch="1" num_updates="0" admin_epoch="0" '
         'have-quorum="1" dc-uuid="1"><configuration><crm_config><cluster_property_set id="o">'
-        f'<nvpair id="o1" name="fencing-enabled" value="false"/></cluster_property_set></crm_config><nodes>{names}</nodes>'
+        f'<nvpair id="o1" name="fencing-enabled" '
+        f'value="false"/></cluster_property_set></crm_config><nodes>{names}</nodes>'
         f"<resources>{resources}</resources><constraints>{constraints}</constraints></configuration>"
         f"<status>{status}</status></cib>"
     ).encode()

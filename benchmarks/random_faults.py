@@ -1,16 +1,19 @@
 #!/usr/bin/env python3
 """Makes random faults in a real cluster. Checks from outside that nothing runs twice, is lost, or needs a person.
 
-Usage: python benchmarks/random_faults.py [--minutes 30] [--seed N] [--nodes 2] [--tie-breaker ping|none|qdisk|arbiter] [--only FAULT,FAULT]
+Usage: python benchmarks/random_faults.py [--minutes 30] [--seed N] [--nodes 2]
+           [--tie-breaker ping|none|qdisk|arbiter] [--only FAULT,FAULT]
 
-Whole machines in a lab run a file system, a writer on it, nginx and an address. Each trial makes one or two faults (`fault_kinds.py`), often while
-somebody changes the cluster, heals them after some seconds, and waits until everything runs again. It is wrong when
+Whole machines in a lab run a file system, a writer on it, nginx and an address. Each trial makes one or two faults
+(`fault_kinds.py`), often while somebody changes the cluster, heals them after some seconds, and waits until everything
+runs again. It is wrong when
 - two nodes write, mount the file system or hold the address, even for a moment,
 - the service does not come back by itself, or a node is reset by a fault that should cost none,
 - a change that was acknowledged is missing on a node.
 
-It needs root, nginx and Debian's resource-agents. Other work on the machine makes it harder. It prints the seed, two lines for each trial, and the totals.
-Exit code 1 when something was wrong; then the folder that it names has the nodes' status, events and logs.
+It needs root, nginx and Debian's resource-agents. Other work on the machine makes it harder. It prints the seed, two
+lines for each trial, and the totals. Exit code 1 when something was wrong; then the folder that it names has the nodes'
+status, events and logs.
 """
 
 from __future__ import annotations
@@ -35,7 +38,9 @@ SETTLE_S = 120.0
 DISTURBANCES = ("", "", "commit", "move", "standby", "cleanup", "restart")
 KEYS = 12
 NOTICED_S = 8
-"""Time until a monitor has seen that a process of the service is gone. nginx still answers without its master process."""
+"""Time until a monitor has seen that a process of the service is gone. nginx still answers without its
+master process.
+"""
 PAUSE_S = 3.0
 """The longest pause that lost packets alone cause for a client."""
 REPORT = (
@@ -48,7 +53,10 @@ REPORT = (
 
 
 class Changes:
-    """Sets attributes on random nodes. A change may be missing later if it was refused, unanswered or made without quorum."""
+    """Sets attributes on random nodes.
+
+    A change may be missing later if it was refused, unanswered or made without quorum.
+    """
 
     def __init__(self, site: Site) -> None:
         self.site = site
@@ -214,7 +222,8 @@ def main() -> int:
     print(
         f"seed {options.seed}: {trials.made} faults in {number} trials, {len(judge.wrongs)} times something was wrong, "
         f"{trials.needed_a_person} times a person was needed; service away {sorted(trials.away_s)[number // 2]:.1f} s "
-        f"(median), at most {max(trials.away_s):.1f} s; {trials.changes.count} changes; load {min(loads):.0f} to {max(loads):.0f}",
+        f"(median), at most {max(trials.away_s):.1f} s; {trials.changes.count} changes; "
+        f"load {min(loads):.0f} to {max(loads):.0f}",
         flush=True,
     )
     return 1 if judge.wrongs else 0

@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""Measures how soon the cluster reacts: to a failed monitor, to `standby`, to the loss of a node, and to the loss of the node that is DC.
+"""Measures how soon the cluster reacts: to a failed monitor, to `standby`, to the loss of a node, and to the loss of
+the node that is DC.
 
 Usage: python benchmarks/reactions.py [--runs 5]
 
-Three nodes of machine isolation with fencing; `svc` is an `ocf:vigil:Dummy` with a monitor every second, `addr` an address that goes with it. All nodes
-share one monotonic clock, so times are differences of `mono_ms` in the nodes' event records; what the agents themselves took (`exec_ms` of the
-results) is shown beside them. The DC is lost and another node is lost in turns, each while it runs `svc`.
+Three nodes of machine isolation with fencing; `svc` is an `ocf:vigil:Dummy` with a monitor every second, `addr` an
+address that goes with it. All nodes share one monotonic clock, so times are differences of `mono_ms` in the nodes'
+event records; what the agents themselves took (`exec_ms` of the results) is shown beside them. The DC is lost and
+another node is lost in turns, each while it runs `svc`.
 """
 
 from __future__ import annotations
@@ -131,7 +133,10 @@ class Rehearsal:
 
 
 def line(what: str, times: list[float], agents: list[float] | None = None) -> None:
-    text = f"{what}: median {statistics.median(times):.0f} ms, {min(times):.0f} to {max(times):.0f} ms in {len(times)} runs"
+    text = (
+        f"{what}: median {statistics.median(times):.0f} ms, "
+        f"{min(times):.0f} to {max(times):.0f} ms in {len(times)} runs"
+    )
     if agents is not None:
         text += f"; the agents' own time is {statistics.median(agents):.0f} ms of it"
     print(text, flush=True)

@@ -4,8 +4,8 @@
 Usage: python benchmarks/remote_machine.py [--machines 5] [--services 5] [--configured 1000] [--profile FILE]
 
 This process acts as the member. It connects to real `vigil-remote` processes on loopback, sends them the outline of the
-configuration, and has them probe, start and monitor `ocf:pacemaker:Dummy`. The CPU time is that of each vigil-remote, from
-the connection to the last result. `--profile` writes a profile of the first machine for `python -m pstats`.
+configuration, and has them probe, start and monitor `ocf:pacemaker:Dummy`. The CPU time is that of each vigil-remote,
+from the connection to the last result. `--profile` writes a profile of the first machine for `python -m pstats`.
 """
 
 from __future__ import annotations
@@ -126,7 +126,8 @@ async def measure(folder: Path, options: argparse.Namespace) -> None:
     each = f"{used[0]:.0f} to {used[-1]:.0f}"
     print(f"vigil-remote: {before[0][0]:.0f} ms of CPU to start, then {sum(used) / len(used):.0f} ms ({each})")
     print(
-        f"agents of one machine: {agents / len(used):.0f} ms; the member: {(sum(os.times()[:2]) - started) * 1000 / len(used):.0f} ms"
+        f"agents of one machine: {agents / len(used):.0f} ms; the member: "
+        f"{(sum(os.times()[:2]) - started) * 1000 / len(used):.0f} ms"
     )
 
 

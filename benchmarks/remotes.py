@@ -3,8 +3,9 @@
 
 Usage: python benchmarks/remotes.py [--remotes 200] [--resources 1000] [--seconds 30]
 
-Each resource is an `ocf:pacemaker:Dummy` that may run on two of the remote nodes (`resource-discovery=exclusive`, so that it is not probed on all others) and is watched every minute. Then
-one remote node loses its power. The result is how long it takes until its resources run on their second nodes, and whether anything else was started or stopped.
+Each resource is an `ocf:pacemaker:Dummy` that may run on two of the remote nodes (`resource-discovery=exclusive`, so
+that it is not probed on all others) and is watched every minute. Then one remote node loses its power. The result is
+how long it takes until its resources run on their second nodes, and whether anything else was started or stopped.
 """
 
 from __future__ import annotations
@@ -97,7 +98,8 @@ def measure(lab: Lab, resources: int, seconds: float) -> None:
     settled(lab)
     started = running(lab, "//node_state[@remote_node]//lrm_rsc_op[@operation='start' and @rc-code='0']")
     print(
-        f"{started} of {resources} services run on {len(lab.remotes)} remote nodes after {time.monotonic() - began:.1f} s"
+        f"{started} of {resources} services run on {len(lab.remotes)} remote nodes after "
+        f"{time.monotonic() - began:.1f} s"
     )
     print(used, flush=True)
 

@@ -3,9 +3,10 @@
 
 Usage: python benchmarks/start_many.py [--count 300] [--nodes 3] [--floor]
 
-The resources are `ocf:pacemaker:Dummy` without a monitor, on a lab of machine isolation without fencing. Time counts from the sending of the
-change until the last start has its result in the CIB and no transition is left. For each node, it prints the CPU time of each Vigil process and of the agents. `--floor` measures instead what running the agents alone costs: a probe on every node and a start for each
-resource, as many at a time as there are cores, without a cluster.
+The resources are `ocf:pacemaker:Dummy` without a monitor, on a lab of machine isolation without fencing. Time counts
+from the sending of the change until the last start has its result in the CIB and no transition is left. For each node,
+it prints the CPU time of each Vigil process and of the agents. `--floor` measures instead what running the agents alone
+costs: a probe on every node and a start for each resource, as many at a time as there are cores, without a cluster.
 """
 
 from __future__ import annotations

@@ -3,9 +3,10 @@
 
 Usage: python benchmarks/watchers.py [--browsers 50] [--seconds 30]
 
-A lab of three nodes runs the demo's configuration. Browsers show the overview of the first node, as small clients that read the live stream. Then the node that runs the
-service loses its power. The result is the CPU time (user + system) of all Vigil processes of the other two nodes, as a share of one core, from the power cut on. The first
-round is without browsers.
+A lab of three nodes runs the demo's configuration. Browsers show the overview of the first node, as small clients that
+read the live stream. Then the node that runs the service loses its power. The result is the CPU time (user + system) of
+all Vigil processes of the other two nodes, as a share of one core, from the power cut on. The first round is without
+browsers.
 """
 
 from __future__ import annotations

@@ -178,7 +178,9 @@ class Authorities:
 
 
 def server_name(role: Role, name: str = "") -> str:
-    """Return the name that TLS must find in the certificate of such a server (gRPC's `grpc.ssl_target_name_override`)."""
+    """Return the name that TLS must find in the certificate of such a server
+    (gRPC's `grpc.ssl_target_name_override`).
+    """
     # A label of the DNS ends after 63 characters; nobody looks this name up, and TLS compares it as a whole.
     return f"{name.encode().hex()}.{role}.vigil" if name else f"{role}.vigil"
 

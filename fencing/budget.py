@@ -47,6 +47,8 @@ class Budget:
         said = ", ".join(name if count == 1 else f"{name} {count} times" for name, count in sorted(counts.items()))
         free_s = (self._spent[0][0] + self.window_ms - now_ms + 999) // 1000
         return (
-            f"{target} is alive and is not fenced: within {self.window_ms // 60_000 or 1} min {said} had to be fenced though alive, which looks like a fault of the "
-            f"configuration; after you have fixed that, or to fence it all the same: crm fencing release (else it goes on in {free_s} s)"
+            f"{target} is alive and is not fenced: within {self.window_ms // 60_000 or 1} min {said} had to be fenced "
+            f"though alive, which looks like a fault of the "
+            f"configuration; after you have fixed that, or to fence it all the same: "
+            f"crm fencing release (else it goes on in {free_s} s)"
         )

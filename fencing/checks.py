@@ -155,7 +155,10 @@ def _aims(device: Device, parameters: Mapping[str, str], abilities: AgentAbiliti
         yield "pcmk_host_check", "static-list needs pcmk_host_list or pcmk_host_map: the device protects nobody"
     nameless = device.always_same and device.check in (HostCheck.STATUS, HostCheck.NONE)
     if nameless and not device.hosts and not device.plugs:
-        text = f"{device.agent.type} always acts on the same machine; expected the name of that node, or it may not be used"
+        text = (
+            f"{device.agent.type} always acts on the same machine; expected the name of that node, "
+            f"or it may not be used"
+        )
         yield "pcmk_host_list", text
     names = () if not device.host_argument else sorted((abilities or device.abilities).plug_names)
     fixed = next((name for name in names if parameters.get(name) not in (None, "", "dynamic")), None)
@@ -164,6 +167,7 @@ def _aims(device: Device, parameters: Mapping[str, str], abilities: AgentAbiliti
         yield (
             fixed,
             (
-                f"{fixed}={parameters[fixed]} is switched whichever of {', '.join(hosts)} is to be fenced; expected a device for each, or pcmk_host_map in its place"
+                f"{fixed}={parameters[fixed]} is switched whichever of {', '.join(hosts)} is to be fenced; "
+                f"expected a device for each, or pcmk_host_map in its place"
             ),
         )

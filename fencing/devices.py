@@ -41,7 +41,10 @@ COMPANIONS: Final[Mapping[str, str]] = {
     "fence_compute": "only tells OpenStack that a host is down",
     "fence_evacuate": "only has OpenStack move the machines of a host",
 }
-"""Agents that end no node themselves, and what they do. Their success proves nothing (fence_heuristics_ping(8): "This is not a fence agent by itself")."""
+"""Agents that end no node themselves, and what they do.
+
+Their success proves nothing (fence_heuristics_ping(8): "This is not a fence agent by itself").
+"""
 POWERLESS: Final[Mapping[str, str]] = {
     "null": "only pretends to fence: whoever believes it destroys data",
     "fence_dummy": "only pretends to fence: whoever believes it destroys data",
@@ -244,7 +247,9 @@ def read(
     unfences: bool = False,
     barred: frozenset[str] = frozenset(),
 ) -> tuple[Device, list[Problem]]:
-    """Return the device that a stonith resource with these (evaluated) parameters describes, and the mistakes in them."""
+    """Return the device that a stonith resource with these (evaluated) parameters describes, and the mistakes
+    in them.
+    """
     problems: list[Problem] = []
     able = abilities or AgentAbilities()
 
@@ -296,7 +301,7 @@ def host_map(text: str, name: str, complain: _Complain) -> list[tuple[str, str]]
     return found
 
 
-# --- reading --------------------------------------------------------------------------------------------------------------
+# --- reading ----------------------------------------------------------------------------------------------------------
 
 
 def _check(text: str, listed: bool, able: AgentAbilities, complain: _Complain) -> HostCheck:

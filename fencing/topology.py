@@ -37,7 +37,9 @@ class LevelProblem:
 
 
 def read(levels: Iterable[tuple[str, Mapping[str, str]]]) -> tuple[list[Level], list[LevelProblem]]:
-    """Return the levels in (id, attributes) of `fencing-level` elements, and the problems of those that are left out."""
+    """Return the levels in (id, attributes) of `fencing-level` elements, and the problems of those that are
+    left out.
+    """
     found: list[Level] = []
     problems: list[LevelProblem] = []
     for identity, attributes in levels:

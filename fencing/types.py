@@ -63,7 +63,10 @@ class StopDevice:
 
 @dataclass(frozen=True, slots=True)
 class Answer:
-    """Result of a request. The node's resources may start elsewhere only if `confirmed` is true. `text` is for people."""
+    """Result of a request.
+
+    The node's resources may start elsewhere only if `confirmed` is true. `text` is for people.
+    """
 
     token: int
     target: str

@@ -42,7 +42,8 @@ def _run(config: MessagingConfig) -> int:
             from messaging.corosync import daemon as on_corosync
 
         return asyncio.run(on_corosync.Daemon(config).run())
-    # Before the rest is loaded: on a busy machine, a daemon that was killed must be back before its node counts as dead.
+    # Before the rest is loaded: on a busy machine, a daemon that was killed must be back before its node counts as
+    # dead.
     for missing in realtime.harden():
         logging.getLogger("messaging").info(missing)
     with kept("messaging"):

@@ -179,7 +179,10 @@ class MessagingClient:
         await self._writer.drain()
 
     async def query(self, name: str, **parameters: Any) -> dict[str, Any]:
-        """Ask for `status`, `links` or `quorum`. Raise QueryFailed if the daemon refuses, or ConnectionError if it is gone."""
+        """Ask for `status`, `links` or `quorum`.
+
+        Raise QueryFailed if the daemon refuses, or ConnectionError if it is gone.
+        """
         if self._task.done():
             raise ConnectionResetError("the messaging daemon closed the connection")
         self._last_query += 1

@@ -36,8 +36,10 @@ class ClockOffsets:
                 difference = f"{_span(abs(offset))} {'behind' if offset > 0 else 'ahead of'} this node's"
                 found.setdefault(difference, []).append(names.get(peer, str(peer)))
         return [
-            f"the clock{'s' if len(who) > 1 else ''} of {', '.join(who)} {'are' if len(who) > 1 else 'is'} {difference}: time "
-            "constraints, failure timeouts and logs are wrong. Compare date on all nodes. On the one with the wrong time: chronyc makestep"
+            f"the clock{'s' if len(who) > 1 else ''} of {', '.join(who)} "
+            f"{'are' if len(who) > 1 else 'is'} {difference}: time "
+            "constraints, failure timeouts and logs are wrong. Compare date on all nodes. "
+            "On the one with the wrong time: chronyc makestep"
             for difference, who in found.items()
         ]
 

@@ -21,7 +21,10 @@ def plan_expected(node: Node, votes: int, *, force: bool) -> Wish:
 
 
 def plan_nodes(node: Node) -> Wish:
-    """Return the request that follows from the nodes in the configuration. Raise ValueError if this part has no quorum."""
+    """Return the request that follows from the nodes in the configuration.
+
+    Raise ValueError if this part has no quorum.
+    """
     rules = node.config.quorum
     return plan_electorate(
         node,

@@ -37,15 +37,18 @@ class Evidence:
 
     @property
     def pings(self) -> bool:
-        """True if the tie-breaker asks a ping target. Then its targets are also the witnesses of this node's network."""
+        """True if the tie-breaker asks a ping target.
+
+        Then its targets are also the witnesses of this node's network.
+        """
         return self._config.quorum.tie_breaker.kind is TieBreakerType.PING
 
     @property
     def excused(self) -> bool:
         """Whether this node may continue without an answer from a ping target.
 
-        If the target did not even answer while all nodes were together, it cannot show which side of a split is cut off.
-        Then both sides may continue, and fencing decides between them. Without fencing, both run the services. The
+        If the target did not even answer while all nodes were together, it cannot show which side of a split is cut
+        off. Then both sides may continue, and fencing decides between them. Without fencing, both run the services. The
         administrator has accepted that in vigil.toml (`accept_without_fencing`).
         """
         return self.pings and self._state.out_of_order

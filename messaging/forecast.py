@@ -160,7 +160,8 @@ def tie_rule(standing: Standing, names: Mapping[int, str]) -> str:
         return "quorum is ignored: every side goes on"
     if rules.two_node:
         return (
-            "two_node: both sides go on and fencing decides; the one with the lowest node id fences first, and one that has lost "
+            "two_node: both sides go on and fencing decides; the one with the lowest node id fences first, "
+            "and one that has lost "
             "its network waits"
         )
     if rules.auto_tie_breaker:
@@ -169,7 +170,8 @@ def tie_rule(standing: Standing, names: Mapping[int, str]) -> str:
         return f"auto_tie_breaker {rules.auto_tie_breaker}: the side with {who}"
     if rules.tie_shared:
         return (
-            f"{rules.tie_breaker}: each side that sees it; where both do, both go on and fencing decides, the side with the "
+            f"{rules.tie_breaker}: each side that sees it; where both do, both go on and fencing decides, "
+            f"the side with the "
             "lowest node id first"
         )
     if rules.tie_breaker:
@@ -187,7 +189,7 @@ def tie_rule(standing: Standing, names: Mapping[int, str]) -> str:
     return "nothing: no side of an even split has quorum"
 
 
-# --- as JSON, since who asks is not the process that knows -------------------------------------------------------------
+# --- as JSON, since who asks is not the process that knows ------------------------------------------------------------
 
 
 def standing_document(standing: Standing) -> dict[str, Any]:

@@ -160,7 +160,9 @@ class FrameCodec:
         return self._sequence.get(link, 0) + 1
 
     def seen(self, sender: int, link: int) -> tuple[int, int]:
-        """Return the newest sequence of a sender on a link (0: none), and how many of the last `LOSS_SPAN` are missing."""
+        """Return the newest sequence of a sender on a link (0: none), and how many of the last `LOSS_SPAN`
+        are missing.
+        """
         window = self._windows.get((sender, link))
         if window is None:
             return 0, 0

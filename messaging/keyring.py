@@ -113,12 +113,14 @@ def load(path: Path) -> Keyring:
             text = file.read(64 * 1024)
     except FileNotFoundError:
         raise SetupError(
-            f"cannot read the key file {path}: it does not exist. Copy it from another node of the cluster. Only for a new cluster, "
+            f"cannot read the key file {path}: it does not exist. Copy it from another node of the cluster. "
+            f"Only for a new cluster, "
             "make one with: crm cluster keygen"
         ) from None
     except PermissionError:
         raise SetupError(
-            f"cannot read the key file {path}: this user may not. Run the command as root; the file belongs to root: chown root: {path}"
+            f"cannot read the key file {path}: this user may not. Run the command as root; the file belongs to root: "
+            f"chown root: {path}"
         ) from None
     except OSError as error:
         raise SetupError(f"cannot read the key file {path}: {error.strerror}") from None

@@ -166,7 +166,10 @@ class Ordering:
             self._order(sender, submit)
 
     def after(self, view_id: ViewId, after: int, upto: int) -> list[Ordered]:
-        """Return the messages between `after` and `upto` for a member that lacks them. Empty when this node lacks them too."""
+        """Return the messages between `after` and `upto` for a member that lacks them.
+
+        Empty when this node lacks them too.
+        """
         if view_id != self._view or after < self._stable or upto > self.received:
             return []
         return [self._log[sequence] for sequence in range(after + 1, upto + 1)]

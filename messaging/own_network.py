@@ -24,7 +24,9 @@ ALL_SEEN = RowFlag.SEEN_ALL | RowFlag.EVIDENCE
 
 
 class OwnNetwork:
-    """Decides when this node checks its network, what the others learn about it, and when a quorum verdict must wait."""
+    """Decides when this node checks its network, what the others learn about it, and when a quorum verdict
+    must wait.
+    """
 
     def __init__(
         self,

@@ -266,7 +266,10 @@ def assess(
 
 
 def deciding_node(electorate: Electorate, votes: Mapping[int, int], rules: Rules) -> int | None:
-    """Return the node whose half wins by `auto_tie_breaker`. Both halves find the same node, so only one of them has it."""
+    """Return the node whose half wins by `auto_tie_breaker`.
+
+    Both halves find the same node, so only one of them has it.
+    """
     candidates = [node_id for node_id in electorate.members if votes.get(node_id, 0)]
     match rules.auto_tie_breaker:
         case "lowest":
@@ -346,7 +349,10 @@ def missing_votes(reason: str) -> int | None:
 
 
 def _with_votes_of_the_tie_breaker(ballots: Ballots, rules: Rules) -> tuple[bool, str]:
-    """Return whether this side has more than half of all votes, with those of the tie-breaker, and why. At most one side has its evidence."""
+    """Return whether this side has more than half of all votes, with those of the tie-breaker, and why.
+
+    At most one side has its evidence.
+    """
     theirs = rules.tie_breaker_votes
     needed = majority(ballots.expected_votes + theirs)
     counted = ballots.evidence and not ballots.cut_off
@@ -356,7 +362,7 @@ def _with_votes_of_the_tie_breaker(ballots: Ballots, rules: Rules) -> tuple[bool
     return have >= needed, reason
 
 
-# --- from one electorate to the next ------------------------------------------------------------------------------------
+# --- from one electorate to the next ----------------------------------------------------------------------------------
 
 
 def configured(votes: Mapping[int, int], expected: int) -> Roll:
@@ -404,7 +410,8 @@ def plan_expected(
         raise ValueError("no node with a vote is here")
     if expected < present:
         raise ValueError(
-            f"expected votes of {expected} are less than the {present} that are here: two halves could each have a majority"
+            f"expected votes of {expected} are less than the {present} that are here: "
+            f"two halves could each have a majority"
         )
     if not quorate and not force:
         raise ValueError(
@@ -450,7 +457,7 @@ def _sum(node_ids: Iterable[int], votes: Mapping[int, int]) -> int:
     return sum(votes.get(node_id, 0) for node_id in node_ids)
 
 
-# --- as JSON, for the disk and for queries -----------------------------------------------------------------------------
+# --- as JSON, for the disk and for queries ----------------------------------------------------------------------------
 
 
 def roll_document(roll: Roll) -> dict[str, Any]:

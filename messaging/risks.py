@@ -34,7 +34,8 @@ def find(
         found.append(text)
     for name in unconnected:
         found.append(
-            f"{name} cannot join: it is heard, but there is no connection for messages. A firewall drops TCP packets or the "
+            f"{name} cannot join: it is heard, but there is no connection for messages. "
+            f"A firewall drops TCP packets or the "
             "answers to them; crm cluster doctor names the port"
         )
     return tuple(found)

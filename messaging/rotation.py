@@ -109,7 +109,8 @@ class KeyRotation:
         missing = [self._names[node] for node in sorted(self._others - connected)]
         if missing:
             raise ValueError(
-                f"{' '.join(missing)} {'is' if len(missing) == 1 else 'are'} not connected: a node that is away would be "
+                f"{' '.join(missing)} {'is' if len(missing) == 1 else 'are'} not connected: "
+                f"a node that is away would be "
                 "locked out by the new key; start it first, or remove it from the configuration of all nodes"
             )
         self._run, self._fresh = run, fresh

@@ -35,14 +35,16 @@ def check(present: MessagingConfig, wanted: MessagingConfig) -> None:
     changed = changed_sections(_others(present), _others(wanted))
     if changed:
         raise ValueError(
-            f"{' and '.join(changed)} of vigil.toml has changed, too, and is not in force yet: restart this node's daemons first"
+            f"{' and '.join(changed)} of vigil.toml has changed, too, and is not in force yet: "
+            f"restart this node's daemons first"
         )
     kind = present.quorum.tie_breaker.kind
     same = present.quorum.tie_breaker == wanted.quorum.tie_breaker and _times(present.timers) == _times(wanted.timers)
     if kind in _EXCLUSIVE and not same:
         what = "quorum disk" if kind is TieBreakerType.QDISK else "arbiter"
         raise ValueError(
-            f"the timers of a cluster with {'a' if what[0] == 'q' else 'an'} {what} cannot change while it runs, because they decide which side may go on. "
+            f"the timers of a cluster with {'a' if what[0] == 'q' else 'an'} {what} cannot change while it runs, "
+            f"because they decide which side may go on. "
             "Stop all nodes, change the file on each, and start them: crm cluster stop --all"
         )
 
@@ -56,7 +58,9 @@ def changed_sections(present: MessagingConfig, wanted: MessagingConfig) -> list[
 
 
 def between(present: MessagingConfig, wanted: MessagingConfig) -> MessagingConfig:
-    """Return the settings for the time in which some nodes still have the present configuration and others the new one."""
+    """Return the settings for the time in which some nodes still have the present configuration and others the
+    new one.
+    """
     return replace(present, timers=transitional(present.timers, wanted.timers))
 
 
@@ -79,7 +83,10 @@ def _times(timers: Timers) -> Timers:
 
 
 def _others(config: MessagingConfig) -> MessagingConfig:
-    """Return the configuration without the settings that may change. Some times of the quorum follow from the timers."""
+    """Return the configuration without the settings that may change.
+
+    Some times of the quorum follow from the timers.
+    """
     nodes = tuple(NodeConfig(node.node_id, node.name, node.votes, ()) for node in config.nodes)
     tie_breaker = replace(config.quorum.tie_breaker, interval_ms=0, timeout_ms=0, tko=0)
     quorum: QuorumConfig = replace(config.quorum, tie_breaker=tie_breaker, last_man_standing_window_ms=0)

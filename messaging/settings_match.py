@@ -74,6 +74,7 @@ class SettingsMatch:
             if peer in members and now_ms - since_ms >= SETTLED_MS:
                 found.setdefault(tuple(self._differing(peer)), []).append(names.get(peer, str(peer)))
         return [
-            f"this node has another {' and '.join(sections)} in vigil.toml than {', '.join(who)}; {_REMEDY[sections[0]]}"
+            f"this node has another {' and '.join(sections)} in vigil.toml than {', '.join(who)}; "
+            f"{_REMEDY[sections[0]]}"
             for sections, who in found.items()
         ]

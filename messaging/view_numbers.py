@@ -17,7 +17,8 @@ SEQUENCE_RESERVE = 1000
 class ViewNumbers:
     """The view numbers of one node.
 
-    `promised` is the highest ballot that this node has proposed or accepted. `ceiling` is the end of the reserved range.
+    `promised` is the highest ballot that this node has proposed or accepted. `ceiling` is the end of the reserved
+    range.
     """
 
     def __init__(self, me: Member, durable: Durable) -> None:

@@ -129,7 +129,8 @@ class Device:
         if left_ms < SHORTEST_MS:
             self.close()
             raise SetupError(
-                f"watchdog {self.path} acts {seconds[0]} s before its timeout of {self.timeout_ms // 1000} s is over (pretimeout), and that cannot be switched off: "
+                f"watchdog {self.path} acts {seconds[0]} s before its timeout of {self.timeout_ms // 1000} s is over "
+                f"(pretimeout), and that cannot be switched off: "
                 f"load its driver without a pretimeout, or set timeout_ms to at least {1000 * seconds[0] + SHORTEST_MS}"
             )
         self.timeout_ms = left_ms

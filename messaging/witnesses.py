@@ -47,7 +47,10 @@ class Route:
 
 
 def read_routes(text: str) -> list[Route]:
-    """Return the routes from the text of `/proc/net/route`. Its hexadecimal addresses have this machine's byte order."""
+    """Return the routes from the text of `/proc/net/route`.
+
+    Its hexadecimal addresses have this machine's byte order.
+    """
     routes = []
     for line in text.splitlines()[1:]:
         fields = line.split()

@@ -1,6 +1,7 @@
 """Settings for all tests, and the checks whether the machine has what a test needs.
 
-On a developer's machine a test is skipped if namespaces, nginx or the scheduler cases beside the checkout are missing. Where VIGIL_TEST_REQUIRE_ALL is set (`.ci/run`), a skipped test is a failure: nothing goes untested unnoticed.
+On a developer's machine a test is skipped if namespaces, nginx or the scheduler cases beside the checkout are missing.
+Where VIGIL_TEST_REQUIRE_ALL is set (`.ci/run`), a skipped test is a failure: nothing goes untested unnoticed.
 
 Temporary folders have short names, because the path of a Unix socket has 107 bytes at most. They are left behind when a
 test failed.
@@ -48,7 +49,8 @@ _SHORT = pytest.StashKey[str]()
 @pytest.hookimpl(tryfirst=True)
 def pytest_configure(config: pytest.Config) -> None:
     """Choose a short temporary folder before pytest chooses its own. Workers get folders below it."""
-    # Some machines forbid Python to keep what it has compiled. Then each of some thousand processes compiles the product again.
+    # Some machines forbid Python to keep what it has compiled. Then each of some thousand processes compiles the
+    # product again.
     sys.dont_write_bytecode = False
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     # Servers do not set this variable. On a node that has it, callers without it cannot use the warm process.
@@ -56,7 +58,8 @@ def pytest_configure(config: pytest.Config) -> None:
     # A shell's background job ignores SIGINT. The programs under test would inherit that.
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         signal.signal(signal.SIGINT, signal.default_int_handler)
-    # The policy worker is forked. Python 3.12 warns about a fork in a process with threads, such as a worker of pytest-xdist.
+    # The policy worker is forked. Python 3.12 warns about a fork in a process with threads, such as a worker of
+    # pytest-xdist.
     config.addinivalue_line("filterwarnings", "ignore:This process .* is multi-threaded:DeprecationWarning")
     if config.option.basetemp is None and not hasattr(config, "workerinput"):
         config.option.basetemp = config.stash[_SHORT] = tempfile.mkdtemp(prefix="pytest-", dir="/tmp")

@@ -145,7 +145,10 @@ def let_through(service: Service) -> str:
 
 
 def choose(wanted: str) -> Backend:
-    """Return the backend `ipvs` or `nft`. With `auto`, it is IPVS if the kernel and ipvsadm support it, else nftables."""
+    """Return the backend `ipvs` or `nft`.
+
+    With `auto`, it is IPVS if the kernel and ipvsadm support it, else nftables.
+    """
     if wanted == "nft" or (wanted == "auto" and not _has_ipvs()):
         return Nft()
     return Ipvs()

@@ -16,11 +16,11 @@
         def monitor(self) -> State:
             return Daemon(self).state()
 
-Theory of operation. An agent is a class. Its parameters are typed attributes, from which the meta-data and the checks are
-generated. `agents.sdk.run` runs one action of the class according to the OCF standard (`agents.sdk.contract`). A running
-service is not started twice. A start ends when the service answers, and a stop when it has ended. A wrong parameter and
-a missing program have their own exit codes, and every failure has a reason. The package uses only a small part of the
-standard library, because an agent starts hundreds of times an hour.
+Theory of operation. An agent is a class. Its parameters are typed attributes, from which the meta-data and the checks
+are generated. `agents.sdk.run` runs one action of the class according to the OCF standard (`agents.sdk.contract`). A
+running service is not started twice. A start ends when the service answers, and a stop when it has ended. A wrong
+parameter and a missing program have their own exit codes, and every failure has a reason. The package uses only a small
+part of the standard library, because an agent starts hundreds of times an hour.
 """
 
 from agents.sdk.agent import Agent

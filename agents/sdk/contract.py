@@ -2,8 +2,10 @@
 
 Theory of operation. `perform` runs one action and returns the exit code:
 
-    start     success if the service already runs; else the author's `start`, and success when `monitor` finds it running
-    stop      success if it is already stopped, and also if parameters are wrong: nothing can have been started with them
+    start     success if the service already runs; else the author's `start`, and success when `monitor` finds
+              it running
+    stop      success if it is already stopped, and also if parameters are wrong: nothing can have been started
+              with them
     promote   and `demote`: the same with the role
     monitor   the state from the author's method; if a program is missing, nothing runs
 

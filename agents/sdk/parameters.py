@@ -1,5 +1,5 @@
-"""Defines typed parameters: attributes of an agent's class that are read from the environment, checked, and described in
-the meta-data.
+"""Defines typed parameters: attributes of an agent's class that are read from the environment, checked, and described
+in the meta-data.
 
 The type is the attribute's annotation: `str`, `int`, `float`, `bool`, `Path` or `Seconds` (a time such as "500ms", "30"
 or "2min"). A parameter without a default is required. `str | None` with `default=None` is optional.
@@ -47,7 +47,10 @@ _TYPES: Final[Mapping[str, tuple[str, Callable[[str], Any], str]]] = {
 
 
 class Parameter:
-    """Python descriptor that reads one parameter of an agent from the environment. The function `parameter` creates it."""
+    """Python descriptor that reads one parameter of an agent from the environment.
+
+    The function `parameter` creates it.
+    """
 
     def __init__(self, text: str, default: Any, **traits: Any) -> None:
         self.text = text

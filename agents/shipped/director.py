@@ -25,8 +25,9 @@ PROGRAM = "import sys; sys.path.insert(0, {!r}); from agents.shipped.director im
 class Director(Agent):
     """Spreads the connections to a virtual address over real servers that work.
 
-    It works like keepalived's virtual_server and ldirectord: each server is checked, a failed one gets no new connections until it answers again, and a sorry server answers when none is left. The virtual
-    address itself is another resource (IPaddr), in a group with this one. With method=dr the servers need ocf:vigil:RealServer.
+    It works like keepalived's virtual_server and ldirectord: each server is checked, a failed one gets no new
+    connections until it answers again, and a sorry server answers when none is left. The virtual address itself is
+    another resource (IPaddr), in a group with this one. With method=dr the servers need ocf:vigil:RealServer.
 
     It uses IPVS where the kernel has it, and nftables otherwise.
     """
@@ -37,7 +38,8 @@ class Director(Agent):
         unique=True,
     )
     real_servers: str = parameter(
-        "The real servers, separated by blanks: address, :port where it differs, =weight where it is not 1. 10.0.0.11 10.0.0.12:8080=3"
+        "The real servers, separated by blanks: address, :port where it differs, =weight where it is not 1. "
+        "10.0.0.11 10.0.0.12:8080=3"
     )
     protocol: str = parameter("tcp, udp or sctp", default="tcp", choices=PROTOCOLS)
     scheduler: str = parameter(
@@ -80,7 +82,9 @@ class Director(Agent):
     check_retry_delay: Seconds = parameter("Time between a failed check and the next", default=Seconds(1))
     check_rise: int = parameter("Checks that must go well before a server is in again", default=1, least=1)
     checks: str = parameter(
-        'Checks of single servers, separated by semicolons: "10.0.0.11 check=http check_path=/a; 10.0.0.12:8080 check=ping". Settings that an entry leaves out have their defaults. All entries of a server must succeed',
+        'Checks of single servers, separated by semicolons: "10.0.0.11 check=http check_path=/a; '
+        '10.0.0.12:8080 check=ping". Settings that an entry leaves out have their defaults. '
+        "All entries of a server must succeed",
         default="",
     )
     notify: str = parameter(
@@ -112,7 +116,8 @@ class Director(Agent):
         other = next((real for real in (*reals, *sorry) if real.port != port), None)
         if self.method != Forward.NAT and other is not None:
             raise Misconfigured(
-                f"{other.name}: with method={self.method} packets keep their port {port}; use method=nat, or check_port if only the check is there"
+                f"{other.name}: with method={self.method} packets keep their port {port}; use method=nat, "
+                f"or check_port if only the check is there"
             )
         service = Service(
             name=self.instance,

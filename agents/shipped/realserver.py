@@ -27,7 +27,8 @@ KERNEL: Final = Path("/proc/sys/net/ipv4/conf/all")
 class RealServer(Agent):
     """Lets this machine serve a virtual address that a director sends to it (direct routing, tunnels).
 
-    It puts the address on the loopback interface and keeps the machine from answering ARP for it. Run it as a clone on all real servers.
+    It puts the address on the loopback interface and keeps the machine from answering ARP for it. Run it as a clone on
+    all real servers.
     """
 
     programs = ("ip",)

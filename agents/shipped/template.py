@@ -21,8 +21,9 @@ class Template(Agent):
         server {{ node.name }} {{ node.address }}:80 check
         {% endfor %}
 
-    A template has `running(RESOURCE)` and `promoted(RESOURCE)`, which give nodes; `nodes`, all of them; and `node`, the name of this one. A node has `name`, `address`,
-    `online`, `standby`, `maintenance` and `attributes`. The file is renewed at each monitor.
+    A template has `running(RESOURCE)` and `promoted(RESOURCE)`, which give nodes; `nodes`, all of them; and `node`, the
+    name of this one. A node has `name`, `address`, `online`, `standby`, `maintenance` and `attributes`. The file is
+    renewed at each monitor.
     """
 
     interval = 5

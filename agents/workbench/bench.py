@@ -103,7 +103,9 @@ class Bench:
         kill_after_s: float = 0.0,
         level: str = "",
     ) -> OperationResult:
-        """Run one action. `kill_after_s`: kill its processes after this time, as the kernel does without free memory."""
+        """Run one action. `kill_after_s`: kill its processes after this time, as the kernel does without
+        free memory.
+        """
         environment = {"VIGIL_WORKBENCH": str(self.folder)}
         timeout_ms = timeout_ms or self.timeouts_ms.get(action, USUAL_TIMEOUT_MS)
         if level:

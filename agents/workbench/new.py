@@ -90,7 +90,7 @@ demote() {
 _PYTHON: Final = {
     "BEFORE_START": """        # It starts as a follower, because another instance may have been promoted since it ended.
         self.file("promoted").unlink(missing_ok=True)
-""",
+""",  # noqa: E501
     "SCORE": "        self.promotion_score(10)  # higher where the data are newer\n",
     "MONITOR": """        if Daemon(self).pid is None:
             return State.STOPPED

@@ -51,7 +51,10 @@ CUTS: Final = (0.2, 0.6)
 FLOOD: Final = 20_000
 """Number of characters above which the output of one run is too long."""
 
-MEND_HANG: Final = "let it return as soon as the service answers; start a daemon in the background, with its output closed (>/dev/null 2>&1 </dev/null &). If it only needs longer, advise a longer timeout in the meta-data"
+MEND_HANG: Final = (
+    "let it return as soon as the service answers; start a daemon in the background, with its output closed "
+    "(>/dev/null 2>&1 </dev/null &). If it only needs longer, advise a longer timeout in the meta-data"
+)
 
 
 @dataclass
@@ -102,7 +105,10 @@ class Trial:
             yield await self._expect(f"step-{number}", f"{number}. {action} answers {code}", action, (code,), "")
 
     async def _description(self) -> AsyncIterator[Finding]:
-        """Test `meta-data` without parameters, as the cluster runs it. Then test an unknown action and `validate-all`."""
+        """Test `meta-data` without parameters, as the cluster runs it.
+
+        Then test an unknown action and `validate-all`.
+        """
         bare = self.bench.with_parameters({})
         began = time.monotonic()
         result = await bare.run("meta-data", timeout_ms=10_000)
@@ -152,7 +158,8 @@ class Trial:
             return
         found = await self._expect(
             *("monitor-stopped", "monitor of a stopped service answers 7", "monitor", STOPPED),
-            "return $OCF_NOT_RUNNING (7) when nothing runs. 1 means a failure: the cluster would stop it everywhere first, on every boot",
+            "return $OCF_NOT_RUNNING (7) when nothing runs. 1 means a failure: "
+            "the cluster would stop it everywhere first, on every boot",
         )
         if found.verdict is Verdict.BROKEN and not self._hangs and not found.seen.startswith("0 "):
             self._says_stopped = (*STOPPED, int(found.seen.split()[0]))
@@ -367,7 +374,7 @@ class Trial:
                 return Finding(rule, title, Verdict.BROKEN, did, wanted, seen, mend, time.monotonic() - began)
         return Finding(rule, title, Verdict.HOLDS, ", ".join(done), took_s=time.monotonic() - began)
 
-    # --- wrong parameters -----------------------------------------------------------------------------------------------
+    # --- wrong parameters ---------------------------------------------------------------------------------------------
 
     async def _parameters(self) -> AsyncIterator[Finding]:
         assert self.metadata is not None

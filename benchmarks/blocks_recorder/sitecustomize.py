@@ -1,7 +1,9 @@
-"""Records every callback that holds the event loop of a crm daemon for long. `benchmarks/blocks.py` puts this folder on PYTHONPATH.
+"""Records every callback that holds the event loop of a crm daemon for long. `benchmarks/blocks.py` puts this folder on
+PYTHONPATH.
 
-Python imports `sitecustomize` at its start. In a crm daemon each callback of asyncio is timed; one that takes longer than `LEAST_MS` becomes a line of
-JSON in the folder VIGIL_BLOCKS, with the stacks that a second thread has sampled meanwhile.
+Python imports `sitecustomize` at its start. In a crm daemon each callback of asyncio is timed; one that takes longer
+than `LEAST_MS` becomes a line of JSON in the folder VIGIL_BLOCKS, with the stacks that a second thread has sampled
+meanwhile.
 """
 
 from __future__ import annotations

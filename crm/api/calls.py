@@ -31,9 +31,10 @@ _IMPOSSIBLE = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]
 class Peer:
     """The user at the other end of a connection.
 
-    For a process of this machine, the kernel reports `pid`, `uid` and `gid`. `groups` are those of the process and those
-    of its user. The gateway and the web console ask for other people. Then `user` is the name in the certificate or the
-    login, `certificate` or `session` is its number, and `groups` are those of a user with this name on this machine.
+    For a process of this machine, the kernel reports `pid`, `uid` and `gid`. `groups` are those of the process and
+    those of its user. The gateway and the web console ask for other people. Then `user` is the name in the certificate
+    or the login, `certificate` or `session` is its number, and `groups` are those of a user with this name on this
+    machine.
     """
 
     pid: int

@@ -14,7 +14,8 @@ command was called from (`RUN_DIR/commands/crm_mon`), or else in /run/vigil. Eve
 
 from __future__ import annotations
 
-import _socket as socket  # the C module: its Python wrapper (enums, selectors) costs 8 ms and adds nothing that is used here
+# The C module: its Python wrapper (enums, selectors) costs 8 ms and adds nothing that is used here.
+import _socket as socket
 import os
 import sys
 import time
@@ -102,7 +103,10 @@ class Client:
         return self._exchange(method, params)
 
     def _remark(self, method: str, reason: str) -> None:
-        """Record the reason for a change. An older daemon does not support this, and the change is made without a reason."""
+        """Record the reason for a change.
+
+        An older daemon does not support this, and the change is made without a reason.
+        """
         try:
             self._exchange("events.remark", {"about": method, "text": reason})
         except ApiError as error:

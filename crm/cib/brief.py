@@ -19,7 +19,8 @@ _TELLING: Final = etree.XPath(
     "lrm_resource[lrm_rsc_op[not(@rc-code = '7' and @operation = 'monitor' and @interval = '0')]]"
 )
 _MAKES_NODES: Final = etree.XPath(
-    "self::template or self::bundle or descendant-or-self::primitive[(@class = 'ocf' and @provider = 'pacemaker' and @type = 'remote')"
+    "self::template or self::bundle or descendant-or-self::primitive[(@class = 'ocf' and @provider = 'pacemaker' "
+    "and @type = 'remote')"
     " or meta_attributes/nvpair[@name = 'remote-node']]"
 )
 """Selects resources that create remote nodes, guests or bundle nodes, and templates, which other resources need."""

@@ -1,6 +1,8 @@
 """The certificates that the cluster accepts. They are options in a set of their own in `crm_config`.
 
-    <cluster_property_set id="certificates"><nvpair name="certificate-3f0c..." value="alice 2027-12-21" .../></cluster_property_set>
+    <cluster_property_set id="certificates">
+      <nvpair name="certificate-3f0c..." value="alice 2027-12-21" .../>
+    </cluster_property_set>
 
 Theory of operation. A member can sign a certificate with the cluster's key, but cannot take it back from its user. So a
 certificate is accepted only while it is listed here. The entry has its number (the beginning of its SHA-256), its user

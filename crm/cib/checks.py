@@ -73,7 +73,10 @@ def _agent(element: etree._Element, findings: Findings) -> None:
     if standard not in (None, "ocf") and provider is not None:
         findings.error("conflicting-attributes", element, f"agents of class {standard} have no provider", "provider")
     if is_remote(element) and _is_member(element, element.get("id", "")):
-        text = f"{element.get('id')} is a member of the cluster; expected the name of the remote node, which is another machine"
+        text = (
+            f"{element.get('id')} is a member of the cluster; expected the name of the remote node, "
+            f"which is another machine"
+        )
         findings.error("wrong-value", element, text, "id")
     if standard in ("nagios", "upstart"):
         findings.warning(
@@ -190,7 +193,10 @@ def _operations(element: etree._Element, findings: Findings) -> None:
         key = (op.get("name", ""), _plain_interval(op.get("interval", "0")))
         first = seen.setdefault(key, op)
         if first is not op:
-            text = f"{key[0]} with interval {op.get('interval')} exists already ({first.get('id')}); expected another interval"
+            text = (
+                f"{key[0]} with interval {op.get('interval')} exists already ({first.get('id')}); "
+                f"expected another interval"
+            )
             findings.warning("repeated-operation", op, text, "interval")
 
 
@@ -321,7 +327,10 @@ def _permission(element: etree._Element, findings: Findings) -> None:
         return
     bare = _UNQUOTED.search(expression)
     if bare is not None:
-        text = f"xpath: expected a text in quotes, '{bare[1]}', in {expression}: without them it is the name of an element, and nothing is selected"
+        text = (
+            f"xpath: expected a text in quotes, '{bare[1]}', in {expression}: "
+            f"without them it is the name of an element, and nothing is selected"
+        )
         findings.error("wrong-value", element, text, "xpath")
 
 

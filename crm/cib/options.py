@@ -4,8 +4,9 @@ There is one table for each. The verification, the shell's completion and help, 
 `aliases` are older names of an option, which are still accepted.
 
 To add an option, add a line to its table, and read the value where it has its effect. For meta-attributes of resources
-this is `crm.policy.resources.meta.interpret`, which sets a field of `crm.policy.model.Resource`. For cluster properties it
-is `crm.policy.options`. Then run `pytest tests/unit/shell/test_options_reference.py`, which names everything that is still missing.
+this is `crm.policy.resources.meta.interpret`, which sets a field of `crm.policy.model.Resource`. For cluster properties
+it is `crm.policy.options`. Then run `pytest tests/unit/shell/test_options_reference.py`, which names everything that is
+still missing.
 """
 
 from __future__ import annotations
@@ -55,7 +56,9 @@ CLUSTER_PROPERTIES: Final = _table(
         "no-quorum-policy",
         _POLICIES,
         "stop",
-        "What a partition without quorum does: `stop`: it stops all resources; `freeze`: running resources continue, no resource is started and no node is fenced; `ignore`: it goes on as if it had quorum; `demote`: it demotes promoted resources and stops all others; `fence` (`suicide`): its nodes are fenced.",
+        "What a partition without quorum does: `stop`: it stops all resources; `freeze`: running resources continue, "
+        "no resource is started and no node is fenced; `ignore`: it goes on as if it had quorum; `demote`: "
+        "it demotes promoted resources and stops all others; `fence` (`suicide`): its nodes are fenced.",
     ),
     Option(
         "symmetric-cluster", BOOLEAN, "true", "Whether resources may run on every node unless a constraint forbids it."
@@ -95,7 +98,8 @@ CLUSTER_PROPERTIES: Final = _table(
         "fencing-watchdog-timeout",
         SIGNED_INTERVAL,
         "0",
-        "Time after which a lost node with a watchdog counts as reset, if no device can fence it; 0: never; negative: the time that its watchdog needs. See the guide to the "
+        "Time after which a lost node with a watchdog counts as reset, if no device can fence it; 0: never; negative: "
+        "the time that its watchdog needs. See the guide to the "
         "watchdog.",
         ("stonith-watchdog-timeout",),
     ),
@@ -103,8 +107,10 @@ CLUSTER_PROPERTIES: Final = _table(
         "fencing-reaction",
         one_of("stop", "panic"),
         "stop",
-        "What a node does if it still runs after it was fenced, for example because only its storage was cut off: `stop`: it "
-        "stops its resources, leaves the cluster and stays away; `panic`: its watchdog resets it; without one it stops.",
+        "What a node does if it still runs after it was fenced, for example because only its storage was cut off: "
+        "`stop`: it "
+        "stops its resources, leaves the cluster and stays away; `panic`: its watchdog resets it; "
+        "without one it stops.",
         ("fence-reaction",),
     ),
     Option("have-watchdog", BOOLEAN, "false", "Whether the nodes have a watchdog; set by the cluster."),
@@ -133,7 +139,8 @@ CLUSTER_PROPERTIES: Final = _table(
         "node-action-limit",
         NUMBER,
         "0",
-        "Actions that a node is given at once; 0: twice its number of cores, at least 4, and four times as many probes.",
+        "Actions that a node is given at once; 0: twice its number of cores, at least 4, "
+        "and four times as many probes.",
     ),
     Option("batch-limit", NUMBER, "0", "Actions that the cluster may run at once; 0: chosen from the load."),
     Option("migration-limit", NUMBER, "-1", "Live migrations that a node may take part in at once; -1: no limit."),
@@ -182,7 +189,8 @@ CLUSTER_PROPERTIES: Final = _table(
         "cluster-recheck-interval",
         INTERVAL,
         "15min",
-        "Time without an event after which the cluster decides again; 0: never. Changes that are due at a known time do not wait for this.",
+        "Time without an event after which the cluster decides again; 0: never. "
+        "Changes that are due at a known time do not wait for this.",
     ),
     Option(
         "election-timeout",
@@ -218,7 +226,8 @@ CLUSTER_PROPERTIES: Final = _table(
         "cut-off-grace",
         INTERVAL,
         "deadtime + 1s",
-        "Without fencing: how long the recovery waits after the loss of a node, so that the node can stop its resources.",
+        "Without fencing: how long the recovery waits after the loss of a node, "
+        "so that the node can stop its resources.",
     ),
     Option(
         "fencing-budget",
@@ -275,7 +284,8 @@ RESOURCE_META: Final = _table(
         one_of("together", "each", ignore_case=True),
         "together",
         "`together`: the failures are forgotten when the last one is older than `failure-timeout`, as in Pacemaker; "
-        "`each`: each failure is forgotten by itself. So `migration-threshold=3 failure-timeout=1h` means three failures "
+        "`each`: each failure is forgotten by itself. "
+        "So `migration-threshold=3 failure-timeout=1h` means three failures "
         "within an hour.",
     ),
     Option(

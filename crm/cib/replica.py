@@ -11,10 +11,10 @@ member reports its own status again when it joins. `crm.cib.own_requests` decide
 sends one message to each requesting member, however many changes there were. While a write is in progress, the next
 batch collects.
 
-*Views*: when a view is installed, the copies may differ. The controllers agree on one (`crm.controller.join_rules`), and call
-`synchronised()` at the same place in the total order on all members. Until then, delivered changes wait; afterwards
-they are applied to the agreed document. If the view changes before that, all members drop the waiting changes, and each
-one sends its own again.
+*Views*: when a view is installed, the copies may differ. The controllers agree on one (`crm.controller.join_rules`),
+and call `synchronised()` at the same place in the total order on all members. Until then, delivered changes wait;
+afterwards they are applied to the agreed document. If the view changes before that, all members drop the waiting
+changes, and each one sends its own again.
 
 *A disk that cannot be written* (read-only, or full beyond what `crm.cib.store` can do) stops no service. The member
 stays, and reports this to all others (`Unsaved`). A change then takes effect, but its client does not get "ok": the

@@ -25,7 +25,10 @@ class Send:
 
 @dataclass(frozen=True, slots=True)
 class Persist:
-    """Write `document` (canonical, without status) to stable storage, then call `on_persisted(ticket)`. One at a time."""
+    """Write `document` (canonical, without status) to stable storage, then call `on_persisted(ticket)`.
+
+    One at a time.
+    """
 
     ticket: int
     document: bytes

@@ -110,7 +110,10 @@ class StoreError(OSError):
 
 
 class CibStore:
-    """The folder with the CIB, normally STATE_DIR/cib. Call `load` before `save`. Both raise OSError if the disk fails."""
+    """The folder with the CIB, normally STATE_DIR/cib.
+
+    Call `load` before `save`. Both raise OSError if the disk fails.
+    """
 
     def __init__(self, folder: str | Path, *, keep: int = KEEP) -> None:
         if keep < 1:

@@ -55,7 +55,10 @@ def found_in(document: etree._Element, features: str = xml.FEATURE_SET) -> Itera
     remote = [each for each, definitions in primitives(document) if any(map(is_remote, definitions)) or guest_in(each)]
     for element in (*remote, *bundles):
         what = "bundles with a resource inside need" if element.tag == "bundle" else "remote nodes need"
-        text = f"{what} feature set {REMOTE_NODES}, and the cluster has {features or 'none'}: a member runs an older version"
+        text = (
+            f"{what} feature set {REMOTE_NODES}, and the cluster has {features or 'none'}: "
+            f"a member runs an older version"
+        )
         yield ReportItem(Severity.ERROR, CODE, xml.describe(element), text, path=xml.path_of(element))
 
 

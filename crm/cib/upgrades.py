@@ -314,7 +314,9 @@ def bundles(conversion: Conversion) -> None:
 
 
 def unsupported_resources(conversion: Conversion) -> None:
-    """Remove resources whose agent class or container type is no longer supported, and everything that refers to them."""
+    """Remove resources whose agent class or container type is no longer supported, and everything that refers
+    to them.
+    """
     gone: set[str] = set()
     for resource in conversion.resources():
         unsupported = resource.get("class") in ("nagios", "upstart") or resource.find("rkt") is not None

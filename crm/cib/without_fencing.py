@@ -19,7 +19,8 @@ _FALSE: Final = ("false", "no", "off", "0", "n")
 
 def danger(tie_breaker: str) -> str:
     return (
-        f"fencing must not be disabled with the tie-breaker {tie_breaker}: both halves of the cluster may go on after a split, and "
+        f"fencing must not be disabled with the tie-breaker {tie_breaker}: "
+        f"both halves of the cluster may go on after a split, and "
         "only fencing keeps a resource from being active twice. To accept that, set accept_without_fencing = true in "
         "[quorum.tie_breaker] of vigil.toml on all nodes"
     )

@@ -50,7 +50,10 @@ def credentials(path: Path | None = None) -> Credentials:
     path = certificate_path() if path is None else path
     try:
         if not path.exists():
-            text = f"there is no certificate {path}; on a node, crm cluster certificate USER makes one: copy it there, or name another file with --certificate"
+            text = (
+                f"there is no certificate {path}; on a node, crm cluster certificate USER makes one: copy it there, "
+                f"or name another file with --certificate"
+            )
             raise ApiError(errors.PERMISSION_DENIED, text)
         found = load(path)
         identity = found.identity
@@ -63,7 +66,10 @@ def credentials(path: Path | None = None) -> Credentials:
         raise ApiError(errors.PERMISSION_DENIED, f"{path} is the certificate of a {identity.role}, not of a user")
     until = x509.load_pem_x509_certificate(found.certificate).not_valid_after_utc
     if until < datetime.datetime.now(datetime.UTC):
-        text = f"the certificate {path} ended on {until:%Y-%m-%d}; on a node, crm cluster certificate {identity.name} makes another"
+        text = (
+            f"the certificate {path} ended on {until:%Y-%m-%d}; on a node, "
+            f"crm cluster certificate {identity.name} makes another"
+        )
         raise ApiError(errors.PERMISSION_DENIED, text)
     return found
 

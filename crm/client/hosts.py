@@ -15,7 +15,8 @@ NO_ANSWER: Final = "no answer. Is the machine on, and TCP port {port} open?"
 REASONS: Final = (
     (
         "CERTIFICATE_VERIFY_FAILED",
-        "not a node of the cluster that made your certificate, or its key has been replaced since: make another certificate",
+        "not a node of the cluster that made your certificate, or its key has been replaced since: "
+        "make another certificate",
     ),
     ("SSL_ERROR_SSL", "another program listens there, not vigil-gateway. Check the port"),
     ("Connection refused", "no vigil-gateway listens there (systemctl enable --now vigil-gateway)"),

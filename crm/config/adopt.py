@@ -18,7 +18,10 @@ TABLES = ("timers", "links", "nodes")
 
 
 def adopt(text: str, given: str, where: str = "vigil.toml") -> str:
-    """Return the file's text with the timers, links and nodes of another file. Raise ConfigError if that is impossible."""
+    """Return the file's text with the timers, links and nodes of another file.
+
+    Raise ConfigError if that is impossible.
+    """
     before, wanted = loads(text, where), loads(given, f"the file of the node where the command was given, for {where}")
     if [(node.id, node.name, node.votes) for node in before.nodes] != [
         (node.id, node.name, node.votes) for node in wanted.nodes
@@ -73,5 +76,8 @@ def _compare(before: Config, wanted: Config, after: Config, where: str) -> None:
         before, timers=after.timers, links=after.links, nodes=after.nodes, quorum=after.quorum, watchdog=watchdog
     )
     if (after.timers, after.links, after.nodes) != (wanted.timers, wanted.links, wanted.nodes) or same != after:
-        text = "the timers, links or nodes are written in a way that cannot be changed table by table; change the file by hand"
+        text = (
+            "the timers, links or nodes are written in a way that cannot be changed table by table; "
+            "change the file by hand"
+        )
         raise ConfigError(where, [Problem(0, "", text)])

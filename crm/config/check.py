@@ -250,7 +250,10 @@ class Check:
             address = ip_address(link.group)
             self._check_fit(link, f"links.{number}")
             if re.search(r"[\s/:]", link.interface):
-                text = f"expected the name of an interface, such as eth0 for the address label eth0:1, got {shown(link.interface)}"
+                text = (
+                    f"expected the name of an interface, such as eth0 for the address label eth0:1, "
+                    f"got {shown(link.interface)}"
+                )
                 self.problems.add(f"links.{number}.interface", text)
             if link.mode == "serial":
                 continue
@@ -286,13 +289,15 @@ class Check:
         if len(versions) > 1:
             self.problems.add(
                 f"links.{number}",
-                "some nodes have an IPv4 address on this link and some an IPv6 one; give all of them one kind, or make two links",
+                "some nodes have an IPv4 address on this link and some an IPv6 one; give all of them one kind, "
+                "or make two links",
             )
         group = ip_address(link.group)
         if group is not None and len(versions) == 1 and group.version not in versions:
             self.problems.add(
                 f"links.{number}.group",
-                f"an IPv{group.version} group, but the nodes have IPv{versions.pop()} addresses on this link, got {shown(link.group)}",
+                f"an IPv{group.version} group, but the nodes have IPv{versions.pop()} addresses on this link, "
+                f"got {shown(link.group)}",
             )
 
     def _check_nodes(self, nodes: list[NodeSection], links: list[LinkSection] | None) -> tuple[NodeEntry, ...]:

@@ -101,7 +101,7 @@ def _refused(where: str, text: str) -> ConfigError:
     return ConfigError(where, [Problem(0, "nodes", text)])
 
 
-# --- the three changes ----------------------------------------------------------------------------------------------------
+# --- the three changes ------------------------------------------------------------------------------------------------
 
 
 def _added(text: str, change: Add, where: str) -> str:
@@ -179,7 +179,7 @@ def _block(lines: list[str], text: str, chosen: Chosen, where: str) -> tuple[int
     raise _refused(where, "the nodes are not written as [[nodes]] tables; change the file by hand")
 
 
-# --- what follows from the nodes --------------------------------------------------------------------------------------------
+# --- what follows from the nodes --------------------------------------------------------------------------------------
 
 
 def _following(changed: str, original: str) -> str:

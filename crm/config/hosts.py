@@ -84,7 +84,8 @@ def only_here(config: Config) -> list[str]:
         return []
     names = [end.host for end in config.node.endpoints if end.host != ABSENT and ip_address(end.host) is None]
     return [
-        f"{name} is {found[0]} on this machine, and no other node reaches it there: correct the line in /etc/hosts, or write the address itself"
+        f"{name} is {found[0]} on this machine, and no other node reaches it there: correct the line in /etc/hosts, "
+        f"or write the address itself"
         for name, found in ask(names).items()
         if found and found[0].is_loopback and name != "localhost"
     ]

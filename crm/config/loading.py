@@ -117,7 +117,10 @@ def _as_written(tie_breaker: TieBreaker) -> dict[str, Any]:
 
 
 def for_node(config: Config, name: str) -> Config:
-    """Return the same configuration for another node of the cluster. Raise KeyError if there is no node of that name."""
+    """Return the same configuration for another node of the cluster.
+
+    Raise KeyError if there is no node of that name.
+    """
     for node in config.nodes:
         if node.name == name:
             return replace(config, this_node=node.id)

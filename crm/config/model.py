@@ -246,7 +246,10 @@ class Config:
         return document
 
     def to_resolved_json(self, source: Path | None = None, hosts: Mapping[str, str] | None = None) -> str:
-        """Return the text of RUN_DIR/resolved.json. `source`: absolute path of the original file. `hosts`: addresses of host names."""
+        """Return the text of RUN_DIR/resolved.json.
+
+        `source`: absolute path of the original file. `hosts`: addresses of host names.
+        """
         document = self.to_document()
         if hosts:
             document["hosts"] = dict(hosts)

@@ -50,7 +50,8 @@ class Problems:
 
 
 def quotes_hint(expected: str, value: Any) -> str:
-    """Return how to write a value that only has quotes or brackets too many or too few. Return "" if it has another fault.
+    """Return how to write a value that only has quotes or brackets too many or too few. Return "" if it has another
+    fault.
 
     `expected` is the kind of fault that pydantic names: `int_type`, `bool_type`, `string_type` or `list_type`.
     """

@@ -36,7 +36,8 @@ def resolve_quorum(
     if timers is not None and window_ms < timers.deadtime_ms:
         problems.add(
             "quorum.last_man_standing_window_ms",
-            f"expected at least deadtime_ms ({timers.deadtime_ms}), so that several nodes that die together are lost together, "
+            f"expected at least deadtime_ms ({timers.deadtime_ms}), "
+            f"so that several nodes that die together are lost together, "
             f"got {window_ms}",
         )
     _check_changing_votes(quorum, problems)
@@ -60,7 +61,9 @@ def resolve_quorum(
 
 
 def automatic_two_node(quorum: QuorumSection, nodes: list[NodeSection]) -> bool:
-    """Return the default for `two_node`: True for two nodes with one vote each, without another rule for even splits."""
+    """Return the default for `two_node`: True for two nodes with one vote each, without another rule for
+    even splits.
+    """
     return _is_pair(nodes) and _nothing_decides(quorum)
 
 
@@ -110,7 +113,8 @@ def _check_changing_votes(quorum: QuorumSection, problems: Problems) -> None:
         if quorum.tie_breaker.type != "none":
             problems.add(
                 f"quorum.{name}",
-                f'{name} and a tie-breaker of type "{quorum.tie_breaker.type}" exclude each other: the nodes that were counted out '
+                f'{name} and a tie-breaker of type "{quorum.tie_breaker.type}" exclude each other: '
+                f"the nodes that were counted out "
                 "could get its evidence later; auto_tie_breaker goes with it",
             )
         if quorum.policy == "ignore":
@@ -140,7 +144,8 @@ def _resolve_auto_tie_breaker(
     if quorum.tie_breaker.type != "none":
         problems.add(
             "quorum.auto_tie_breaker",
-            f'auto_tie_breaker and a tie-breaker of type "{quorum.tie_breaker.type}" are two answers to one question; remove one',
+            f'auto_tie_breaker and a tie-breaker of type "{quorum.tie_breaker.type}" are two answers to one question; '
+            f"remove one",
         )
     if chosen in (None, "lowest", "highest"):
         return chosen or "lowest", ()

@@ -1,7 +1,7 @@
 """Says what is wrong with a file that is not TOML, and how to write it instead.
 
-People paste lines from web pages and mails, and write files by the rules of other formats. The messages of tomllib speak of
-its own grammar, so `_HINTS` adds what the line should look like.
+People paste lines from web pages and mails, and write files by the rules of other formats. The messages of tomllib
+speak of its own grammar, so `_HINTS` adds what the line should look like.
 """
 
 from __future__ import annotations

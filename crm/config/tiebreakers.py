@@ -69,7 +69,7 @@ def _check_kind(given: TieBreakerSection, problems: Problems) -> None:
             problems.add(f"{KEY}.{name}", f"{name} is for {who}; set type = {types} or remove it")
 
 
-# --- ping ---------------------------------------------------------------------------------------------------------------
+# --- ping -------------------------------------------------------------------------------------------------------------
 
 
 def _resolve_ping(
@@ -107,7 +107,7 @@ def _check_targets(key: str, targets: list[str], nodes: list[NodeSection], probl
             problems.add(key, f"{endpoint.host} is a node of this cluster, so its owner always wins")
 
 
-# --- quorum disk and arbiter --------------------------------------------------------------------------------------------
+# --- quorum disk and arbiter ------------------------------------------------------------------------------------------
 
 
 def _resolve_quorum_disk(given: TieBreakerSection, timers: Timers | None, problems: Problems) -> TieBreaker:

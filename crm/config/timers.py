@@ -36,7 +36,8 @@ def resolve_timers(timers: TimersSection, problems: Problems) -> Timers:
     if failover and dead > deadtime_for(failover):
         problems.add(
             "timers.deadtime_ms",
-            f"expected at most {deadtime_for(failover)}, which is what failover_ms = {failover} leaves for it, got {dead}; give one "
+            f"expected at most {deadtime_for(failover)}, which is what failover_ms = {failover} leaves for it, "
+            f"got {dead}; give one "
             "of the two only",
         )
     if resolved.keepalive_ms >= resolved.warntime_ms:

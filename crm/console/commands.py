@@ -125,7 +125,10 @@ def _capacity(target: Target, node: str, name: str, value: str) -> None:
 
 
 def _configured(target: Target, path: str, value: str) -> None:
-    """Set a value by its path, such as `web.stop.timeout`. Raise ApiError if this removes a safeguard that is in use."""
+    """Set a value by its path, such as `web.stop.timeout`.
+
+    Raise ApiError if this removes a safeguard that is in use.
+    """
     from crm.console.drafts import put
     from crm.editing.configuration import Configuration
     from crm.editing.single_values import set_value
@@ -187,7 +190,11 @@ FORMS: Final = (
         _clear_state,
         danger=True,
         typed=True,
-        caution="Only if {0} has no power, or if you have switched it off by hand. Go there, or look at its remote console: a machine that does not answer a ping may still run. If it still runs, two nodes write the same data, and damage it.",
+        caution=(
+            "Only if {0} has no power, or if you have switched it off by hand. Go there, or look at its remote "
+            "console: a machine that does not answer a ping may still run. If it still runs, "
+            "two nodes write the same data, and damage it."
+        ),
     ),
     Form("node status-attr NODE delete NAME", "Delete {1} of {0}", nodes.unset_until_restart),
     Form("node utilization NODE set NAME VALUE", "Set the capacity of {0}: {1}", _capacity),
@@ -202,7 +209,10 @@ FORMS: Final = (
         "Let services run without the missing nodes",
         quorum.unblock,
         danger=True,
-        caution="Only if the missing nodes are off: look at the machines. If they still run, two nodes write the same data, and damage it.",
+        caution=(
+            "Only if the missing nodes are off: look at the machines. If they still run, "
+            "two nodes write the same data, and damage it."
+        ),
     ),
     Form(
         "site ticket grant TICKET",
@@ -210,7 +220,8 @@ FORMS: Final = (
         tickets.grant,
         danger=True,
         caution=(
-            "Only if no other site has this ticket. If two sites have it, each changes its own copy of the data, and the "
+            "Only if no other site has this ticket. If two sites have it, each changes its own copy of the data, "
+            "and the "
             "changes of one site are lost. The cluster cannot see the other sites. So type on a node of each one: "
             "`crm site ticket show {0}`. None may say that the ticket is granted."
         ),

@@ -26,7 +26,7 @@ from crm.editing.grammar.secrets import HIDDEN
 from crm.verbs.secrets import MARK
 
 NONCE_BYTES: Final = 12
-_NAME: Final = r"[\w.-]{0,64}(?:passw|passphrase|passkey|secret|token|credential|private_?key|community)[\w.-]{0,64}(?<!_script)(?<!_file)(?<!_path)"
+_NAME: Final = r"[\w.-]{0,64}(?:passw|passphrase|passkey|secret|token|credential|private_?key|community)[\w.-]{0,64}(?<!_script)(?<!_file)(?<!_path)"  # noqa: E501
 _VALUE: Final = r""""(?:[^"\\]|\\.)*"|'[^']*'|[^\s"'][^\s]*"""
 _MARK: Final = re.compile(re.escape(HIDDEN) + r"\d+")
 

@@ -27,8 +27,8 @@ QUICK_S: Final = 1.0
 class Job:
     """An action that was started from a page.
 
-    `problem`: why it was refused or failed. `ended_ms`: 0 while it is running. `warnings`: what the daemon said about the
-    accepted changes.
+    `problem`: why it was refused or failed. `ended_ms`: 0 while it is running. `warnings`: what the daemon said about
+    the accepted changes.
     """
 
     id: str

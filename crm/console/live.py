@@ -90,7 +90,8 @@ async def take(client: AsyncClient, user: str, known: Snapshot | None = None, na
     def understand() -> Snapshot:
         cib = xml.parse(text)
         status = read(cib, overview, int(time.time()))
-        # The policy engine's model of the cluster refers to itself. Without this, several of them would wait to be collected.
+        # The policy engine's model of the cluster refers to itself. Without this, several of them would wait to be
+        # collected.
         gc.collect()
         if names and known is not None:
             return replace(known, status=merged(known.status, status))

@@ -149,7 +149,8 @@ class Configuration:
         for statement in sorted(statements, key=lambda item: item.section != "resources"):
             before = old.get(_key(statement.element, statement.section))
             problems.extend(
-                f"{statement.identity}: {name} is given as {secrets.HIDDEN} but there is no old value; expected the value itself"
+                f"{statement.identity}: {name} is given as {secrets.HIDDEN} but there is no old value; "
+                f"expected the value itself"
                 for name in secrets.restore(statement.element, before)
             )
             if mode is not Mode.CREATE and before is not None and _unchanged(statement, before):

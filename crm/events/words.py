@@ -194,7 +194,10 @@ def _fenced(record: Record) -> str:
 
 def _fencing_given_up(record: Record) -> str:
     again_ms = record.get("again_ms")
-    tries = f"fencing {record['target']} has failed {record['attempts']} times, next attempt in {int(again_ms or 0) // 1000} s"
+    tries = (
+        f"fencing {record['target']} has failed {record['attempts']} times, "
+        f"next attempt in {int(again_ms or 0) // 1000} s"
+    )
     gave_up = f"gave up fencing {record['target']} after {record['attempts']} attempts"
     return (tries if again_ms else gave_up) + _tail(record["reason"])
 

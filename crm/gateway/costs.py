@@ -1,8 +1,8 @@
 """Find out what a change would cost, for clients that want to know this before they make it (`careful`).
 
-Theory of operation. The change is tried on a copy of the CIB. It is refused where `crm` needs `--force` in a script, and
-the answer has the warnings that `crm` prints. Only careful clients cause this work, because the policy engine needs much
-time and memory in a large cluster.
+Theory of operation. The change is tried on a copy of the CIB. It is refused where `crm` needs `--force` in a script,
+and the answer has the warnings that `crm` prints. Only careful clients cause this work, because the policy engine needs
+much time and memory in a large cluster.
 """
 
 from __future__ import annotations

@@ -154,7 +154,9 @@ class Interlock:
         self._replace({**self.rows, node: None})
 
     def left(self, node: str, running: Collection[str]) -> None:
-        """Free the places on a node that has left the cluster cleanly, except those of resources that still run there."""
+        """Free the places on a node that has left the cluster cleanly, except those of resources that still
+        run there.
+        """
         row = self.rows.get(node) or {}
         kept = {
             what: orders for what, orders in row.items() if orders is not None and what.partition(" ")[0] in running

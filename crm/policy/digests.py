@@ -112,7 +112,10 @@ class DigestStore:
         entry: HistoryEntry | None = None,
         host: Node | None = None,
     ) -> Digests:
-        """Return the current digests. `host`: the node whose name replaces `#uname` in a bundle connection's address."""
+        """Return the current digests.
+
+        `host`: the node whose name replaces `#uname` in a bundle connection's address.
+        """
         key = (node, rsc.id, operation, interval_ms)
         known = self._known.get(key)
         if known is None:
@@ -159,7 +162,10 @@ class DigestStore:
         hidden: Collection[str],
         feature_set: str | None,
     ) -> str:
-        """Return the digest without secret parameters. Before feature set 3.16.0 it has only the resource's own parameters (spec: Restart and secure digests)."""
+        """Return the digest without secret parameters.
+
+        Before feature set 3.16.0 it has only the resource's own parameters (spec: Restart and secure digests).
+        """
         feature_set = feature_set or self.state.cib.get("crm_feature_set") or ""
         if compare_versions(feature_set, "3.16.0") < 0:
             values = _main_set(own, None, self._left_out)

@@ -76,7 +76,7 @@ class Explanation:
         assignment = assign(state, constraints.locations, constraints.colocations, explain=True)
         return cls(state, constraints, assignment, plan_transition(state, constraints, assignment))
 
-    # --- looking up ------------------------------------------------------------------------------------------------------
+    # --- looking up ---------------------------------------------------------------------------------------------------
 
     def resource(self, name: str) -> Resource:
         """Return a resource by its id. The id of a cloned resource means its clone. Raise KeyError if there is none."""
@@ -85,7 +85,7 @@ class Explanation:
     def node(self, name: str) -> Node:
         return self.state.nodes_by_name[name.lower()]
 
-    # --- why is it here --------------------------------------------------------------------------------------------------
+    # --- why is it here -----------------------------------------------------------------------------------------------
 
     def why_here(self, rsc: Resource) -> list[str]:
         """Explain why a resource, or each of its parts, is on its node."""
@@ -141,7 +141,9 @@ class Explanation:
                     said.append(f"  not {other.node.name}: {other.obstacle}")
 
     def _partner(self, leaf: Primitive, node: Node) -> Primitive | None:
-        """Return the resource whose colocation alone keeps `leaf` off all other nodes; None if there are other reasons."""
+        """Return the resource whose colocation alone keeps `leaf` off all other nodes; None if there are
+        other reasons.
+        """
         found: Primitive | None = None
         for other in self.placement.views(leaf):
             inside = other.node.kind is NodeKind.BUNDLE and not leaf.exclusive_discovery
@@ -217,7 +219,7 @@ class Explanation:
             if change.cause.kind in FOR_ROLES:
                 said.append(f"    {signed(change.change):>10}  {self.placement.describe(change)}")
 
-    # --- why not there ---------------------------------------------------------------------------------------------------
+    # --- why not there ------------------------------------------------------------------------------------------------
 
     def why_not(self, rsc: Resource, node: Node) -> list[str]:
         """Explain why a resource does not run on a node, or why it does."""
@@ -272,7 +274,9 @@ class Explanation:
         return why_chosen(decision.choice, chosen, leaf)
 
     def _say_instances_not(self, said: list[str], rsc: Clone | Bundle, node: Node) -> None:
-        """Explain why a clone has no instance on a node: by the clone's own score, or by the reason of each instance."""
+        """Explain why a clone has no instance on a node: by the clone's own score, or by the reason of
+        each instance.
+        """
         down = self.placement.node_state(node)
         if down is not None:
             said.append(f"No instance of {rsc.id} can run on {node.name}: {down}.")
@@ -296,7 +300,7 @@ class Explanation:
         names = sorted({node.name for node in nodes if node is not None})
         return len(bundle.replicas), f"on {listed(names)}"
 
-    # --- why is it stopped -----------------------------------------------------------------------------------------------
+    # --- why is it stopped --------------------------------------------------------------------------------------------
 
     def why_stopped(self, rsc: Resource) -> list[str]:
         """Explain why a resource, or a part of it, will not run."""
@@ -386,7 +390,7 @@ class Explanation:
         ]
         return list(dict.fromkeys(view.obstacle for view in members if view.obstacle))
 
-    # --- why does it restart ---------------------------------------------------------------------------------------------
+    # --- why does it restart ------------------------------------------------------------------------------------------
 
     def why_restarts(self, rsc: Resource) -> list[str]:
         """Explain what the transition does to a resource."""
@@ -397,7 +401,7 @@ class Explanation:
             said.append(f"The cluster does nothing about {rsc.id} by itself.")
         return _once(said)
 
-    # --- what is in conflict ---------------------------------------------------------------------------------------------
+    # --- what is in conflict ------------------------------------------------------------------------------------------
 
     def conflict(self, rsc: Resource) -> Conflict | None:
         """Return a minimal set of constraints that leaves a resource no node.
@@ -419,7 +423,7 @@ def _once(said: list[str]) -> list[str]:
     return kept
 
 
-# --- for people ---------------------------------------------------------------------------------------------------------
+# --- for people -------------------------------------------------------------------------------------------------------
 
 
 def explain_text(cib: _Element, resource: str, node: str | None, now: int) -> str:

@@ -2,7 +2,8 @@
 
 Theory of operation. Scheduling is a chain of stages (`crm.policy.schedule` is the table of contents)::
 
-    CIB, now --unpack--> ClusterState --constraints--> Constraints --assign--> Assignment --plan--> Plan --graph--> Transition
+    CIB, now --unpack--> ClusterState --constraints--> Constraints --assign--> Assignment
+             --plan--> Plan --graph--> Transition
 
 Each stage builds its own result and only reads the earlier ones. `ClusterState` has the nodes, the resource tree and
 the history. It is complete when unpacking ends. `Assignment` has everything that placing resources changes (tables,
@@ -265,7 +266,9 @@ class Resource:
     multiple_active: MultipleActive = MultipleActive.STOP_START
     needs: Needs = Needs.FENCING
     role: Role = Role.STOPPED  # current role
-    next_role: Role = Role.UNKNOWN  # as far as state alone decides it (spec: Target role; Failure; After all entries of a resource on a node); assignment begins from it
+    # As far as state alone decides it (spec: Target role; Failure; After all entries of a resource on a node);
+    # assignment begins from it.
+    next_role: Role = Role.UNKNOWN
     active_nodes: list[Node] = field(
         default_factory=list
     )  # in the order found; a collective has a node again for each unmanaged member (spec: Adding an active node)
@@ -428,7 +431,8 @@ class FenceNode:
     node: Node
     reason: str
     priority_delay: bool = False  # attach priority-fencing-delay (spec: Status of a cluster node)
-    required: bool = True  # false: fencing is not possible now (spec: Whether a node can be fenced), the op exists but stays optional
+    # false: fencing is not possible now (spec: Whether a node can be fenced), the op exists but stays optional.
+    required: bool = True
 
 
 @dataclass(slots=True, frozen=True, eq=False)
@@ -441,7 +445,9 @@ class ClearFailCount:
 
 @dataclass(slots=True, frozen=True, eq=False)
 class KnownRecurring:
-    """A recurring action that history shows running on an online node (spec: After all entries of a resource on a node)."""
+    """A recurring action that history shows running on an online node (spec: After all entries of a resource on a
+    node).
+    """
 
     resource: Primitive
     node: Node
@@ -499,7 +505,10 @@ Request: TypeAlias = (
 
 @dataclass(slots=True, frozen=True)
 class ClusterOptions:
-    """Cluster properties after aliases, validation and defaults (spec: Cluster options). Interval options are kept as text where the graph copies them."""
+    """Cluster properties after aliases, validation and defaults (spec: Cluster options).
+
+    Interval options are kept as text where the graph copies them.
+    """
 
     fencing_refused: frozenset[str] = frozenset()  # living nodes that the fencing budget spares
     no_quorum_policy: str = "stop"  # effective: fence already degraded where it must (spec: Without quorum)
@@ -605,7 +614,8 @@ class ClusterState:
 class Cause:
     """The cause of a changed score, or of a forced or blocked action."""
 
-    kind: str  # location, colocation, stickiness, fail-count, health, ban, ticket, shutdown-lock, exclusive-discovery, ...
+    # Location, colocation, stickiness, fail-count, health, ban, ticket, shutdown-lock, exclusive-discovery, .
+    kind: str
     id: str = ""  # constraint id, attribute name, history entry id, resource id
     detail: str = ""  # a few words for people: "monitor failed with rc 5 (not installed)"
 

@@ -88,7 +88,9 @@ class Operations:
         ]
 
     def find(self, rsc: Resource, name: str, interval: int, enabled_only: bool = False) -> OpConfig | None:
-        """Return the first definition of an operation with that name and interval in ms (spec: Finding an operation)."""
+        """Return the first definition of an operation with that name and interval in ms (spec: Finding
+        an operation).
+        """
         found = self._find(rsc, name, interval, enabled_only)
         if found is None and name in ("migrate_to", "migrate_from"):
             found = self._find(rsc, "migrate", 0, enabled_only)
@@ -103,7 +105,8 @@ class Operations:
     # --- meta-attributes of an action ---------------------------------------------------------------------------------
 
     def meta(self, rsc: Resource, task: str, interval: int) -> tuple[OpConfig | None, dict[str, str]]:
-        """Return the definition of an action, if there is one, and its meta-attributes (spec: Meta-attributes of an action).
+        """Return the definition of an action, if there is one, and its meta-attributes (spec: Meta-attributes of an
+        action).
 
         They are shared, so the caller must not change them.
         """

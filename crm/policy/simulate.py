@@ -256,7 +256,9 @@ def _node_name(action: Action) -> str:
 
 
 def operation_digest(attributes: Mapping[str, str], interval_ms: int) -> str:
-    """Return what the executor would store as `op-digest` for an operation with these attributes (spec: Main digest)."""
+    """Return what the executor would store as `op-digest` for an operation with these attributes (spec:
+    Main digest).
+    """
     return attribute_digest(digested_parameters(attributes, interval_ms))
 
 

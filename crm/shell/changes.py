@@ -175,8 +175,8 @@ def tell_consequences(
 def _ask_or_warn(shell: Shell, loss: str, *, ask: bool, in_scripts: bool) -> None:
     """Ask whether to accept a loss. Raise ShellError if the answer is no.
 
-    Scripts only get a warning, unless the loss happens at once (`in_scripts`): then they need --force. With --force, the
-    loss is printed, too.
+    Scripts only get a warning, unless the loss happens at once (`in_scripts`): then they need --force. With --force,
+    the loss is printed, too.
     """
     if not ask or shell.force or not (in_scripts or sys.stdin.isatty()):
         shell.warn(loss)

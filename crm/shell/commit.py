@@ -114,7 +114,8 @@ def rebase(configuration: Configuration, cib: etree._Element, *, force: bool = F
     both = sorted(key for key in changed_here & changed_there if ours.get(key) != theirs.get(key))
     if both and not force:
         raise ConflictError(
-            "the configuration was changed meanwhile, the same objects as here; 'refresh' takes the new configuration and drops what was edited here, "
+            "the configuration was changed meanwhile, the same objects as here; "
+            "'refresh' takes the new configuration and drops what was edited here, "
             "'commit force' overwrites it",
             tuple(" ".join(key) for key in both),
         )

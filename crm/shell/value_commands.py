@@ -58,5 +58,6 @@ def run_attribute(shell: Shell, held: Values, action: str, name: str | None, val
                 shell.say(as_queried(held.scope, key, text) if name else f"{key}={text}")
     else:
         raise ShellError(
-            f"{' '.join(filter(None, (action, name, value)))!r} is not known; expected set NAME VALUE, show [NAME] or delete NAME"
+            f"{' '.join(filter(None, (action, name, value)))!r} is not known; expected set NAME VALUE, "
+            f"show [NAME] or delete NAME"
         )

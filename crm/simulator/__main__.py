@@ -1,9 +1,9 @@
 """`python -m crm.simulator --scope membership|cluster --seeds 1-300 [--mutant NAME] [--trace] [--minutes N]
 [--jobs N]`.
 
-A line per failing seed with the command that replays it, the totals last. Exit code 0 when all checkers held, 1 when one
-failed, 2 for a wrong command line. Under `--mutant` the run ends at the first seed that finds it. `--jobs` runs seeds
-in that many processes (0: one a core); what is printed is the same, in the order of the seeds.
+A line per failing seed with the command that replays it, the totals last. Exit code 0 when all checkers held, 1 when
+one failed, 2 for a wrong command line. Under `--mutant` the run ends at the first seed that finds it. `--jobs` runs
+seeds in that many processes (0: one a core); what is printed is the same, in the order of the seeds.
 """
 
 from __future__ import annotations
@@ -77,7 +77,8 @@ class Totals:
         return [
             f"{self.outcomes} seeds, {self.failures} failed; {hours:.2f} simulated hours in {wall_s:.1f} s, "
             f"{self.storm_ms / HOUR_MS:.2f} of them with a fault every second or so",
-            f"{self.faults} faults, {self.views} views installed ({self.quorate} quorate), {self.multicasts} multicasts, "
+            f"{self.faults} faults, {self.views} views installed ({self.quorate} quorate), "
+            f"{self.multicasts} multicasts, "
             f"{self.deliveries} deliveries, {self.packets} packets; slowest agreement {self.slowest_ms / 1000:.1f} s",
             f"per minute of wall time: {hours / minutes:.1f} simulated hours, {self.faults / minutes:.0f} faults, "
             f"{self.packets / minutes:.0f} packets",

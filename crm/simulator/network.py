@@ -134,7 +134,8 @@ class Network:
     def _in_fair_weather(self, sender: int, event: DatagramReceived, frame: bytes | None) -> None:
         """Send a packet without faults.
 
-        The result is the same as with faults, but all receivers that it reaches at one moment share an entry in the queue.
+        The result is the same as with faults, but all receivers that it reaches at one moment share an entry in the
+        queue.
         """
         chance, spread = self._rng.random, self.max_delay_ms + 1
         if self.segment:

@@ -147,7 +147,8 @@ class Watch:
             if machine.installed is not before[node_id]:
                 was, now = before[node_id], machine.installed
                 raise Violation(
-                    f"{what}: n{node_id} went from view {was.view_id if was else '-'} to {now.view_id if now else '-'}, "
+                    f"{what}: n{node_id} went from view {was.view_id if was else '-'} to "
+                    f"{now.view_id if now else '-'}, "
                     f"and nothing asked for it; {world.pending()}"
                 )
 

@@ -48,7 +48,10 @@ API_VERSION: Final = "2.25"
 
 
 class Failure(Exception):
-    """Raised to end a command with a message and an exit code. `plain`: print the message without the command's name."""
+    """Raised to end a command with a message and an exit code.
+
+    `plain`: print the message without the command's name.
+    """
 
     def __init__(self, message: str, code: int, *, plain: bool = False) -> None:
         super().__init__(message)

@@ -135,7 +135,8 @@ def _enter(name: str, given: Given) -> int:
     """Start a shell that uses the shadow. In a script, print the command that does this in the caller's shell."""
     if given.has("batch") or not sys.stdin.isatty():
         print(
-            f"A new shadow instance was created.  To begin using it, enter the following into your shell:\n  export CIB_shadow={name}"
+            f"A new shadow instance was created.  To begin using it, "
+            f"enter the following into your shell:\n  export CIB_shadow={name}"
         )
         return exits.OK
     shell = os.environ.get("SHELL") or "/bin/sh"

@@ -35,7 +35,7 @@ Examples:
       --op-fail memcached:0_stop_0@fred.example.com=1 --save-output /tmp/memcached-test.xml
   Now see what the reaction to the stop failure would be:
     crm_simulate -S --xml-file /tmp/memcached-test.xml
-"""
+"""  # noqa: E501
 
 
 class _Parser(argparse.ArgumentParser):

@@ -95,7 +95,10 @@ def shown(epoch_s: int, given: Given, offset_s: int = 0, *, local: bool = False)
 
 
 def after(start: int, text: str, offset_s: int, sign: int = 1) -> int:
-    """Return the end of a duration by the calendar. With `sign` -1, return the beginning of one that ends at `start`."""
+    """Return the end of a duration by the calendar.
+
+    With `sign` -1, return the beginning of one that ends at `start`.
+    """
     end = shifted(start, text, offset_s, sign)
     if end is None:
         raise Failure(f"Invalid duration specified: {text}", exits.INVALID_PARAM)

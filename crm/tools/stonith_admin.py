@@ -45,7 +45,8 @@ TABLE: Final[Table] = (
         "H",
         "history",
         "NODE",
-        "Show the last successful fencing of the node ('*' for all nodes). Optional: --verbose (all), --quiet (only its time), --cleanup",
+        "Show the last successful fencing of the node ('*' for all nodes). Optional: --verbose (all), "
+        "--quiet (only its time), --cleanup",
     ),
     ("h", "last", "NODE", "Indicate when the node was last fenced. Optional: --as-node-id"),
     ("K", "validate", "", "Validate a device. Requires: --agent. Optional: --option, --env-option, --quiet"),
@@ -181,7 +182,7 @@ def _parameters(given: Given) -> dict[str, str]:
     return found
 
 
-# --- agents: no cluster is asked ------------------------------------------------------------------------------------------
+# --- agents: no cluster is asked --------------------------------------------------------------------------------------
 
 
 def _on_agents(command: str, given: Given) -> int:
@@ -223,7 +224,7 @@ def _validate(name: str, parameters: dict[str, str], given: Given) -> int:
     return code
 
 
-# --- what the cluster knows -----------------------------------------------------------------------------------------------
+# --- what the cluster knows -------------------------------------------------------------------------------------------
 
 
 def _targets(cluster: Cluster, device: str) -> list[str]:

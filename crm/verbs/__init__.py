@@ -3,8 +3,8 @@
 Theory of operation. These functions (verbs) work on a *target* (`crm.verbs.target`): the live cluster, a CIB file, a
 shadow, or a document in memory. All targets have the same methods. A verb returns values, and raises `ApiError`s with a
 code (`crm.verbs.problems`). It prints nothing, reads no options and asks no questions. Pacemaker's commands, the shell
-and other clients all use the verbs, so that an action has the same result everywhere. Only the target of the live cluster
-prints something: a warning if a change may be lost, because there is no quorum.
+and other clients all use the verbs, so that an action has the same result everywhere. Only the target of the live
+cluster prints something: a warning if a change may be lost, because there is no quorum.
 
 | module | verbs |
 |---|---|

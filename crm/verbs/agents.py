@@ -141,7 +141,8 @@ def metadata(agent: AgentId) -> str:
         raise _silent(agent, str(error)) from None
     actions = "".join(f'    <action name="{action.name}"/>\n' for action in described.actions)
     return (
-        f'<?xml version="1.0"?>\n<resource-agent name="{agent.type}">\n  <shortdesc lang="en">{described.shortdesc}</shortdesc>\n'
+        f'<?xml version="1.0"?>\n<resource-agent name="{agent.type}">\n  <shortdesc '
+        f'lang="en">{described.shortdesc}</shortdesc>\n'
         f"  <parameters/>\n  <actions>\n{actions}  </actions>\n</resource-agent>"
     )
 

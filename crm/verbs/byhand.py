@@ -185,7 +185,9 @@ def refuse_managed(wanted: Resource, primitive: Primitive, action: str, here: No
 
 
 def _meta(state: ClusterState, rsc: Primitive, action: str, here: Node | None) -> dict[str, str]:
-    """Return the meta-attributes that the cluster would pass: the operation's, and those of the clone around the resource."""
+    """Return the meta-attributes that the cluster would pass: the operation's, and those of the clone around the
+    resource.
+    """
     _, meta = state.operations.meta(rsc, action, 0)
     found = {**meta, "name": action} | ({} if here is None else {"on-node-uuid": here.id})
     parent: Resource | None = rsc

@@ -133,7 +133,10 @@ def _colocation(constraint: _Element) -> str:
     dependent = f"{_ROLES.get(constraint.get('rsc-role', ''), '')}{dependent}"
     primary = f"{_ROLES.get(constraint.get('with-rsc-role', ''), '')}{primary}"
     if score < 0:
-        return f"{dependent} {'never runs' if score <= -INFINITY else 'avoids to run'} on the node of {primary}{_strength(score)}"
+        return (
+            f"{dependent} {'never runs' if score <= -INFINITY else 'avoids to run'} on the node of "
+            f"{primary}{_strength(score)}"
+        )
     return f"{dependent} {'runs' if score >= INFINITY else 'prefers to run'} on the node of {primary}{_strength(score)}"
 
 

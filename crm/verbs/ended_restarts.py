@@ -1,7 +1,7 @@
 """Remove the temporary bans of restarts whose command has died (`lifecycle.TemporaryBan`).
 
-Such a ban has ended by itself, so the resource runs again. But the constraint stays in the configuration. The next change
-by `crm` removes it.
+Such a ban has ended by itself, so the resource runs again. But the constraint stays in the configuration. The next
+change by `crm` removes it.
 """
 
 from __future__ import annotations

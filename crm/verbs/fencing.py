@@ -73,7 +73,7 @@ class Step:
     ok: bool = True
 
 
-# --- checking -------------------------------------------------------------------------------------------------------------
+# --- checking ---------------------------------------------------------------------------------------------------------
 
 
 def check(target: Target) -> Review:
@@ -121,7 +121,8 @@ def _where_running(target: Target, document: _Element, devices: Iterable[Device]
 def unreachable(target: Target, document: _Element, absent: Collection[str]) -> frozenset[str]:
     """Return the nodes that the live cluster certainly could not fence without the members that are `absent`.
 
-    Unlike `crm.verbs.fence_reach`, this knows the devices that were registered by hand, and which nodes have a watchdog.
+    Unlike `crm.verbs.fence_reach`, this knows the devices that were registered by hand, and which nodes have a
+    watchdog.
     """
     configuration = _registered(target).beside(read_configuration(document, {}, int(time.time())), {})
     found = frozenset(out_of_reach(replace(configuration, watchdog=False), absent))
@@ -292,7 +293,9 @@ def _on_corosync() -> bool:
 
 
 def _duel(target: Target) -> tuple[bool, bool]:
-    """Return whether both halves of an even split may fence each other, and whether a node that starts alone may fence."""
+    """Return whether both halves of an even split may fence each other, and whether a node that starts alone
+    may fence.
+    """
     try:
         rules = quorum.standing(quorum.messaging(target, "quorum"))[0].rules
     except ApiError:
@@ -315,12 +318,13 @@ def _disk_trouble(target: Target) -> str:
     if not silent or disk.get("error"):
         return ""
     return (
-        f"quorum disk: {', '.join(silent)} does not write to the one of this node: there, `device` leads to another disk, or to one that fails "
+        f"quorum disk: {', '.join(silent)} does not write to the one of this node: there, "
+        f"`device` leads to another disk, or to one that fails "
         "(crm cluster quorum)"
     )
 
 
-# --- rehearsing -----------------------------------------------------------------------------------------------------------
+# --- rehearsing -------------------------------------------------------------------------------------------------------
 
 
 def affected(target: Target, node: str) -> list[str]:

@@ -391,8 +391,8 @@ def uninterrupted() -> Iterator[None]:
 def _held(hold: Callable[[], object], give_back: Callable[[], object]) -> Iterator[None]:
     """Give something back after the block.
 
-    This is also tried if `hold` has failed. Its change may have taken effect although the answer is an error, for example
-    if a disk is full or the connection broke.
+    This is also tried if `hold` has failed. Its change may have taken effect although the answer is an error, for
+    example if a disk is full or the connection broke.
     """
     held = False
     try:

@@ -1,8 +1,8 @@
 """Say what the cluster loses by an edit of its configuration: a safeguard, or the protection of services.
 
 Theory of operation. `crm`, the web console and the network API show the same sentences, because all of them call
-`of_edit` before they apply a change. `crm` also asks. The web console has the sentences above its button, and the network
-API returns them as warnings.
+`of_edit` before they apply a change. `crm` also asks. The web console has the sentences above its button, and the
+network API returns them as warnings.
 """
 
 from __future__ import annotations

@@ -25,7 +25,10 @@ _REMOTE: Final = "remote"
 
 @dataclass(frozen=True, slots=True)
 class Checked:
-    """The result of one monitor. `target_rc` is what the cluster expects: 0 (running), 7 (not running) or 8 (promoted)."""
+    """The result of one monitor.
+
+    `target_rc` is what the cluster expects: 0 (running), 7 (not running) or 8 (promoted).
+    """
 
     resource: str
     rc: int

@@ -103,7 +103,8 @@ def for_pcs(cib: _Element) -> str:
     options = xml.elements(xml.section(cib, "crm_config"), "cluster_property_set")
     pairs = {pair.get("name"): pair.get("value") for each in options for pair in each.iterchildren("nvpair")}
     lines = [
-        "# Read by pcs alone: Vigil has its own messaging. corosync must not start, and refuses to with this transport.",
+        "# Read by pcs alone: Vigil has its own messaging. corosync must not start, "
+        "and refuses to with this transport.",
         f"totem {{\n    version: 2\n    cluster_name: {pairs.get('cluster-name') or 'vigil'}\n    transport: none\n}}",
         "nodelist {",
     ]
@@ -111,7 +112,8 @@ def for_pcs(cib: _Element) -> str:
         if node.get("type", "member") in ("member", "normal"):
             name = node.get("uname")
             lines.append(
-                f"    node {{\n        name: {name}\n        nodeid: {node.get('id')}\n        ring0_addr: {name}\n    }}"
+                f"    node "
+                f"{{\n        name: {name}\n        nodeid: {node.get('id')}\n        ring0_addr: {name}\n    }}"
             )
     return "\n".join((*lines, "}", "quorum {\n    provider: corosync_votequorum\n}", ""))
 
@@ -155,7 +157,8 @@ def check_left_nothing(cib: _Element, name: str) -> None:
         )
     else:
         text = (
-            f"{name} has left and may still run {names}: start its daemons again. Or, when you have made sure that it is "
+            f"{name} has left and may still run {names}: start its daemons again. Or, "
+            f"when you have made sure that it is "
             f"off: crm node clearstate {name}"
         )
     raise VerbError(UNSAFE, text, subject="node")

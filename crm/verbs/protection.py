@@ -33,7 +33,8 @@ class Unprotected:
         if self.running:
             it = "it" if len(self.running) == 1 else "one of them"
             found.append(
-                f"The cluster stops protecting {listed(self.running, _MAX_NAMED)}: if {it} or its node fails, it stays down."
+                f"The cluster stops protecting {listed(self.running, _MAX_NAMED)}: if {it} or its node fails, "
+                f"it stays down."
             )
         if self.down:
             found.append(f"{listed(self.down, _MAX_NAMED)} failed and would not be recovered.")

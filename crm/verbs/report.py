@@ -6,8 +6,9 @@ Theory of operation. First the daemon is asked for its data. Its events are thos
 node follow: logs, inputs of decisions, the configuration. The daemon fetches the same files from the other members
 (`crm.daemon.methods.report`), where this module runs as a program. They are in `nodes/NAME`.
 
-Everything that cannot be read is left out and named in `problems.txt`, because a report is most important when something
-is broken. Values of parameters with names of secrets are masked before they leave their node. Keys are never read.
+Everything that cannot be read is left out and named in `problems.txt`, because a report is most important when
+something is broken. Values of parameters with names of secrets are masked before they leave their node. Keys are never
+read.
 """
 
 from __future__ import annotations
@@ -224,7 +225,8 @@ def _journal(wanted: Wanted) -> str:
 def main() -> int:
     """Write the files of this node into an archive, for a report of another member.
 
-    The arguments are the archive, the beginning and the end of the period in epoch seconds, and the patterns of secrets.
+    The arguments are the archive, the beginning and the end of the period in epoch seconds, and the patterns of
+    secrets.
     """
     result, begin_s, end_s, *secrets = sys.argv[1:]
     with tempfile.TemporaryDirectory(prefix="crm-report-") as place:

@@ -1,8 +1,9 @@
 """Say which of the cluster's safeguards an edit removes: fencing, the need for quorum, or the entry of a node.
 
-They keep two nodes from writing the same data. The cluster may be waiting for fencing or quorum before it starts services.
-If an edit removes that safeguard, the services start at once, although a lost node may still run them. The same happens if
-the configuration lacks the node, because the cluster then ignores what runs there, or if it takes one node for another.
+They keep two nodes from writing the same data. The cluster may be waiting for fencing or quorum before it starts
+services. If an edit removes that safeguard, the services start at once, although a lost node may still run them. The
+same happens if the configuration lacks the node, because the cluster then ignores what runs there, or if it takes one
+node for another.
 """
 
 from __future__ import annotations
@@ -71,7 +72,8 @@ def _by_options(base: etree._Element, root: etree._Element) -> Removed:
 
 
 def refuse_harm(target: Target, edit: Callable[[Target], object], otherwise: str) -> None:
-    """Raise VerbError (unsafe) if an edit removes a safeguard that protects services now, such as fencing of a lost node.
+    """Raise VerbError (unsafe) if an edit removes a safeguard that protects services now, such as fencing of a lost
+    node.
 
     `otherwise`: the command that makes the edit anyway. Edits of a file are always allowed.
     """

@@ -33,7 +33,8 @@ def referred_to(cib: _Element) -> list[tuple[str, str]]:
 def lacking(target: Target, wanted: Iterable[tuple[str, str]]) -> list[str]:
     """Return a sentence for each of these secrets that this node lacks, with the command that helps.
 
-    The files are not a part of the CIB. A node that was absent has not got them, and a renamed resource leaves them behind.
+    The files are not a part of the CIB. A node that was absent has not got them, and a renamed resource leaves them
+    behind.
     """
     found = []
     for resource, name in wanted:

@@ -116,7 +116,10 @@ def commit(name: str, live: Target, *, force: bool = False, merge: bool = False)
             DocumentTarget(cib, check=False).call("cib.apply", operation="transaction", steps=steps)
         except ApiError as error:
             if not force:
-                text = f"the shadow's changes do not fit the configuration, which others have changed meanwhile: {error.message}"
+                text = (
+                    f"the shadow's changes do not fit the configuration, which others have changed meanwhile: "
+                    f"{error.message}"
+                )
                 raise VerbError(error.code, text, subject="shadow") from None
             _put_objects(cib, before, shadow)
 
@@ -126,7 +129,10 @@ def commit(name: str, live: Target, *, force: bool = False, merge: bool = False)
 
 def _take_over(cib: _Element, shadow: _Element, name: str) -> None:
     if _objects(cib) and not _objects(shadow):
-        text = f"the shadow {name} is empty, and would take the place of the whole configuration; cibadmin --erase --force empties it"
+        text = (
+            f"the shadow {name} is empty, and would take the place of the whole configuration; "
+            f"cibadmin --erase --force empties it"
+        )
         raise VerbError(UNSAFE, text, subject="shadow")
     for section in xml.SECTIONS:
         old, new = xml.section(cib, section), xml.section(shadow, section)

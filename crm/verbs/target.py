@@ -48,9 +48,9 @@ ATTEMPTS: Final = 20
 class Cluster(Client):
     """Connection to this node's cluster. It reports if a change may be lost, because this side has no quorum.
 
-    `warn` gets each such warning once, as an item of the API's answer. By default, it is printed. `goes_on`: also continue
-    with a warning if a change took effect, but a node could not write it to its disk. A command of several steps needs
-    this, because it may have stopped a service that it starts again in its next step.
+    `warn` gets each such warning once, as an item of the API's answer. By default, it is printed. `goes_on`: also
+    continue with a warning if a change took effect, but a node could not write it to its disk. A command of several
+    steps needs this, because it may have stopped a service that it starts again in its next step.
     """
 
     def __init__(

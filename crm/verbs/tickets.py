@@ -84,7 +84,9 @@ def revoke(target: Target, name: str) -> None:
 
 
 def standby(target: Target, name: str) -> None:
-    """Put a ticket on standby: the resources that depend on it are stopped or demoted in order, and nothing is fenced."""
+    """Put a ticket on standby: the resources that depend on it are stopped or demoted in order, and nothing
+    is fenced.
+    """
     put(target, name, standby="true")
 
 

@@ -52,7 +52,8 @@ if TYPE_CHECKING:
 else:
     Value = namedtuple("Value", "owner id set_id name value instead_of")
     Value.__doc__ = (
-        "A pair as it is now, or was: of which resource, its id, the set's id when it was made anew (else empty), name and value; "
+        "A pair as it is now, or was: of which resource, its id, the set's id when it was made anew (else empty), "
+        "name and value; "
         "`instead_of`: the cloned resource that was named, when its clone was changed."
     )
 

@@ -176,7 +176,8 @@ def _without_command(question: _Question, found: _Explained) -> Answer:
         if (question.about.get("controller") or {}).get("state") != "S_IDLE":
             hints = (*hints, decide_again(due.config_id))
         else:
-            # The answer comes from a new decision. The cluster's own one was made before there was room for the resource.
+            # The answer comes from a new decision. The cluster's own one was made before there was room for the
+            # resource.
             starts = f"{due.id} starts on {found.explanation.to_start(due)}."
             facts = [each.replace(" will run on ", " could run on ") for each in facts if each != starts]
             again = f"It decides again within {_recheck(question.cib)}."
@@ -241,7 +242,8 @@ def _after_fencing(
 ) -> Answer:
     """Return the answer for a resource that cannot start before the lost nodes are known to be off."""
     after = (
-        f"{question.resource} starts on {' and '.join(places)} after that. Fencing switches a lost node off: if it still "
+        f"{question.resource} starts on {' and '.join(places)} after that. Fencing switches a lost node off: "
+        f"if it still "
         "ran, two nodes would write the same data."
     )
     # Only a failed attempt has `since`, and it is repeated. Without a device there is no attempt.
@@ -317,7 +319,10 @@ def _alone(question: _Question, state: ClusterState) -> Answer:
     resource = question.resource
     waits = tuple(waiting.read(state.cib, state, question.about, quorate=False))
     own = tuple(each for each in waits if each.kind == waiting.QUORUM)
-    fact = f"It reaches no other node, and cannot tell whether {resource} runs there. Ask another node, too: crm why {resource}"
+    fact = (
+        f"It reaches no other node, and cannot tell whether {resource} runs there. Ask another node, too: "
+        f"crm why {resource}"
+    )
     return Answer((fact,), (Way(_to_end(own)),) if own else None, own, question.node)
 
 
@@ -367,7 +372,10 @@ def _constraints(explanation: Explanation, rsc: Resource) -> set[str]:
 def _with_origins(
     ways: tuple[Way, ...] | None, constraints: Collection[str], target: Target | None
 ) -> tuple[tuple[Way, ...] | None, list[str]]:
-    """Add author and time of each setting that a proposal removes. Return those of the other constraints as sentences."""
+    """Add author and time of each setting that a proposal removes.
+
+    Return those of the other constraints as sentences.
+    """
     settings = {each.setting for way in ways or () for each in way.proposals if each.setting}
     if target is None or not (settings or constraints):
         return ways, []

@@ -104,7 +104,9 @@ def _id(rsc: Resource) -> str:
 
 
 def _kin(cib: _Element, state: ClusterState, own: set[str]) -> list[_Element]:
-    """Return the elements of a resource, of what is connected with it, and of the hosts of guest and remote nodes that are down."""
+    """Return the elements of a resource, of what is connected with it, and of the hosts of guest and remote nodes that
+    are down.
+    """
     numbers = related(cib)
     hosts = {_id(host) for node in state.nodes if (host := _host_of(node)) is not None}
     wanted = {numbers[name] for name in own | hosts if name in numbers}
@@ -118,7 +120,7 @@ def _host_of(node: Node) -> Resource | None:
     return host if host is not None and not host.active_nodes else None
 
 
-# --- moves --------------------------------------------------------------------------------------------------------------
+# --- moves ------------------------------------------------------------------------------------------------------------
 
 
 def _moves(
@@ -193,7 +195,7 @@ def _top(rsc: Resource) -> str:
     return _id(rsc)
 
 
-# --- resources ----------------------------------------------------------------------------------------------------------
+# --- resources --------------------------------------------------------------------------------------------------------
 
 
 def _undo(command: str, setting: _Element | None, verb: Callable[..., object], *about: str) -> Proposal:
@@ -227,7 +229,9 @@ def _delete_meta(target: DocumentTarget, name: str, option: str) -> None:
 
 
 def _of_defaults(state: ClusterState, family: Sequence[Resource]) -> Iterator[Proposal]:
-    """Yield ways to override a value from a template, rsc_defaults or a shared set by a value of the resource itself."""
+    """Yield ways to override a value from a template, rsc_defaults or a shared set by a value of the
+    resource itself.
+    """
     known = {_id(each) for each in state.all_resources}
     seen: set[str] = set()
     for leaf in family:
@@ -257,7 +261,7 @@ def _end_maintenance(target: DocumentTarget, name: str) -> None:
     lifecycle.set_meta(target, (name,), "maintenance", "false")
 
 
-# --- failures -----------------------------------------------------------------------------------------------------------
+# --- failures ---------------------------------------------------------------------------------------------------------
 
 
 def _of_failures(
@@ -265,8 +269,8 @@ def _of_failures(
 ) -> Iterator[Proposal]:
     """Propose to clear failures where the resource should run, and where it runs. A failure can block it there.
 
-    Nodes often fail for the same reason, so one command clears the failures of all of them. A clean-up does not help if an
-    absent node may still run the resource (`crm.controller.clearing`).
+    Nodes often fail for the same reason, so one command clears the failures of all of them. A clean-up does not help if
+    an absent node may still run the resource (`crm.controller.clearing`).
     """
     held = {(leaf.config_id, node.name) for node in state.nodes if not node.online for leaf in services_on(node)}
     places_of: dict[str, list[str]] = {}
@@ -317,7 +321,7 @@ def _clean_up(state: _Element, name: str) -> None:
             parent.remove(history)
 
 
-# --- nodes, options, tickets --------------------------------------------------------------------------------------------
+# --- nodes, options, tickets ------------------------------------------------------------------------------------------
 
 
 def _of_nodes(cib: _Element, state: ClusterState, node: str | None, places: set[str]) -> Iterator[Proposal]:
@@ -413,7 +417,7 @@ def set_option(target: DocumentTarget, name: str, value: str) -> None:
             pair.set("value", value)
 
 
-# --- constraints --------------------------------------------------------------------------------------------------------
+# --- constraints ------------------------------------------------------------------------------------------------------
 
 
 def _of_constraints(cib: _Element, state: ClusterState, names: set[str]) -> Iterator[Proposal]:

@@ -25,7 +25,8 @@ _USERS: Final = 4
 
 
 def connected(cib: _Element, resource: str, now: int, above: int = LARGE) -> _Element:
-    """Return a copy of the CIB with the resources that a structure or a constraint connects with this one, the largest users of capacity, and the fence devices.
+    """Return a copy of the CIB with the resources that a structure or a constraint connects with this one, the largest
+    users of capacity, and the fence devices.
 
     A CIB with no more primitives than `above` is returned as a whole, and so is one without such a resource.
     """

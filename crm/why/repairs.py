@@ -49,7 +49,9 @@ def repairs(
 
 
 def _capacity(explanation: Explanation, rsc: Primitive, node: Node | None, lacking: str) -> Iterator[str]:
-    """Yield what helps against a lack of capacity (`cpu: 3 needed, 1 left`): limits that are not set, nodes that are too small, or other resources."""
+    """Yield what helps against a lack of capacity (`cpu: 3 needed, 1 left`): limits that are not set, nodes that are
+    too small, or other resources.
+    """
     places = [each for each in explanation.state.nodes if not each.is_remote] if node is None else [node]
     together = rsc.parent if isinstance(rsc.parent, Group) else rsc
     for name in sorted(name for name in rsc.utilization if f"{name}: " in lacking):
@@ -59,7 +61,8 @@ def _capacity(explanation: Explanation, rsc: Primitive, node: Node | None, lacki
         lower = f"lower what {rsc.id} needs (crm resource utilization {rsc.id} set {name} NUMBER)"
         if without:
             yield (
-                f"{listed(without)} {'has' if len(without) == 1 else 'have'} no {name} in the configuration, which counts as 0: "
+                f"{listed(without)} {'has' if len(without) == 1 else 'have'} no {name} in the configuration, "
+                f"which counts as 0: "
                 f"crm node utilization {without[0]} set {name} NUMBER"
             )
         if most < need and len(without) < len(places):
@@ -94,7 +97,10 @@ def _attributes(
             continue
         running = {each.name for leaf in setter.top.leaves() for each in leaf.active_nodes}
         if idle := [each for each in missing if each not in running]:
-            yield f"{name} is set by {setter.config_id}, which does not run on {listed(idle)}. To see why: crm why {setter.config_id}"
+            yield (
+                f"{name} is set by {setter.config_id}, which does not run on {listed(idle)}. To see why: "
+                f"crm why {setter.config_id}"
+            )
         else:
             yield from _network(state, name)
 
@@ -115,7 +121,8 @@ def _network(state: ClusterState, attribute: str) -> Iterator[str]:
     """Yield the repair if no ping target answers."""
     for name, hosts in pinging(state, (attribute,)):
         yield (
-            f"Repair the network to {listed(hosts.split())}; ping and ip route show what is wrong. No command has to follow: the cluster notices "
+            f"Repair the network to {listed(hosts.split())}; ping and ip route show what is wrong. "
+            f"No command has to follow: the cluster notices "
             "that the ping works. If the address is wrong (it should always answer, as the router does): "
             f"crm resource param {name} set host_list ADDRESS"
         )
@@ -127,7 +134,8 @@ def _several(rsc: Resource) -> Iterator[str]:
         if isinstance(leaf, Primitive) and leaf.blocked and len(leaf.active_nodes) > 1 and not leaf.failed:
             places = [each.name for each in leaf.active_nodes]
             yield (
-                f"Find out on which of {listed(places)} the data of {leaf.config_id} is right, and stop it on the others without "
+                f"Find out on which of {listed(places)} the data of {leaf.config_id} is right, "
+                f"and stop it on the others without "
                 f"the cluster. Then: crm resource cleanup {leaf.config_id}"
             )
 

@@ -1,6 +1,7 @@
 """Takes the pictures of README and docs from a real run: .venv/bin/python docs/images/take.py
 
-A lab with three nodes runs a few services. The node that serves the web page loses its power. `overview.png` shows the cluster afterwards, `failover.png` the timeline.
+A lab with three nodes runs a few services. The node that serves the web page loses its power. `overview.png` shows the
+cluster afterwards, `failover.png` the timeline.
 """
 
 from __future__ import annotations
@@ -32,7 +33,7 @@ primitive db ocf:pacemaker:Stateful op monitor interval=10s role=Promoted op mon
 clone database db meta promotable=true
 primitive cache ocf:heartbeat:Dummy op monitor interval=10s
 clone caches cache
-"""
+"""  # noqa: E501
 
 
 def main() -> None:

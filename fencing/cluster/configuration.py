@@ -37,8 +37,8 @@ _DEVICES: Final = etree.XPath("lrm/lrm_resources/lrm_resource[@class='stonith']"
 class FenceConfiguration:
     """Fence devices, topology levels and options from the configuration.
 
-    `attributes` has all nodes that need a device, by name. `remotes` are those of them that are no members. `agents` has
-    the agents of all devices, including disabled ones. `timeout_ms` is 0 if none is configured.
+    `attributes` has all nodes that need a device, by name. `remotes` are those of them that are no members. `agents`
+    has the agents of all devices, including disabled ones. `timeout_ms` is 0 if none is configured.
     """
 
     devices: tuple[Device, ...] = ()

@@ -1,4 +1,6 @@
-"""Reads further facts about fencing from the configuration: whether it is enabled, and how often devices are monitored."""
+"""Reads further facts about fencing from the configuration: whether it is enabled, and how often devices
+are monitored.
+"""
 
 from __future__ import annotations
 

@@ -27,7 +27,8 @@ def with_owner(
 ) -> tuple[Device, Problem | None]:
     """Return the device, limited to the node that it belongs to. Also return a problem if that node is unknown.
 
-    `attributes`: of all nodes, by name. `remotes`: those that are no members. Devices that can tell nodes apart are returned unchanged.
+    `attributes`: of all nodes, by name. `remotes`: those that are no members. Devices that can tell nodes apart are
+    returned unchanged.
     """
     if not device.always_same or device.check is HostCheck.DYNAMIC_LIST or len(attributes) < 2:
         return device, None

@@ -142,7 +142,7 @@ def _resets_itself(configuration: FenceConfiguration, name: str) -> bool:
     return configuration.watchdog and name not in configuration.remotes
 
 
-# --- nodes ----------------------------------------------------------------------------------------------------------------
+# --- nodes ------------------------------------------------------------------------------------------------------------
 
 
 def _node(configuration: FenceConfiguration, facts: Facts, name: str) -> NodeReview:
@@ -233,11 +233,14 @@ def _of_node(configuration: FenceConfiguration, facts: Facts, node: NodeReview) 
             yield Finding("error", "missing-device", node.name, text)
         strange = strangers(names, {device.id: device for device in configuration.devices}, node.name)
         if strange:
-            text = f"a level for {node.name} names {', '.join(strange)}, which is for other nodes only (pcmk_host_list): it is left out"
+            text = (
+                f"a level for {node.name} names {', '.join(strange)}, which is for other nodes only (pcmk_host_list): "
+                f"it is left out"
+            )
             yield Finding("error", "strange-device", node.name, text)
 
 
-# --- devices --------------------------------------------------------------------------------------------------------------
+# --- devices ----------------------------------------------------------------------------------------------------------
 
 
 def _device(configuration: FenceConfiguration, facts: Facts, device: Device) -> Iterator[Finding]:
@@ -248,7 +251,8 @@ def _device(configuration: FenceConfiguration, facts: Facts, device: Device) -> 
         yield Finding("error", "powerless", device.id, f"{device.id} {POWERLESS[device.agent.type]}")
     if device.agent.type in COMPANIONS and not _supports_another(configuration, device):
         text = (
-            f"{device.id} fences nobody, it {COMPANIONS[device.agent.type]}: name it in a fencing level together with a "
+            f"{device.id} fences nobody, it {COMPANIONS[device.agent.type]}: "
+            f"name it in a fencing level together with a "
             "device that fences (crm configure fencing_topology)"
         )
         yield Finding("error", "companion", device.id, text)
@@ -263,7 +267,8 @@ def _device(configuration: FenceConfiguration, facts: Facts, device: Device) -> 
         yield Finding("error", "deaf", device.id, text)
     if facts.virtual and device.agent.type in sbd.AGENTS:
         text = (
-            f"{device.id} cannot end a virtual machine that its host has paused: it counts as fenced, and writes on when it is resumed. Fence by the host (fence_virsh, "
+            f"{device.id} cannot end a virtual machine that its host has paused: it counts as fenced, "
+            f"and writes on when it is resumed. Fence by the host (fence_virsh, "
             "fence_vmware_rest) if that can happen"
         )
         yield Finding("warning", "pausable", device.id, text)
@@ -283,7 +288,10 @@ def _device(configuration: FenceConfiguration, facts: Facts, device: Device) -> 
             name = device.rule(action).name
             if name != action and name not in device.abilities.actions:
                 known = ", ".join(sorted(device.abilities.actions))
-                text = f"{device.id}: pcmk_{action}_action: {device.agent.type} has no action {name!r}; expected one of {known}"
+                text = (
+                    f"{device.id}: pcmk_{action}_action: {device.agent.type} has no action {name!r}; "
+                    f"expected one of {known}"
+                )
                 yield Finding("error", "parameter", device.id, text)
     yield from _times(configuration, facts, device)
 
@@ -304,7 +312,8 @@ def _times(configuration: FenceConfiguration, facts: Facts, device: Device) -> I
         advised_ms = device.abilities.advised_ms.get(device.rule(action).name, 0)
         if limit_ms < needed_ms:
             text = (
-                f"{device.id} has {_s(limit_ms)} for {action}, and {_s(needed_ms)} are needed (msgwait of its disk): set "
+                f"{device.id} has {_s(limit_ms)} for {action}, and {_s(needed_ms)} are needed (msgwait of its disk): "
+                f"set "
                 f"pcmk_{action}_timeout={needed_ms // 1000}s"
             )
             yield Finding("error", "short-timeout", device.id, text)
@@ -321,7 +330,7 @@ def _s(duration_ms: int) -> str:
     return f"{duration_ms / 1000:g} s"
 
 
-# --- the cluster ----------------------------------------------------------------------------------------------------------
+# --- the cluster ------------------------------------------------------------------------------------------------------
 
 
 def _cluster(configuration: FenceConfiguration, facts: Facts) -> Iterator[Finding]:
@@ -337,7 +346,10 @@ def _cluster(configuration: FenceConfiguration, facts: Facts) -> Iterator[Findin
         text = "there is no fence device: when a node is lost, its resources stay away (docs/guide/fencing.md)"
         yield Finding("error", "no-devices", "", text)
     if facts.registered:
-        text = f"registered by hand, and gone when the last node of the cluster ends: {', '.join(facts.registered)}; to keep them, add them to the configuration (crm configure)"
+        text = (
+            f"registered by hand, and gone when the last node of the cluster ends: {', '.join(facts.registered)}; "
+            f"to keep them, add them to the configuration (crm configure)"
+        )
         yield Finding("warning", "registered", "", text)
     if (
         len(configuration.members) == 2
@@ -346,20 +358,24 @@ def _cluster(configuration: FenceConfiguration, facts: Facts) -> Iterator[Findin
         and not _one_waits(configuration, facts)
     ):
         text = (
-            "when the two nodes cannot hear each other, both shoot at once: set pcmk_delay_base on the device that fences the preferred node, or "
+            "when the two nodes cannot hear each other, both shoot at once: "
+            "set pcmk_delay_base on the device that fences the preferred node, or "
             "priority-fencing-delay, or use a tie-breaker"
         )
         yield Finding("warning", "duel", "", text)
     if len(configuration.members) == 2 and facts.duel and facts.returns and configuration.devices:
         text = (
-            "while the two nodes cannot hear each other, each that was fenced starts again and fences the other one back: set wait_for_all = true in "
+            "while the two nodes cannot hear each other, "
+            "each that was fenced starts again and fences the other one back: set wait_for_all = true in "
             "[quorum] of vigil.toml"
         )
         yield Finding("warning", "fences-back", "", text)
 
 
 def _one_waits(configuration: FenceConfiguration, facts: Facts) -> bool:
-    """Return whether one of two nodes fences first, because of a delay for one target, a random delay, or priorities."""
+    """Return whether one of two nodes fences first, because of a delay for one target, a random delay,
+    or priorities.
+    """
     if facts.delayed:
         return True
     names = sorted(configuration.members)

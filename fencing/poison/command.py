@@ -73,7 +73,8 @@ def _create(disks: Sequence[str], arguments: argparse.Namespace) -> None:
             where = " behind the quorum disk" if disk.offset else ""
             _say(f"{path} can carry poison pills{where}: {disk.header.slots} slots, UUID {disk.header.identity}")
     _say(
-        f"watchdog {wanted.watchdog_s} s, msgwait {wanted.msgwait_s} s: the cluster's fencing-timeout must be at least {wanted.needed_s} s"
+        f"watchdog {wanted.watchdog_s} s, msgwait {wanted.msgwait_s} s: "
+        f"the cluster's fencing-timeout must be at least {wanted.needed_s} s"
     )
 
 
@@ -117,7 +118,8 @@ def _message(disks: Sequence[str], arguments: argparse.Namespace) -> int:
         _say(f"{arguments.node} has read it")
         return 0
     sys.stderr.write(
-        f"vigil-sbd: {arguments.node} has not read the message within {patience_s} s: does vigil-sbd watch run there? (SBD's own daemon does not answer, "
+        f"vigil-sbd: {arguments.node} has not read the message within {patience_s} s: "
+        f"does vigil-sbd watch run there? (SBD's own daemon does not answer, "
         "it writes a line into its log)\n"
     )
     return 1
@@ -129,7 +131,8 @@ def _refuse_to_overwrite(disks: Sequence[str], node: str) -> None:
             entry = disk.find(node)
         if entry is not None and entry.mail.message.deadly:
             raise DiskError(
-                f"{entry.mail.sender} has sent {entry.mail.message.name.lower()} to {node}, and it has not started since: --force overwrites "
+                f"{entry.mail.sender} has sent {entry.mail.message.name.lower()} to {node}, "
+                f"and it has not started since: --force overwrites "
                 "that, and the node may then live on while a cluster with SBD's own daemon takes it for dead"
             )
 

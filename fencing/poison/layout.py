@@ -123,7 +123,10 @@ def mail_sector(slot: int) -> int:
 
 
 def clean_name(name: str) -> str:
-    """Return a node's name as it is stored on the disk, in small letters. Raise FormatError if it is empty or too long."""
+    """Return a node's name as it is stored on the disk, in small letters.
+
+    Raise FormatError if it is empty or too long.
+    """
     clean = name.strip().lower()
     if not clean or len(clean.encode()) > NAME_LIMIT:
         raise FormatError(f"the name {name!r} has {len(clean.encode())} bytes, expected 1 to {NAME_LIMIT}")

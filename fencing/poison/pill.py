@@ -81,19 +81,22 @@ def kill(
     sent = send(disks, node, message, sender, within_s)
     if not foreign and all(each.sign.state is State.UNKNOWN for each in sent):
         raise PillError(
-            f"the message is written, but no watcher has ever run on {node}: start vigil-sbd watch there (or set watcher=sbd where SBD's own "
+            f"the message is written, but no watcher has ever run on {node}: "
+            f"start vigil-sbd watch there (or set watcher=sbd where SBD's own "
             "daemon runs)"
         )
     if not foreign and member and all(each.sign.state is not State.WATCHING for each in sent):
         raise PillError(
-            f"the message is written, but the watcher on {node} has stopped, and nobody else reads it: make sure that {node} is off, then run: "
+            f"the message is written, but the watcher on {node} has stopped, and nobody else reads it: "
+            f"make sure that {node} is off, then run: "
             f"crm node clearstate {node}"
         )
     wait_s = max(each.times.safe_msgwait_s for each in sent)
     left_s = within_s - (time.monotonic() - began)
     if left_s < wait_s:
         raise PillError(
-            f"the message is written, but its end cannot be awaited: msgwait is {wait_s} s and {left_s:.0f} s are left; the fencing time-out must "
+            f"the message is written, but its end cannot be awaited: "
+            f"msgwait is {wait_s} s and {left_s:.0f} s are left; the fencing time-out must "
             f"be at least {max(each.times.needed_s for each in sent)} s"
         )
     sleep(wait_s)
@@ -151,11 +154,13 @@ def _verify(sent: Sequence[Sent], node: str) -> None:
             )
         if mail.message is Message.CLEAR and each.sign.state is State.WATCHING and slot.sign.life == each.sign.life:
             raise PillError(
-                f"the message for {node} on {each.disk} is gone, and {node} has not started anew: somebody has removed it"
+                f"the message for {node} on {each.disk} is gone, and {node} has not started anew: "
+                f"somebody has removed it"
             )
         if mail.message not in (each.mail.message, Message.CLEAR) and not mail.message.deadly:
             raise PillError(
-                f"the message for {node} on {each.disk} was overwritten by {mail.message.name.lower()} from {mail.sender or 'nobody'}"
+                f"the message for {node} on {each.disk} was overwritten by {mail.message.name.lower()} from "
+                f"{mail.sender or 'nobody'}"
             )
 
 

@@ -1,8 +1,8 @@
 """Reads this node's name, disks and watchdog from SBD's own configuration, so that existing sites need no new one.
 
 `SBD_DEVICE` (paths, separated by semicolons), `SBD_WATCHDOG_DEV`, `SBD_WATCHDOG_TIMEOUT` (seconds) and `SBD_STARTMODE`
-(`always` or `clean`) come from the environment, or else from `/etc/default/sbd` (Debian) or `/etc/sysconfig/sbd`. The node's name is the one in its
-`vigil.toml`, or else the host's.
+(`always` or `clean`) come from the environment, or else from `/etc/default/sbd` (Debian) or `/etc/sysconfig/sbd`. The
+node's name is the one in its `vigil.toml`, or else the host's.
 """
 
 from __future__ import annotations

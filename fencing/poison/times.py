@@ -81,7 +81,8 @@ def problems(times: Times) -> list[str]:
         )
     if times.loop_s * 2 > times.watchdog_s:
         found.append(
-            f"the loop time-out is {times.loop_s} s: a watchdog of {times.watchdog_s} s would not be fed in time, expected at "
+            f"the loop time-out is {times.loop_s} s: a watchdog of {times.watchdog_s} s would not be fed in time, "
+            f"expected at "
             "most half of it"
         )
     return found

@@ -158,7 +158,8 @@ class _Signer(threading.Thread):
                 entry = disk.find(self._slot.name)
                 if entry is None:
                     raise DiskError(
-                        f"{self._path} is another disk than before, without a slot for {self._slot.name}; if it is to replace that one: vigil-sbd "
+                        f"{self._path} is another disk than before, without a slot for {self._slot.name}; "
+                        f"if it is to replace that one: vigil-sbd "
                         f"-d {self._path} allocate {self._slot.name}"
                     )
                 self.index = entry.index
@@ -337,7 +338,8 @@ class Watcher:
                 raise SetupError("this node is to end")
             if mail.message.deadly and self._settings.only_clean:
                 raise SetupError(
-                    f"{mail.sender} has fenced this node ({mail.message.name.lower()}), and it may only start after a clean "
+                    f"{mail.sender} has fenced this node ({mail.message.name.lower()}), "
+                    f"and it may only start after a clean "
                     f"stop: vigil-sbd -d {disk.path} message {self._node} clear --force lets it"
                 )
             if mail.message.deadly:
@@ -375,7 +377,8 @@ def _open_watchdog(path: str, times: timing.Times) -> Device:
     if device.timeout_ms < 2 * times.loop_s * 1000:
         device.close()
         raise SetupError(
-            f"watchdog {path} resets after {device.timeout_ms} ms, and the disks are read every {times.loop_s} s: it would not be fed "
+            f"watchdog {path} resets after {device.timeout_ms} ms, and the disks are read every {times.loop_s} s: "
+            f"it would not be fed "
             "in time"
         )
     return device
@@ -419,7 +422,10 @@ def _now_ms() -> int:
 
 
 def run(settings: Settings) -> int:
-    """Watch this node until the watcher ends, and return the exit code. Raise SetupError if the watcher cannot start."""
+    """Watch this node until the watcher ends, and return the exit code.
+
+    Raise SetupError if the watcher cannot start.
+    """
     watcher = Watcher(settings)
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: watcher.stop())

@@ -137,7 +137,7 @@ def server_context(folder: Path) -> ssl.SSLContext:
     return context
 
 
-# --- making -------------------------------------------------------------------------------------------------------------
+# --- making -----------------------------------------------------------------------------------------------------------
 
 
 def _issue(folder: Path, name: str, purpose: x509.ObjectIdentifier) -> str:

@@ -257,7 +257,10 @@ class Core:
 
     def _reason(self, quorate: bool, ids: set[int]) -> str:
         votes = self._config.votes
-        return f"{sum(votes.get(each, 0) for each in ids)} of {self._config.quorum.expected_votes} votes; corosync says {'quorate' if quorate else 'not quorate'}"
+        return (
+            f"{sum(votes.get(each, 0) for each in ids)} of {self._config.quorum.expected_votes} votes; "
+            f"corosync says {'quorate' if quorate else 'not quorate'}"
+        )
 
     def _install(self, agreed: View) -> None:
         before = self.view

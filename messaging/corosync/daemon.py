@@ -92,7 +92,8 @@ class Daemon:
                 self._group = self._group or Group(f"vigil:{self._config.cluster}", self._handle)
                 if self._group.node_id != self._core.me:
                     raise SetupError(
-                        f"corosync calls this machine node {self._group.node_id}, and vigil.toml {self._core.me}: give the nodes there the ids of corosync.conf"
+                        f"corosync calls this machine node {self._group.node_id}, and vigil.toml {self._core.me}: "
+                        f"give the nodes there the ids of corosync.conf"
                     )
                 if self._group.join():
                     return

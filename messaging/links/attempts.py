@@ -94,7 +94,10 @@ def in_one_piece(made: socket.socket, whole: bool) -> None:
 
 
 def ear(place: Place, way: str) -> socket.socket | None:
-    """Return a socket that receives one kind of packets: unicast, multicast or broadcast. None if that is not possible."""
+    """Return a socket that receives one kind of packets: unicast, multicast or broadcast.
+
+    None if that is not possible.
+    """
     made = socket.socket(place.family, socket.SOCK_DGRAM)
     made.setblocking(False)
     address = place.groups.get(way, place.own)

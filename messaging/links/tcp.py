@@ -179,7 +179,10 @@ class Streams:
         await self.listen()
 
     def _bind(self, config: MessagingConfig) -> None:
-        """Bind this node's endpoints that are not in use yet. Raise SetupError if one cannot be used; then bind none."""
+        """Bind this node's endpoints that are not in use yet.
+
+        Raise SetupError if one cannot be used; then bind none.
+        """
         made: dict[Endpoint, socket.socket] = {}
         try:
             for number, endpoint in enumerate(config.node(config.node_id).endpoints):
@@ -209,7 +212,10 @@ class Streams:
         return 0
 
     def widen(self, config: MessagingConfig) -> None:
-        """Use the addresses of the next configuration, too. Raise SetupError if one cannot be used. `listen` must follow."""
+        """Use the addresses of the next configuration, too.
+
+        Raise SetupError if one cannot be used. `listen` must follow.
+        """
         self._bind(config)
         self._next = config
 

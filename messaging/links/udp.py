@@ -181,7 +181,8 @@ class UdpLink:
         except OSError as error:
             made.close()
             raise SetupError(
-                f"link {self.number} ({self._link.mode}): cannot listen on {address[0]} port {address[1]}: {error.strerror}"
+                f"link {self.number} ({self._link.mode}): cannot listen on {address[0]} port {address[1]}: "
+                f"{error.strerror}"
             ) from None
         return made
 

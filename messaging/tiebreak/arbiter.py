@@ -149,7 +149,9 @@ class NetworkArbiter:
         }
 
     def trouble(self) -> str:
-        """Return why the arbiter gives no answer; empty while it is connected, and before the first attempt has ended."""
+        """Return why the arbiter gives no answer; empty while it is connected, and before the first attempt
+        has ended.
+        """
         return f"{self._rules.address}: {self._trouble}" if self._trouble and not self._core.connected else ""
 
     def close(self) -> None:

@@ -25,7 +25,10 @@ class Prefer(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Contender:
-    """A side of a split: nodes that hear each other. `weight` is the sum of the priorities of their active resources."""
+    """A side of a split: nodes that hear each other.
+
+    `weight` is the sum of the priorities of their active resources.
+    """
 
     members: frozenset[int]
     votes: int

@@ -141,13 +141,15 @@ def make(path: str, cluster: str, label: str, *, force: bool = False) -> Label:
             found = unpack_label(blocks[0])
             if found is not None and not force:
                 raise SetupError(
-                    f"{path} is the quorum disk {found.label!r} of cluster {found.cluster!r} already; --force replaces it"
+                    f"{path} is the quorum disk {found.label!r} of cluster {found.cluster!r} already; "
+                    f"--force replaces it"
                 )
             if any(block != EMPTY for block in blocks) and not force:
                 raise SetupError(f"{path} is not empty: --force overwrites what is on it")
             if found is not None and _is_written(disk, blocks):
                 raise SetupError(
-                    f"nodes of cluster {found.cluster!r} are using {path} just now: without it they may lose their quorum. Stop them first"
+                    f"nodes of cluster {found.cluster!r} are using {path} just now: "
+                    f"without it they may lose their quorum. Stop them first"
                 )
             for number, block in enumerate(blocks):
                 if block != EMPTY:

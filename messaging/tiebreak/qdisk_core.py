@@ -355,7 +355,10 @@ class QuorumDiskCore:
         return []
 
     def _in_the_way(self, peer: Peer) -> bool:
-        """Return whether a claim of this peer must be respected. An unreadable block counts as a claim until it is stale."""
+        """Return whether a claim of this peer must be respected.
+
+        An unreadable block counts as a claim until it is stale.
+        """
         return not peer.stale and (peer.state is None or peer.state.claim is not Claim.NONE)
 
     def _yields_to(self, node_id: int, peer: Peer) -> bool:
@@ -447,7 +450,10 @@ class QuorumDiskCore:
         if not self._elsewhere:
             return ""
         names = ", ".join(self._nodes[node_id] for node_id in sorted(self._elsewhere))
-        return f"{names} and this node have different disks under its name: `device` must lead to the same one on all nodes"
+        return (
+            f"{names} and this node have different disks under its name: "
+            f"`device` must lead to the same one on all nodes"
+        )
 
     # --- eviction
 

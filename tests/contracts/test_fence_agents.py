@@ -1,4 +1,5 @@
-"""What Vigil assumes of fence agents' `list` and `status`, asked of their common library (Debian's fence-agents-common), which nearly all of them use.
+"""What Vigil assumes of fence agents' `list` and `status`, asked of their common library (Debian's
+fence-agents-common), which nearly all of them use.
 
 Source: FenceAgentAPI.md of ClusterLabs/fence-agents. The device is a file; everything else is the library's.
 """

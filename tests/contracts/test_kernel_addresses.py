@@ -89,7 +89,9 @@ def test_an_address_with_a_peer_can_be_removed(network: Namespace) -> None:
 
 
 def test_an_address_that_another_machine_has_is_no_success(network: Namespace) -> None:
-    """The kernel shows an IPv6 address after a failed duplicate address detection, but does not use it (RFC 4862 5.4)."""
+    """The kernel shows an IPv6 address after a failed duplicate address detection, but does not use it (RFC
+    4862 5.4).
+    """
     network.run("ip addr add 2001:db8::9/64 dev d1 nodad; ip addr add 2001:db8::9/64 dev d0")
     network.run("until ip -o -6 addr show dev d0 | grep dadfailed; do sleep 0.1; done")
     found = network.operate("monitor", ip="2001:db8::9", nic="d0")

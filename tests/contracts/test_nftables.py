@@ -1,6 +1,7 @@
 """What the Director assumes of nftables and conntrack, asked in a network of its own.
 
-Sources: nft(8), Documentation/networking/nf_conntrack-sysctl.rst. tests/unit/agents/test_director.py sends connections through whole tables.
+Sources: nft(8), Documentation/networking/nf_conntrack-sysctl.rst. tests/unit/agents/test_director.py sends connections
+through whole tables.
 """
 
 from __future__ import annotations

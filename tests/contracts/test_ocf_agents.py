@@ -1,6 +1,7 @@
 """What `crm ra test` assumes of OCF agents, tried on agents of Debian that have worked for years.
 
-Sources: the OCF resource agent API 1.1, and the agents' own meta-data. An agent that is called broken here is a wrong rule of ours.
+Sources: the OCF resource agent API 1.1, and the agents' own meta-data. An agent that is called broken here is a wrong
+rule of ours.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""What the service of the poison pill assumes of systemd, asked of a real one: who is started, stopped and restarted with whom.
+"""What the service of the poison pill assumes of systemd, asked of a real one: who is started, stopped and restarted
+with whom.
 
-Sources: systemd.unit(5), `Requires=` and `Wants=`; systemd.service(5), `ExecStartPre=`, `ExecStop=` and `Restart=`. The watcher is the real one, on a disk that is a file and an
-emulated watchdog; vigild is a program that only sleeps.
+Sources: systemd.unit(5), `Requires=` and `Wants=`; systemd.service(5), `ExecStartPre=`, `ExecStop=` and `Restart=`. The
+watcher is the real one, on a disk that is a file and an emulated watchdog; vigild is a program that only sleeps.
 """
 
 from __future__ import annotations

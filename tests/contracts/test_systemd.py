@@ -77,7 +77,9 @@ def test_a_unit_is_restarted_however_often_it_dies(machine: Machine) -> None:
 
 
 def test_nobody_waits_for_a_time_server_that_may_never_come(machine: Machine) -> None:
-    """`time-sync.target` is reached only when the clock is right, if systemd-time-wait-sync is enabled (systemd.special(7))."""
+    """`time-sync.target` is reached only when the clock is right, if systemd-time-wait-sync is enabled
+    (systemd.special(7)).
+    """
     for path in OURS:
         shown = machine.show(Path(path).name, "After", "Wants", "Requires")
         assert not [name for name, units in shown.items() if "time-sync.target" in units.split()], path
@@ -129,7 +131,9 @@ def test_the_failure_of_a_unit_reboots_no_machine_with_other_resources(machine: 
 
 
 def test_a_stop_that_succeeds_leaves_no_process(machine: Machine) -> None:
-    """systemd gives up processes that it cannot kill; `SendSIGKILL=no` stands for a process that waits for a dead disk."""
+    """systemd gives up processes that it cannot kill; `SendSIGKILL=no` stands for a process that waits for a
+    dead disk.
+    """
     immortal = "SendSIGKILL=no\nTimeoutStopSec=1\nExecStart=/bin/sh -c 'trap \"\" TERM; while :; do sleep 1; done'\n"
     machine.unit("immortal.service", "[Service]\n" + immortal)
     ((started, why), (stopped, reason)) = machine.operate(("systemd:immortal", "start"), ("systemd:immortal", "stop"))
@@ -311,7 +315,10 @@ def test_a_stop_of_an_unknown_unit_has_an_exit_code_of_its_own(machine: Machine)
 
 
 def test_a_unit_that_runs_is_found_running_while_systemd_is_replaced(machine: Machine) -> None:
-    """An upgrade of systemd re-executes process 1 (systemctl(1), daemon-reexec). That cuts every connection of systemctl."""
+    """An upgrade of systemd re-executes process 1 (systemctl(1), daemon-reexec).
+
+    That cuts every connection of systemctl.
+    """
     machine.unit("steady.service", "[Service]\nExecStart=/bin/sleep 1000\n")
     machine.run("systemctl", "start", "steady")
     machine.run("sh", "-c", "for i in 1 2 3 4 5 6 7 8; do systemctl daemon-reexec; done >/dev/null 2>&1 &")

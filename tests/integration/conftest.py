@@ -1,4 +1,7 @@
-"""Fixtures for tests with labs of real nodes. Each lab is always taken down. A failed test shows its logs (evidence.py)."""
+"""Fixtures for tests with labs of real nodes.
+
+Each lab is always taken down. A failed test shows its logs (evidence.py).
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,9 @@
-"""Stands in for `docker` and `podman` where no container engine runs: the part of their commands that the agents of bundles use, with real namespaces.
+"""Stands in for `docker` and `podman` where no container engine runs: the part of their commands that the agents of
+bundles use, with real namespaces.
 
-A container has its own processes, mounts, host name and network (a cable to its host; `-p` leads connections there). Its files are those of the machine, apart from /run, /etc, /var and
-what `-v` names. The state of the containers is in /run/containers-standin, so it is gone after a power cut.
+A container has its own processes, mounts, host name and network (a cable to its host; `-p` leads connections there).
+Its files are those of the machine, apart from /run, /etc, /var and what `-v` names. The state of the containers is in
+/run/containers-standin, so it is gone after a power cut.
 """
 
 from __future__ import annotations
@@ -120,7 +122,9 @@ def run(words: list[str]) -> int:
 
 
 def _mounts(wanted: list[str]) -> tuple[str, str]:
-    """Return the commands that save each mount's source before the container gets its own /run, and those that mount it."""
+    """Return the commands that save each mount's source before the container gets its own /run, and those that mount
+    it.
+    """
     held, placed = "", ""
     for number, each in enumerate(wanted):
         source, target, *_ = each.split(":")

@@ -1,6 +1,7 @@
 """Collects the evidence for a failed test: the logs, events and status of all nodes.
 
-All output is limited in size. A cluster that is taken down before the report saves its evidence first (`keep`). A running cluster is asked through its daemons, with a short time limit, because a daemon may be what failed.
+All output is limited in size. A cluster that is taken down before the report saves its evidence first (`keep`). A
+running cluster is asked through its daemons, with a short time limit, because a daemon may be what failed.
 """
 
 from __future__ import annotations
@@ -33,7 +34,10 @@ class Witness:
         raise NotImplementedError
 
     def words(self) -> list[Section]:
-        """Return the present evidence, or the saved one. Never raise, because that would hide the test's own failure."""
+        """Return the present evidence, or the saved one.
+
+        Never raise, because that would hide the test's own failure.
+        """
         if self.kept is not None:
             return self.kept
         try:

@@ -1,6 +1,7 @@
 """Three machines for fault exercises: their resources, a constant watch, and an audit after each exercise.
 
-The checks do not trust the nodes' own reports. They read the agents' state files from outside, on every node that has power. A watcher does so all the time. The audit does so when the cluster is idle.
+The checks do not trust the nodes' own reports. They read the agents' state files from outside, on every node that has
+power. A watcher does so all the time. The audit does so when the cluster is idle.
 """
 
 from __future__ import annotations
@@ -25,7 +26,10 @@ from crm.policy.schedule import schedule
 SETTLE_LIMIT_S = 120.0
 WATCH_S = 0.02
 SINGLE = ("alone", "first", "second", "third", "near", "later")
-"""Primitives that are not cloned. `first`, `second` and `third` are a group. `near` runs with that group. `later` starts after `alone`."""
+"""Primitives that are not cloned.
+
+`first`, `second` and `third` are a group. `near` runs with that group. `later` starts after `alone`.
+"""
 INTERNAL_ERRORS = ("Traceback", "InvariantBroken", "broken rule", "AssertionError")
 
 CONFIGURATION = """\
@@ -61,12 +65,18 @@ def powered(made: LabCluster) -> dict[str, int]:
 
 
 def active(made: LabCluster, node: str) -> dict[str, str]:
-    """Return the resources that are active on a node, with their roles. The role is empty for an agent without roles."""
+    """Return the resources that are active on a node, with their roles.
+
+    The role is empty for an agent without roles.
+    """
     return {name: role for name, role, *_ in _states(made, node)}
 
 
 def _states(made: LabCluster, node: str) -> set[tuple[str, str, int, int]]:
-    """Return name, role and identity of each state file on a node. A file that was written again has another identity."""
+    """Return name, role and identity of each state file on a node.
+
+    A file that was written again has another identity.
+    """
     found = set()
     for file in (made.lab.run_dir(node) / "resource-agents").glob("vigil-*.state"):
         with suppress(FileNotFoundError):
@@ -83,7 +93,8 @@ def everywhere(made: LabCluster) -> dict[str, dict[str, str]]:
 def twice(made: LabCluster) -> list[str]:
     """Return the primitives that are active on two powered nodes at the same moment.
 
-    A node that has just lost its power still has its files, and the nodes are read one after the other. So a finding counts only if a second reading shows the same boots and the same files.
+    A node that has just lost its power still has its files, and the nodes are read one after the other. So a finding
+    counts only if a second reading shows the same boots and the same files.
     """
     while True:
         before = powered(made)
@@ -162,7 +173,10 @@ def left_to_do(made: LabCluster, node: str) -> list[str]:
 
 
 def audit(made: LabCluster, members: Iterable[str], marks: dict[str, int]) -> None:
-    """Check everything that must hold after an exercise. `marks` has the read position in each node's log, and is updated."""
+    """Check everything that must hold after an exercise.
+
+    `marks` has the read position in each node's log, and is updated.
+    """
     nodes = sorted(members)
 
     def alike() -> bool:
@@ -185,7 +199,10 @@ def audit(made: LabCluster, members: Iterable[str], marks: dict[str, int]) -> No
 
 
 def orders_hold(made: LabCluster, since_ms: int) -> list[str]:
-    """Return the starts since `since_ms` that violated an ordering, from the nodes' event logs. Everything ran at that time."""
+    """Return the starts since `since_ms` that violated an ordering, from the nodes' event logs.
+
+    Everything ran at that time.
+    """
     wrong = []
     up = set(SINGLE)
     for record in records(made, since_ms):

@@ -1,6 +1,8 @@
-"""Power devices for tests, as real as they get without hardware: a BMC, a Redfish service, an SNMP switch, a hypervisor behind sshd.
+"""Power devices for tests, as real as they get without hardware: a BMC, a Redfish service, an SNMP switch, a hypervisor
+behind sshd.
 
-Each is a process of its own on the loopback address. They switch files in one folder, each of which contains `on` or `off`. `Plugs` reads these files and the journal of their changes.
+Each is a process of its own on the loopback address. They switch files in one folder, each of which contains `on` or
+`off`. `Plugs` reads these files and the journal of their changes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""The fencer with its real runner and real agents, without a cluster around it. Each agent gets the name of its node as the initiator of its SCSI commands."""
+"""The fencer with its real runner and real agents, without a cluster around it.
+
+Each agent gets the name of its node as the initiator of its SCSI commands.
+"""
 
 from __future__ import annotations
 

@@ -5,10 +5,12 @@
         cluster.wait_online()
         cluster.call("n1", "status")
 
-Every process of a node carries a mark in its environment, by which `crash` finds and kills all of them at once, as a power cut
-would; the fence agent of the tests does the same. Waiting is always for a condition, within a bound. When a test fails, the nodes' logs are shown (evidence.py).
+Every process of a node carries a mark in its environment, by which `crash` finds and kills all of them at once, as a
+power cut would; the fence agent of the tests does the same. Waiting is always for a condition, within a bound. When a
+test fails, the nodes' logs are shown (evidence.py).
 
-Each cluster has an address of its own in 127.0.0.0/8, and ports outside the kernel's automatic range. So no other program takes the port of a node that is down.
+Each cluster has an address of its own in 127.0.0.0/8, and ports outside the kernel's automatic range. So no other
+program takes the port of a node that is down.
 """
 
 from __future__ import annotations
@@ -454,7 +456,8 @@ class Cluster(evidence.Witness):
     def at_once(self, resource: str) -> list[str]:
         """Return the nodes on which a resource is active at the same moment.
 
-        The nodes are read one after the other, so a moving resource could be seen twice. A state file therefore counts only if a second reading finds the same file.
+        The nodes are read one after the other, so a moving resource could be seen twice. A state file therefore counts
+        only if a second reading finds the same file.
         """
         first, second = self._state_files(resource), self._state_files(resource)
         found = sorted({name for name, *_ in first & second})

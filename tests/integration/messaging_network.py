@@ -260,7 +260,9 @@ async def loss(folder: Path) -> None:
 
 
 async def one_way(folder: Path) -> None:
-    """Node 2 does not hear node 3. All agree on one node that leaves, the view stays stable, and the node returns later."""
+    """Node 2 does not hear node 3. All agree on one node that leaves, the view stays stable, and the node returns
+    later.
+    """
     async with Network(folder, ["unicast"]) as network:
         on(2, "nft add table inet t")
         on(2, "nft add chain inet t in { type filter hook input priority 0 ; }")
@@ -291,7 +293,10 @@ async def one_way_link(folder: Path) -> None:
 
 
 async def two_links(folder: Path, first: str, second: str) -> None:
-    """One of two links goes down and comes back. Its state is shown, messages use the other link, and the view stays."""
+    """One of two links goes down and comes back.
+
+    Its state is shown, messages use the other link, and the view stays.
+    """
     async with Network(folder, [first, second]) as network:
         for link in (0, 1):
             views = network.views()
@@ -312,7 +317,10 @@ async def two_links(folder: Path, first: str, second: str) -> None:
 
 
 async def address(folder: Path, mode: str) -> None:
-    """An address is removed and added again. After a short time the view stays. After a long time the node leaves and returns."""
+    """An address is removed and added again.
+
+    After a short time the view stays. After a long time the node leaves and returns.
+    """
     async with Network(folder, [mode], deadtime_ms=4000) as network:
         views = network.views()
         on(2, "ip address flush dev eth0")

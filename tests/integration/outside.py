@@ -52,7 +52,9 @@ class Outside:
         self._stack.close()
 
     def add(self, name: str, number: int, virtual: tuple[str, ...] = ()) -> None:
-        """Add a machine. It replaces an earlier one with this number, because both would answer for the same address."""
+        """Add a machine. It replaces an earlier one with this number, because both would answer for the
+        same address.
+        """
         if number in self._numbers:
             self._remove(*self._numbers.pop(number))
         script = "echo ready; read -r _"

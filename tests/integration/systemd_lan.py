@@ -55,7 +55,8 @@ def lan(folder: Path, addresses: Mapping[str, str]) -> Iterator[tuple[dict[str, 
     subprocess.run(["ip", "netns", "add", router.name], check=True)
     try:
         with ExitStack() as stack:
-            # Without a fixed address, the router's would change when a server loses power, and the others would not reach it.
+            # Without a fixed address, the router's would change when a server loses power, and the others would not
+            # reach it.
             router.run("ip", "link", "add", "lan", "address", "02:77:00:00:00:fe", "type", "bridge")
             router.run("ip", "addr", "add", f"{ROUTER}/24", "dev", "lan")
             router.run("ip", "link", "set", "lan", "up")

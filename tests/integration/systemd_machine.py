@@ -1,10 +1,12 @@
-"""A machine whose process 1 is a real systemd, for tests: namespaces, and the host's file system with everything written to it kept in memory.
+"""A machine whose process 1 is a real systemd, for tests: namespaces, and the host's file system with everything
+written to it kept in memory.
 
     with SystemdMachine(tmp_path) as machine:
         machine.write("/run/systemd/system/counter.service", "...")
         machine.run("systemctl", "start", "counter")
 
-The machine ends with its process 1, which ends with the `with`. Kernel settings are the host's and are read-only inside.
+The machine ends with its process 1, which ends with the `with`. Kernel settings are the host's and are read-only
+inside.
 """
 
 from __future__ import annotations

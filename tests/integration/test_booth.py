@@ -111,7 +111,8 @@ if _works():
                 for number, site in enumerate(sites):
                     handler = tmp_path / "can-run"
                     handler.write_text(block("handler"))
-                    # booth is hacluster at the sites, who must reach the daemon and the interpreter. Nodes have their own /root.
+                    # booth is hacluster at the sites, who must reach the daemon and the interpreter. Nodes have their
+                    # own /root.
                     site.lab.run_dir("n1").parents[2].chmod(0o711)
                     install = (
                         f"mkdir -p /etc/booth; cp {tmp_path}/arbitrator.conf /etc/booth/booth.conf; "

@@ -1,4 +1,7 @@
-"""A bundle in a machine room: containers with an address each, and a resource of the cluster inside. The engine is a stand-in; everything else is real."""
+"""A bundle in a machine room: containers with an address each, and a resource of the cluster inside.
+
+The engine is a stand-in; everything else is real.
+"""
 
 from __future__ import annotations
 

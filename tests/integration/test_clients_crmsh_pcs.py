@@ -1,6 +1,7 @@
 """Debian's crmsh and pcs, unmodified, drive a node.
 
-On the node's own disk Pacemaker's commands are ours, as on a machine that has Vigil and not Pacemaker. crmsh reads many commands in one go; pcs is started for each.
+On the node's own disk Pacemaker's commands are ours, as on a machine that has Vigil and not Pacemaker. crmsh reads many
+commands in one go; pcs is started for each.
 """
 
 from __future__ import annotations

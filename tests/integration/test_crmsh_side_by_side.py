@@ -1,7 +1,8 @@
 """What administrators type into crmsh has the same effect in `crm` as in crmsh itself, as Debian installs it.
 
-One crmsh types a whole session and saves the configuration after each command. `crm` is given the same command on the configuration that stood before it. Two configurations
-are the same when they differ in ids that nobody chose, in the order of values and constraints, and in empty elements only.
+One crmsh types a whole session and saves the configuration after each command. `crm` is given the same command on the
+configuration that stood before it. Two configurations are the same when they differ in ids that nobody chose, in the
+order of values and constraints, and in empty elements only.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
 """Without fencing: the side that goes on waits until the side that was cut off has stopped.
 
-The client of the lab cannot see a node that is cut off, so each node's own network is looked at from outside: which addresses it holds.
+The client of the lab cannot see a node that is cut off, so each node's own network is looked at from outside: which
+addresses it holds.
 """
 
 from __future__ import annotations
@@ -23,7 +24,9 @@ pytestmark = [pytest.mark.usefixtures("machines"), pytest.mark.undisturbed]
 PARTITIONS = 8
 SEED = 20
 GRACE = "3s"
-"""For the side that was cut off, to stop what it runs: twice what it has by default, so that a busy machine is no reason to be late."""
+"""For the side that was cut off, to stop what it runs: twice what it has by default, so that a busy machine is no
+reason to be late.
+"""
 CONFIGURATION = """\
 property stonith-enabled=false cut-off-grace={grace}
 primitive addr ocf:vigil:IPaddr params ip={address} cidr_netmask=24 op monitor interval=5s
@@ -53,7 +56,8 @@ class Addresses:
 
     def _watch(self) -> None:
         while not self._end.wait(0.002):
-            # One node is looked at after the other, and the address may move meanwhile: who held it before and after held it all the time.
+            # One node is looked at after the other, and the address may move meanwhile: who held it before and after
+            # held it all the time.
             before, after = self.now(), self.now()
             held = tuple(node for node in before if node in after) if len(before) > 1 else before
             self.held.append((time.monotonic(), held))

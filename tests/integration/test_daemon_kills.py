@@ -1,4 +1,6 @@
-"""Processes die at random moments while clients change the configuration: nothing acknowledged is lost, nothing runs twice."""
+"""Processes die at random moments while clients change the configuration: nothing acknowledged is lost, nothing runs
+twice.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +26,9 @@ OPTIONS = '<cluster_property_set id="cib-bootstrap-options"><nvpair id="o1" name
 
 
 class Witness:
-    """Watches where `web` runs, all the time, and changes the configuration on every node as fast as it is acknowledged."""
+    """Watches where `web` runs, all the time, and changes the configuration on every node as fast as it is
+    acknowledged.
+    """
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
@@ -66,7 +70,9 @@ class Witness:
 
 
 def disturb(cluster: Cluster, dice: random.Random, power: bool) -> None:
-    """One accident: a process, or a whole node, of those that are there; a node without vigild gets a new one instead."""
+    """One accident: a process, or a whole node, of those that are there; a node without vigild gets a new
+    one instead.
+    """
     name = dice.choice(sorted(cluster.nodes))
     node = cluster.nodes[name]
     part = dice.choice(["crm", "crm", "messaging", "messaging", "vigild", "policy", *(["power"] if power else [])])
@@ -127,7 +133,8 @@ def test_random_deaths_under_load(tmp_path: Path, nodes: int, power: bool, seed:
                 return False
 
             wait_for(agree, "the members' copies of the CIB to be the same")
-            # What half a cluster accepted while nobody had quorum may have been set aside, in a file; it is not lost without a word.
+            # What half a cluster accepted while nobody had quorum may have been set aside, in a file; it is not lost
+            # without a word.
             kept = "".join(path.read_text() for path in cluster.folder.glob("n*/state/cib/aside/*.xml"))
             known = texts.pop() + kept
             lost = [name for name in witness.acknowledged if f'id="{name}"' not in known]

@@ -1,7 +1,8 @@
 """What an earlier version stored opens, and nodes of both versions make one cluster while it is upgraded.
 
-`earlier/` is what a node stored with commit b7690ce: two nodes, every kind of configuration, a failure, a move. Its code comes out of the history of the checkout;
-where that does not go back so far (a shallow clone, an sdist) the upgrade cannot be tried, and only the stored state is.
+`earlier/` is what a node stored with commit b7690ce: two nodes, every kind of configuration, a failure, a move. Its
+code comes out of the history of the checkout; where that does not go back so far (a shallow clone, an sdist) the
+upgrade cannot be tried, and only the stored state is.
 """
 
 from __future__ import annotations

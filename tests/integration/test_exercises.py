@@ -1,6 +1,7 @@
 """Exercises for three machines, named as in Pacemaker's own test laboratory, each followed by an audit (exercises.py).
 
-The machines stay the same throughout, so that each exercise starts from what the one before left. Which node is taken follows from a printed seed.
+The machines stay the same throughout, so that each exercise starts from what the one before left. Which node is taken
+follows from a printed seed.
 """
 
 from __future__ import annotations

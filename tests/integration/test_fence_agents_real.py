@@ -1,4 +1,7 @@
-"""Fence agents of Debian and a Linux-HA plugin, unmodified, against devices that switch something. The fencer and its runner are real too."""
+"""Fence agents of Debian and a Linux-HA plugin, unmodified, against devices that switch something.
+
+The fencer and its runner are real too.
+"""
 
 from __future__ import annotations
 

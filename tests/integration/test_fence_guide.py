@@ -1,4 +1,6 @@
-"""The configurations of docs/guide/fencing.md: each is accepted as it stands, and `crm fencing check` finds nothing wrong with them together."""
+"""The configurations of docs/guide/fencing.md: each is accepted as it stands, and `crm fencing check` finds nothing
+wrong with them together.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Poison pills on a shared disk: the fencer, the agent, the disk and the watcher are real, and the watchdog really kills the node."""
+"""Poison pills on a shared disk: the fencer, the agent, the disk and the watcher are real, and the watchdog really
+kills the node.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,9 @@ SERVICE = "while :; do echo alive >> {beats}; sleep 0.05; done"
 
 
 class Node:
-    """A machine in a process namespace of its own, with a watcher and something that runs; its watchdog is outside, as hardware is."""
+    """A machine in a process namespace of its own, with a watcher and something that runs; its watchdog is outside, as
+    hardware is.
+    """
 
     def __init__(self, folder: Path, disk: str) -> None:
         self.ended = threading.Event()

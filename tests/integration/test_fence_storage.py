@@ -1,4 +1,6 @@
-"""Storage fencing beside a power device: Debian's `fence_scsi` and `fence_mpath` against a disk with reservations, emulated by our stand-ins for the commands that they use."""
+"""Storage fencing beside a power device: Debian's `fence_scsi` and `fence_mpath` against a disk with reservations,
+emulated by our stand-ins for the commands that they use.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""A guest in a machine room: a machine that a resource switches on and off, and that runs services of the cluster while it is on."""
+"""A guest in a machine room: a machine that a resource switches on and off, and that runs services of the cluster while
+it is on.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The main job from a wheel, from an sdist and from a git URL: a service survives the death of its node. Nothing of the checkout is used."""
+"""The main job from a wheel, from an sdist and from a git URL: a service survives the death of its node.
+
+Nothing of the checkout is used.
+"""
 
 from __future__ import annotations
 
@@ -43,7 +46,10 @@ class Sources:
         return ran.stdout
 
     def installed(self, what: str | Path, environment: Path, *, used: bool) -> Path:
-        """Its folder of modules, compiled if they are `used`. The libraries are those of the tests' own environment, which no test has to fetch again."""
+        """Its folder of modules, compiled if they are `used`.
+
+        The libraries are those of the tests' own environment, which no test has to fetch again.
+        """
         self.run(sys.executable, "-m", "venv", "--without-pip", environment)
         pip = (sys.executable, "-m", "pip", "--python", environment / "bin" / "python", "--disable-pip-version-check")
         compiled = () if used else ("--no-compile",)

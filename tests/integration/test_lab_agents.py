@@ -1,4 +1,6 @@
-"""Agents of the field, unmodified, on real nodes: address and web server, promotable clones, clones, init scripts; and parameters that change while they run."""
+"""Agents of the field, unmodified, on real nodes: address and web server, promotable clones, clones, init scripts; and
+parameters that change while they run.
+"""
 
 from __future__ import annotations
 

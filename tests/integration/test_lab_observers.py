@@ -1,7 +1,8 @@
-"""A failover as those see it who were not there: one id through the records of all nodes, alerts by an agent, metrics over HTTP.
+"""A failover as those see it who were not there: one id through the records of all nodes, alerts by an agent, metrics
+over HTTP.
 
-One lab for all of it: three machines, a web service, a power switch; the machine that serves loses its power. The file of the alert agent is in /run, which
-is each machine's own.
+One lab for all of it: three machines, a web service, a power switch; the machine that serves loses its power. The file
+of the alert agent is in /run, which is each machine's own.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Two machines that share a quorum disk: whatever happens to one, exactly one side goes on and serves.
 
-All nodes see the disk throughout, also when the network between them is cut. What a cycle leaves behind is where the next
-fault begins, so each lab goes through several.
+All nodes see the disk throughout, also when the network between them is cut. What a cycle leaves behind is where the
+next fault begins, so each lab goes through several.
 """
 
 from __future__ import annotations
@@ -36,7 +36,8 @@ def master(made: LabCluster) -> str:
     found: list[str] = []
 
     def said() -> bool:
-        # One is asked after the other, and it may change hands in between: who still has it when the other has answered did not give it away.
+        # One is asked after the other, and it may change hands in between: who still has it when the other has answered
+        # did not give it away.
         first, second = ([node for node in made.lab.nodes if quorum_of(made, node).get("evidence")] for _ in range(2))
         found[:] = [node for node in first if node in second]
         assert len(found) < 2, "both nodes have evidence"
@@ -127,7 +128,8 @@ def test_a_master_that_is_stopped_or_whose_messaging_is_killed_costs_the_other_n
     come_back(made, first)
     made.kill(second, "messaging")
     made.wait(lambda: master(made) in made.lab.nodes, "nobody takes over")
-    # It may be back before its old life is counted as dead; then the other is alone, without evidence, for some milliseconds.
+    # It may be back before its old life is counted as dead; then the other is alone, without evidence, for some
+    # milliseconds.
     made.wait(lambda: views_of(made, first)[-1].startswith("n1 n2; quorate:"), "they do not find together")
 
 

@@ -1,6 +1,8 @@
-"""Debian's services and agents, unmodified, with their data, on machines with systemd: what is there after a standby and after power cuts.
+"""Debian's services and agents, unmodified, with their data, on machines with systemd: what is there after a standby
+and after power cuts.
 
-The machines share an arbiter of time with everything else that runs: each step waits for what has to come, and nothing is judged by how long it took.
+The machines share an arbiter of time with everything else that runs: each step waits for what has to come, and nothing
+is judged by how long it took.
 """
 
 from __future__ import annotations
@@ -77,7 +79,10 @@ su postgres -c "{bin}/pg_ctl -w -D {data} stop" >/dev/null
 tar -C {data} -cf {shared}/database.tar .
 """
 SECOND = "tar -C {data} -xf {shared}/database.tar"
-"""Both machines begin with the same rows and the same log. After a copy of a running database, the first one would be ahead and could never follow."""
+"""Both machines begin with the same rows and the same log.
+
+After a copy of a running database, the first one would be ahead and could never follow.
+"""
 CONFIGURATION = """
 property stonith-enabled=true stonith-action=reboot
 rsc_defaults resource-stickiness=100
@@ -130,7 +135,9 @@ class Site(LabCluster):
         return self.anywhere(f"timeout 5 redis-cli -h {CACHE} {words}").strip()
 
     def replicated(self) -> bool:
-        """The agent has recorded that the follower has every committed row, and redis has a follower: from now on either may take over."""
+        """The agent has recorded that the follower has every committed row, and redis has a follower: from now on
+        either may take over.
+        """
         attributes = self.anywhere(f"{BIN}/crm_mon -1A")
         return "STREAMING|SYNC" in attributes and "slave0" in self.redis("INFO replication")
 

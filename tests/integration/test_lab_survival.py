@@ -1,7 +1,8 @@
 """Two machines, a web service, and everything that can go wrong with one of them.
 
 What is watched in every test: the service answers or comes back, and it is never up on both nodes. The web server
-listens on all addresses of its node, so a client that asks each node's own address sees where it runs, whatever the virtual address does.
+listens on all addresses of its node, so a client that asks each node's own address sees where it runs, whatever the
+virtual address does.
 """
 
 from __future__ import annotations

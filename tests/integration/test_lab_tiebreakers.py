@@ -1,8 +1,9 @@
-"""Two machines with each tie-breaker: power cuts, cuts of the network and pauses of either node, one after the other. The service
-runs exactly once in the end, and never on both nodes at one time. Whose cable is cut is fenced, never the healthy one.
+"""Two machines with each tie-breaker: power cuts, cuts of the network and pauses of either node, one after the other.
+The service runs exactly once in the end, and never on both nodes at one time. Whose cable is cut is fenced, never the
+healthy one.
 
-The labs run side by side, because most of the time each of them waits for a timer. While a lab goes through its faults, a watcher
-looks again and again at the processes of both nodes, whoever can reach them.
+The labs run side by side, because most of the time each of them waits for a timer. While a lab goes through its faults,
+a watcher looks again and again at the processes of both nodes, whoever can reach them.
 """
 
 from __future__ import annotations
@@ -277,7 +278,8 @@ def test_a_node_that_is_stopped_costs_the_other_no_quorum_and_killed_messaging_c
     made.wait(lambda: made.online() == {"n1", "n2"}, "they do not find together")
     made.wait(lambda: not alone(made, "n1"), "they do not find together")
     made.wait_idle("n1")
-    # It may be back before its old life is counted as dead, and then n1 is alone, without the vote, for some milliseconds.
+    # It may be back before its old life is counted as dead, and then n1 is alone, without the vote, for some
+    # milliseconds.
     assert views_of(made, "n1")[-1].startswith("n1 n2; quorate")
     said = made.lab.log("n1").read_bytes()[position:].decode()
     assert "stop of d" not in said

@@ -59,7 +59,9 @@ def crm(cluster: Cluster, name: str, *words: str) -> str:
 
 
 def wait_told(cluster: Cluster, name: str, part: str) -> None:
-    """Until a node says so of the votes: a change was made when whoever was asked says it, and each member knows a moment sooner or later."""
+    """Until a node says so of the votes: a change was made when whoever was asked says it, and each member knows a
+    moment sooner or later.
+    """
     wait_for(lambda: part in crm(cluster, name, "cluster", "quorum"), f"{name} to tell: {part}")
 
 

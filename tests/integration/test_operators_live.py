@@ -216,7 +216,10 @@ def test_a_node_that_was_shut_down_gets_its_resources_back(cluster: Cluster) -> 
 
 
 def test_another_user_sees_and_does_what_the_lists_say(cluster: Cluster) -> None:
-    """As nobody, who is let in by his group. Who is not root cannot become somebody else; then the lists are only looked at."""
+    """As nobody, who is let in by his group.
+
+    Who is not root cannot become somebody else; then the lists are only looked at.
+    """
     crm(
         cluster,
         "n1",

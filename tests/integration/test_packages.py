@@ -183,7 +183,9 @@ def test_an_upgrade_lets_the_node_leave_and_join_again(servers: dict[str, Server
 
 
 def test_a_lost_cluster_comes_back_from_its_backup(servers: dict[str, Server]) -> None:
-    """By the commands of docs/guide/backup.md, with the password of a fence device and a secret parameter, on machines that have nothing but the package."""
+    """By the commands of docs/guide/backup.md, with the password of a fence device and a secret parameter, on machines
+    that have nothing but the package.
+    """
     alpha, beta = servers["alpha"], servers["beta"]
     page = (ROOT / "docs/guide/backup.md").read_text(encoding="utf-8")
     backup, _, restore, _ = [

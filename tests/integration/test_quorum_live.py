@@ -1,4 +1,6 @@
-"""Votes of real daemons: the last man goes on, waiting ends by the operator's word, and what was agreed outlives a power cut."""
+"""Votes of real daemons: the last man goes on, waiting ends by the operator's word, and what was agreed outlives a
+power cut.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
 """Remote nodes in a machine room: two members, and machines that are none and run services all the same.
 
-What is watched: a service on a remote node goes on whatever happens to the members and to `vigil-remote`, by the pid of its process; and a machine that is lost is fenced
-before its service runs elsewhere.
+What is watched: a service on a remote node goes on whatever happens to the members and to `vigil-remote`, by the pid of
+its process; and a machine that is lost is fenced before its service runs elsewhere.
 """
 
 from __future__ import annotations

@@ -1,7 +1,8 @@
-"""Debian's corosync and Pacemaker run a web service and a database on two servers; Vigil takes them over and gives them back, and not one request fails.
+"""Debian's corosync and Pacemaker run a web service and a database on two servers; Vigil takes them over and gives them
+back, and not one request fails.
 
-The cluster has what others have: a fence device, a ticket without which the web service stops, a promoted database with its address, and a tag.
-Where Debian's package pacemaker-remote can be loaded, it also has a remote node with a service.
+The cluster has what others have: a fence device, a ticket without which the web service stops, a promoted database with
+its address, and a tag. Where Debian's package pacemaker-remote can be loaded, it also has a remote node with a service.
 """
 
 from __future__ import annotations
@@ -158,7 +159,10 @@ print("done", done)
 
 @pytest.fixture(scope="module")
 def remoted(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Return the folder with Debian's pacemaker-remote. It cannot be installed beside Pacemaker, so it is only unpacked."""
+    """Return the folder with Debian's pacemaker-remote.
+
+    It cannot be installed beside Pacemaker, so it is only unpacked.
+    """
     folder = tmp_path_factory.mktemp("pacemaker-remote")
     loaded = subprocess.run(["apt-get", "download", "pacemaker-remote"], cwd=folder, capture_output=True, check=False)
     packages = list(folder.glob("*.deb"))

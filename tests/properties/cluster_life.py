@@ -104,7 +104,9 @@ class World:
             self.faults.append(f"{action.key} on {where}, which is not online")
 
     def _check_single(self, rsc: Primitive, name: str, node: Node) -> None:
-        """Check that nothing is active twice: a primitive anywhere, an anonymous instance on one node, a clone beyond its number."""
+        """Check that nothing is active twice: a primitive anywhere, an anonymous instance on one node, a clone beyond
+        its number.
+        """
         clone = next((r for r in _ancestors(rsc) if isinstance(r, Clone)), None)
         if clone is None or clone.unique:
             others = [where for where, names in self.running.items() if name in names]

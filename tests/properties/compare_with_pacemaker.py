@@ -1,4 +1,5 @@
-"""Simulates random histories of clusters, and compares each decision with the installed `crm_simulate` of Pacemaker (a development tool, not a test).
+"""Simulates random histories of clusters, and compares each decision with the installed `crm_simulate` of Pacemaker (a
+development tool, not a test).
 
     python tests/properties/compare_with_pacemaker.py --seeds 0-200 --keep /tmp/differing
     python tests/properties/compare_with_pacemaker.py --small --inputs --seeds 0-1000
@@ -6,12 +7,15 @@
     python tests/properties/compare_with_pacemaker.py --start ../shared/conformance/random --remix --seeds 0-600
     python tests/properties/compare_with_pacemaker.py --reduce /tmp/differing/17-3.xml
 
-A history starts from `RandomCluster(seed)`, or from one of the CIBs of `--start`, which `--remix` gives other constraints first. After each random event both engines decide on the same CIB; then our
-decision is carried out on paper. What differs is kept in `--keep`. `--reduce` takes elements out of such a CIB for as long as the two differ in the
-same way, so that the rule behind it can be seen.
+A history starts from `RandomCluster(seed)`, or from one of the CIBs of `--start`, which `--remix` gives other
+constraints first. After each random event both engines decide on the same CIB; then our decision is carried out on
+paper. What differs is kept in `--keep`. `--reduce` takes elements out of such a CIB for as long as the two differ in
+the same way, so that the rule behind it can be seen.
 
-The installed version may be older than the one that our engine follows (3.0.2), and its scores of colocated and promotable resources differ. So decisions are compared only where the scores are the same, unless `--all` is given. Actions of Pacemaker that would wait forever are left out, too.
-`--inputs` also compares what each action waits for, but for instances of one clone, whose order among each other has changed since.
+The installed version may be older than the one that our engine follows (3.0.2), and its scores of colocated and
+promotable resources differ. So decisions are compared only where the scores are the same, unless `--all` is given.
+Actions of Pacemaker that would wait forever are left out, too. `--inputs` also compares what each action waits for, but
+for instances of one clone, whose order among each other has changed since.
 """
 
 from __future__ import annotations
@@ -147,7 +151,10 @@ def difference(cib: _Element, now: int, how: How) -> tuple[Decisions, Decisions]
 
 
 def _life(job: tuple[int, str | None, How]) -> list[tuple[str, bytes, str]]:
-    """Return name, CIB and difference for each situation in which the engines differ. The last entry counts the comparisons."""
+    """Return name, CIB and difference for each situation in which the engines differ.
+
+    The last entry counts the comparisons.
+    """
     seed, start, how = job
     now = 1_700_000_000
     perturb = None
@@ -213,7 +220,10 @@ def reduce(cib: _Element, now: int, how: How) -> _Element:
 
 
 def _removable(cib: _Element) -> Iterator[str]:
-    """Return the paths of elements, large ones first. The last of each kind comes first, so removals keep the other paths valid."""
+    """Return the paths of elements, large ones first.
+
+    The last of each kind comes first, so removals keep the other paths valid.
+    """
     tree = etree.ElementTree(cib)
     for query in (
         "status/node_state",

@@ -1,8 +1,9 @@
 """Damages a CIB at random, as editors, scripts and broken disks do.
 
-`mutate` changes an lxml tree in place and says what it did. Attributes are lost, emptied, or get values that mean something elsewhere in
-the document or nothing anywhere; ids come twice, references point at themselves or at anything; elements are lost, repeated, or stand
-where they do not belong. What comes out is still XML, and hardly ever a valid CIB.
+`mutate` changes an lxml tree in place and says what it did. Attributes are lost, emptied, or get values that mean
+something elsewhere in the document or nothing anywhere; ids come twice, references point at themselves or at anything;
+elements are lost, repeated, or stand where they do not belong. What comes out is still XML, and hardly ever a valid
+CIB.
 """
 
 from __future__ import annotations

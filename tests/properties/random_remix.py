@@ -1,7 +1,8 @@
 """Gives a recorded cluster random constraints and options, to get situations that nobody has prepared.
 
-`Remix(cib, source).run()` takes most constraints away and writes new ones of every kind between the cluster's own resources. Roles, tickets,
-dates, node attributes and sets of sets come more often than people write them. Some histories are emptied, so that everything starts anew.
+`Remix(cib, source).run()` takes most constraints away and writes new ones of every kind between the cluster's own
+resources. Roles, tickets, dates, node attributes and sets of sets come more often than people write them. Some
+histories are emptied, so that everything starts anew.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""A decision about a part of the cluster is the one that the whole cluster would get: over random lives, and over recorded situations where they lie beside the checkout.
+"""A decision about a part of the cluster is the one that the whole cluster would get: over random lives, and over
+recorded situations where they lie beside the checkout.
 
 `VIGIL_POLICY_SEEDS=0-2000 pytest tests/properties/test_partial_decisions.py` tries more.
 """

@@ -1,4 +1,6 @@
-"""Assignment held against random small clusters: a slow literal version of gathering, and what must be true of every result."""
+"""Assignment held against random small clusters: a slow literal version of gathering, and what must be true of every
+result.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,7 @@ SCORES = st.sampled_from((1, 5, 35, 100, 700, 5000, 500_000, "INFINITY", "-INFIN
 SLOW = settings(max_examples=120, deadline=None, suppress_health_check=[HealthCheck.too_slow])
 
 
-# --- random clusters ----------------------------------------------------------------------------------------------------
+# --- random clusters --------------------------------------------------------------------------------------------------
 
 
 def meta(owner: str, values: dict[str, str]) -> str:
@@ -41,7 +43,9 @@ def primitive(name: str, values: dict[str, str] | None = None, agent: str = "Dum
 
 @st.composite
 def clusters(draw: st.DrawFn, kinds: str = "pgcq") -> str:
-    """A CIB: one to four nodes, up to five resources of these kinds (primitive, group, clone, promotable), constraints."""
+    """A CIB: one to four nodes, up to five resources of these kinds (primitive, group, clone,
+    promotable), constraints.
+    """
     nodes = [f"n{i}" for i in range(1, draw(st.integers(1, 4)) + 1)]
     resources, names, history = [], [], dict.fromkeys(nodes, "")
     for number in range(draw(st.integers(1, 5))):
@@ -149,7 +153,7 @@ def assigned(text: str) -> tuple[ClusterState, Assignment]:
     return state, assign(state, constraints.locations, constraints.colocations, show_scores=True)
 
 
-# --- gathering, literally -------------------------------------------------------------------------------------------------
+# --- gathering, literally ---------------------------------------------------------------------------------------------
 
 
 def exact_single(value: Fraction) -> Fraction:
@@ -262,7 +266,9 @@ def test_gathering_gives_what_its_literal_description_gives(text: str, prune: bo
 
 @st.composite
 def large_groups(draw: st.DrawFn) -> str:
-    """A CIB with a cloned group of up to eight members, and with a primitive that may follow one of them or the clone."""
+    """A CIB with a cloned group of up to eight members, and with a primitive that may follow one of them or
+    the clone.
+    """
     members = [f"m{i}" for i in range(draw(st.integers(2, 8)))]
     stickiness = {"resource-stickiness": draw(st.sampled_from(("0", "1", "400000")))}
     resources = (
@@ -304,7 +310,7 @@ def test_members_with_equal_scores_are_merged_as_if_one_by_one(
     event(f"chains merged in one step: {'some' if merged else 'none'}")
 
 
-# --- what must be true of every assignment ----------------------------------------------------------------------------------
+# --- what must be true of every assignment ----------------------------------------------------------------------------
 
 
 @SLOW

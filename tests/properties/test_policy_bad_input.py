@@ -1,4 +1,5 @@
-"""Whatever is in a CIB: the policy engine treats it leniently, never raises, changes nothing of it, and what it plans can be carried out.
+"""Whatever is in a CIB: the policy engine treats it leniently, never raises, changes nothing of it, and what it plans
+can be carried out.
 
 `VIGIL_POLICY_DAMAGE=0-20000` runs other seeds than the built-in ones.
 """

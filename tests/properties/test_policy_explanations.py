@@ -1,6 +1,7 @@
 """`crm why` never says what the policy engine does not do, and never keeps quiet about what it does.
 
-Random clusters and what befalls them (`random_clusters`); the sentences about some of the resources are held against the transition.
+Random clusters and what befalls them (`random_clusters`); the sentences about some of the resources are held against
+the transition.
 """
 
 from __future__ import annotations

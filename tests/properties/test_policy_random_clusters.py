@@ -1,7 +1,7 @@
 """Random clusters live through random events; after each one the policy engine is asked until nothing is left to do.
 
-Every life follows from its seed, which is part of the test's name and of every message. More lives than the built-in ones:
-`VIGIL_POLICY_SEEDS=1000-2000 pytest tests/properties/test_policy_random_clusters.py`.
+Every life follows from its seed, which is part of the test's name and of every message. More lives than the built-in
+ones: `VIGIL_POLICY_SEEDS=1000-2000 pytest tests/properties/test_policy_random_clusters.py`.
 """
 
 from __future__ import annotations
@@ -35,7 +35,10 @@ def seeds() -> list[int]:
 
 
 def is_idle(transition: Transition) -> bool:
-    """Nothing changes any more. As Pacemaker does, we go on asking a guest that nobody may bring back, and notifying of what may not be restarted."""
+    """Nothing changes any more.
+
+    As Pacemaker does, we go on asking a guest that nobody may bring back, and notifying of what may not be restarted.
+    """
     online = transition.plan.online
     return all(
         action.flags & PSEUDO
@@ -68,8 +71,9 @@ def test_a_cluster_comes_to_rest_after_every_event_and_nothing_forbidden_happens
             if is_idle(transition):
                 break
         else:
-            # The field's placement rules can be restless (load balanced anew after each move; clones that must be apart but
-            # cover all nodes): then it is the placement that goes back and forth, in a round, as Pacemaker's does on the same CIBs.
+            # The field's placement rules can be restless (load balanced anew after each move; clones that must be apart
+            # but cover all nodes): then it is the placement that goes back and forth, in a round, as Pacemaker's does
+            # on the same CIBs.
             assert placements[-1] != placements[-2], f"{where}: the same is done again and again"
             assert placements[-1] in placements[:-1], f"{where}: still not at rest after {STEPS} transitions"
             assert seed in RESTLESS or "VIGIL_POLICY_SEEDS" in os.environ, (
@@ -108,7 +112,9 @@ def test_the_same_cluster_gives_the_same_bytes_whatever_the_hash_seed(tmp_path: 
 
 
 def test_what_most_histories_say_is_read_by_a_short_way_that_comes_to_the_same_as_the_long_one() -> None:
-    """A lone probe that found nothing is recognised by its text; written with a leading zero, it is read entry by entry."""
+    """A lone probe that found nothing is recognised by its text; written with a leading zero, it is read entry by
+    entry.
+    """
     for seed in range(12):
         cluster = RandomCluster(seed)
         now = 1_700_000_000

@@ -1,4 +1,6 @@
-"""The policy worker remembers what it has parsed: over the life of a random cluster that changes no answer, byte for byte."""
+"""The policy worker remembers what it has parsed: over the life of a random cluster that changes no answer, byte for
+byte.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,9 @@
-"""The commands that `crm why` proposes help, and none weakens a protection, whatever the cluster and whatever befell it.
+"""The commands that `crm why` proposes help, and none weakens a protection, whatever the cluster and whatever befell
+it.
 
-Random clusters get guards (rules on attributes and dates, capacity, tickets, separation) that keep resources stopped. Each proposed command is typed into
-the shell on a copy of the CIB, and the protections are compared. After all commands of a proposal, the policy engine must run the resource.
+Random clusters get guards (rules on attributes and dates, capacity, tickets, separation) that keep resources stopped.
+Each proposed command is typed into the shell on a copy of the CIB, and the protections are compared. After all commands
+of a proposal, the policy engine must run the resource.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Recorded situations with what Pacemaker 3.0.2 decides for each: graph, scores and the text of a simulation.
 
-These 94 run every line and branch of `crm/policy` that the 702 situations of the whole collection run. They were chosen greedily by coverage; the
-whole collection is tested by test_scheduler_conformance.py where it is at hand.
+These 94 run every line and branch of `crm/policy` that the 702 situations of the whole collection run. They were chosen
+greedily by coverage; the whole collection is tested by test_scheduler_conformance.py where it is at hand.
 """
 
 from __future__ import annotations
@@ -21,7 +21,10 @@ VOLATILE = re.compile(r' (?:crm_feature_set|batch-limit)="[^"]*"')
 
 
 def comparable(graph: str, scores: str, summary: str) -> tuple[list[str], list[str], list[str]]:
-    """Return the three texts without blank lines, indentation and attributes of the build. The order of scores has no meaning."""
+    """Return the three texts without blank lines, indentation and attributes of the build.
+
+    The order of scores has no meaning.
+    """
 
     def lines(text: str) -> list[str]:
         return [line.strip() for line in text.splitlines() if line.strip()]

@@ -1,10 +1,12 @@
 """The policy engine against what Pacemaker 3.0.2 decides, case by case (docs/conformance.md).
 
-The cases lie beside the checkout (../shared/conformance) and are not part of it; without them these tests say so. There are three sets: `cases`,
-`reduced` (a small cluster for each rule) and `random` (situations from random lives of clusters).
+The cases lie beside the checkout (../shared/conformance) and are not part of it; without them these tests say so. There
+are three sets: `cases`, `reduced` (a small cluster for each rule) and `random` (situations from random lives of
+clusters).
 
-Where our engine decides otherwise on purpose, the case is named below with the reason; the reasons are explained in docs/conformance.md. A case that is
-named and agrees fails the test, too. Everything else has to agree, but for the few in `SHORT`: what has been reached is the floor.
+Where our engine decides otherwise on purpose, the case is named below with the reason; the reasons are explained in
+docs/conformance.md. A case that is named and agrees fails the test, too. Everything else has to agree, but for the few
+in `SHORT`: what has been reached is the floor.
 """
 
 from __future__ import annotations
@@ -68,7 +70,8 @@ DELIBERATE = {
         "s1515": CLEANLY_DOWN,
     },
 }
-# How many other cases may fall short of a level: a pseudo-action too many (s1331), ids and attributes of the graph file.
+# How many other cases may fall short of a level: a pseudo-action too many (s1331), ids and attributes of the graph
+# file.
 SHORT = {
     "cases": {"graph": 1},
     "reduced": {},

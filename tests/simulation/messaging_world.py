@@ -1,7 +1,8 @@
-"""The simulator's world for scenarios: a calm network, nodes that start and stop when the test says so, and a record of the events that their crms get.
+"""The simulator's world for scenarios: a calm network, nodes that start and stop when the test says so, and a record of
+the events that their crms get.
 
-The nodes, network, disks and checkers are those of `crm.simulator`; nothing happens here that the test does not ask for. The
-arithmetic of quorum is checked by the simulator only where the votes are simply one each.
+The nodes, network, disks and checkers are those of `crm.simulator`; nothing happens here that the test does not ask
+for. The arithmetic of quorum is checked by the simulator only where the votes are simply one each.
 """
 
 from __future__ import annotations
@@ -97,7 +98,8 @@ class Recorder(Checkers):
 class World(SimulatedWorld):
     """A calm world that the test controls.
 
-    `log` collects a readable trace, each line with the virtual time in milliseconds. `witnesses`: a machine outside the cluster answers the nodes, unless `see_outside` turns that off.
+    `log` collects a readable trace, each line with the virtual time in milliseconds. `witnesses`: a machine outside the
+    cluster answers the nodes, unless `see_outside` turns that off.
     """
 
     machines: dict[int, Machine]  # type: ignore[assignment]

@@ -1,4 +1,6 @@
-"""The interlock alone: a policy engine that starts resources at random makes nothing run twice, whatever else happens to the cluster."""
+"""The interlock alone: a policy engine that starts resources at random makes nothing run twice, whatever else happens
+to the cluster.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Seeds under which a cluster once failed, by what went wrong. The rules behind them have tests of their own in tests/unit/controller."""
+"""Seeds under which a cluster once failed, by what went wrong.
+
+The rules behind them have tests of their own in tests/unit/controller.
+"""
 
 from __future__ import annotations
 
@@ -75,6 +78,8 @@ def test_what_once_failed_holds(seed: int) -> None:
 
 
 def test_a_refresh_of_everything_starts_nothing_that_runs_in_a_guest() -> None:
-    """The guest counted as gone while its machine was being probed; only the interlock kept its services from being started elsewhere."""
+    """The guest counted as gone while its machine was being probed; only the interlock kept its services from being
+    started elsewhere.
+    """
     outcome = run(692398588)
     assert (outcome.failure, outcome.refused) == ("", [])

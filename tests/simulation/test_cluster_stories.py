@@ -1,4 +1,6 @@
-"""The event logs of whole simulated clusters, faults and all: nothing is without a cause, and causes come before what came of them."""
+"""The event logs of whole simulated clusters, faults and all: nothing is without a cause, and causes come before what
+came of them.
+"""
 
 from __future__ import annotations
 

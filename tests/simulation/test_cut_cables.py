@@ -1,4 +1,6 @@
-"""Two nodes with plain `two_node`, and a gateway that answers whoever has its network: whose cable is cut fences nobody."""
+"""Two nodes with plain `two_node`, and a gateway that answers whoever has its network: whose cable is cut fences
+nobody.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,6 @@
-"""The network is cut in two equal halves, and then the master of the quorum disk dies: the other half may win only when the rest of the
-first one has noticed that it lost its quorum."""
+"""The network is cut in two equal halves, and then the master of the quorum disk dies: the other half may win only when
+the rest of the first one has noticed that it lost its quorum.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
 """Fence devices that say "ok" and do nothing, in whole simulated clusters: their word alone starts nothing elsewhere.
 
-The devices are asked to switch off, and tell the true state of a plug when they are asked for it. The checkers of the world know what really runs.
+The devices are asked to switch off, and tell the true state of a plug when they are asked for it. The checkers of the
+world know what really runs.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""Of two nodes with a quorum disk or an arbiter, one's messaging is killed and started again: the other keeps its quorum throughout."""
+"""Of two nodes with a quorum disk or an arbiter, one's messaging is killed and started again: the other keeps its
+quorum throughout.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""A node that was delayed suspects itself first; who is silent is late before it is dead; all in the time that was set."""
+"""A node that was delayed suspects itself first; who is silent is late before it is dead; all in the time that
+was set.
+"""
 
 from __future__ import annotations
 

@@ -157,7 +157,9 @@ def test_the_well_connected_majority_wins_over_the_lowest_id() -> None:
 
 
 def test_who_notices_a_death_first_neither_goes_off_alone_nor_is_left_alone() -> None:
-    """Found by the simulator: its heartbeats to node 6 were lost before node 1 died, so node 6 noticed 300 ms earlier."""
+    """Found by the simulator: its heartbeats to node 6 were lost before node 1 died, so node 6 noticed 300
+    ms earlier.
+    """
     world = cluster(6)
     rest = {2, 3, 4, 5, 6}
     seen = {n: len(world.machines[n].views) for n in rest}
@@ -405,7 +407,9 @@ def test_who_was_given_up_and_is_back_before_a_view_without_it_stands_has_lost_n
 
 
 def test_a_node_installed_anew_uses_no_view_id_that_a_node_out_of_reach_may_still_have() -> None:
-    """Seed 869104392: it had led a view with a node that it does not reach now, and gave the same id to a view with another."""
+    """Seed 869104392: it had led a view with a node that it does not reach now, and gave the same id to a view with
+    another.
+    """
     world = cluster(3)
     world.split({1, 2}, {3})
     world.wait(lambda: world.agree({1, 2}) and world.agree({3}), 3000, "two parts")

@@ -1,4 +1,6 @@
-"""Nodes are added and removed while the cluster runs: everybody goes on, votes follow, and it is safe at every moment."""
+"""Nodes are added and removed while the cluster runs: everybody goes on, votes follow, and it is safe at
+every moment.
+"""
 
 from __future__ import annotations
 

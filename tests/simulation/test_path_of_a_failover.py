@@ -32,7 +32,10 @@ def codes() -> dict[CodeType, str]:
 
 
 def calls_of_a_failover(seed: int, monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """Return the calls after the power cut. Empty: this cluster had no node to cut, or its resources did not start elsewhere."""
+    """Return the calls after the power cut.
+
+    Empty: this cluster had no node to cut, or its resources did not start elsewhere.
+    """
     found: list[str] = []
     started: list[str] = []
     known = codes()

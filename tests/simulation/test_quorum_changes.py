@@ -1,4 +1,6 @@
-"""Whose votes count changes while the cluster runs: the last man, polite leaving, the operator's word; and it stays safe."""
+"""Whose votes count changes while the cluster runs: the last man, polite leaving, the operator's word; and it stays
+safe.
+"""
 
 from __future__ import annotations
 

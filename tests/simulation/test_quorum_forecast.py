@@ -1,7 +1,8 @@
-"""`crm cluster quorum what-if` says what the cluster then does: for every split, and every set of dead nodes, in every mode.
+"""`crm cluster quorum what-if` says what the cluster then does: for every split, and every set of dead nodes, in every
+mode.
 
-The forecast is asked of a node of the whole cluster, as the command does; then the network is cut (or the nodes lose power), and
-what each side installs is compared. Afterwards all must come together again, with everybody's vote.
+The forecast is asked of a node of the whole cluster, as the command does; then the network is cut (or the nodes lose
+power), and what each side installs is compared. Afterwards all must come together again, with everybody's vote.
 """
 
 from __future__ import annotations

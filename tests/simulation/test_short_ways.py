@@ -1,4 +1,6 @@
-"""What a node at rest does by a shorter way is what it would do by the long one: both are run side by side through storms."""
+"""What a node at rest does by a shorter way is what it would do by the long one: both are run side by side through
+storms.
+"""
 
 from __future__ import annotations
 

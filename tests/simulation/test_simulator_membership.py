@@ -66,7 +66,9 @@ def test_who_is_about_to_leave_when_the_faults_end_has_to_come_back_first(seed: 
 
 
 def test_a_view_that_another_one_follows_at_once_is_seen_from_outside() -> None:
-    """Seed 5626086: who leads the first view of all is about to leave; the other installs that view, and the next one within the same event."""
+    """Seed 5626086: who leads the first view of all is about to leave; the other installs that view, and the next one
+    within the same event.
+    """
     outcome = run(5626086, trace=True)
     assert not outcome.failure
     views = [line.split(maxsplit=2) for line in outcome.log if "   view " in line]
@@ -84,12 +86,16 @@ def test_who_lost_its_disk_may_lead_again_what_it_once_installed_alone() -> None
 
 
 def test_who_has_promised_a_view_is_not_led_away_from_it_by_a_node_that_starts() -> None:
-    """Seed 355107273: one node was killed and back at once, and led a second one into a view while the third had installed another with it."""
+    """Seed 355107273: one node was killed and back at once, and led a second one into a view while the third had
+    installed another with it.
+    """
     assert not run(355107273).failure
 
 
 def test_the_other_half_wins_when_the_members_of_a_dead_master_have_noticed() -> None:
-    """Seed 872462630: the master of the quorum disk died, and the other half had quorum before the master's half had lost it."""
+    """Seed 872462630: the master of the quorum disk died, and the other half had quorum before the master's half had
+    lost it.
+    """
     assert not run(872462630).failure
 
 

@@ -1,8 +1,8 @@
 """Imports go one way (docs/architecture.md): this test is where the arrows are written down for the machine.
 
-Every import statement of the code counts, those inside functions too. Imports for type checkers only (`if TYPE_CHECKING`) may
-not point to a layer above either: a type that is needed below belongs below. Within a layer they may, since two types can
-name each other; they are left out where circles are looked for.
+Every import statement of the code counts, those inside functions too. Imports for type checkers only (`if
+TYPE_CHECKING`) may not point to a layer above either: a type that is needed below belongs below. Within a layer they
+may, since two types can name each other; they are left out where circles are looked for.
 """
 
 from __future__ import annotations

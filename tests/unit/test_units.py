@@ -13,7 +13,9 @@ NODE = {"vigild.service", "vigil-remote.service", "vigil-sbd.service"}
 
 @pytest.mark.parametrize("unit", UNITS, ids=lambda path: path.name)
 def test_a_unit_is_restarted_however_often_it_dies(unit: Path) -> None:
-    """By default systemd gives a unit up for good after five deaths in ten seconds: systemd.unit(5), StartLimitIntervalSec=."""
+    """By default systemd gives a unit up for good after five deaths in ten seconds: systemd.unit(5),
+    StartLimitIntervalSec=.
+    """
     lines = unit.read_text(encoding="utf-8").splitlines()
     assert any(line.startswith("Restart=") for line in lines)
     assert "StartLimitIntervalSec=0" in lines[: lines.index("[Service]")]

@@ -115,7 +115,10 @@ def describe(read: ResourceStatus) -> str:
         return f"Was{_places(list(lost))}, which {'is' if len(lost) == 1 else 'are'} lost"
     if culprit := _culprit(read):
         places = dict.fromkeys(node for leaf in leaves(read) if leaf.state in _RUNNING for node in leaf.nodes)
-        return f"Incomplete{_places(list(places))}: {culprit.id} {'failed' if culprit.state is State.FAILED else 'is stopped'}"
+        return (
+            f"Incomplete{_places(list(places))}: {culprit.id} "
+            f"{'failed' if culprit.state is State.FAILED else 'is stopped'}"
+        )
     parts = []
     for state in states:
         if state is State.STOPPED and len(states) > 1:

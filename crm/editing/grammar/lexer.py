@@ -47,7 +47,10 @@ _PROMPT: Final = (
     r"""(?:crm\([^()\n]*\)[\w/]*\*?[#>]|\[[^\]\n]*\][ \t]*[#$]|[\w.-]+(?:@[\w.-]+)?:[^\s#$>]*[ \t]?[#$>]|[$>])[ \t]+"""
 )
 """Prompts of crmsh and of the usual shells: `crm(live)configure#`, `[root@n1 ~]#`, `root@n1:~#`, `n1:~ #`, `$`."""
-_COMMAND: Final = r"(?:sudo[ \t]+)?(?:/usr/sbin/)?crm(?:[ \t]+(?:-F|-w|--force|--wait))*[ \t]+(?:configure|config|conf|cfg)[ \t]+(?=\w)"
+_COMMAND: Final = (
+    r"(?:sudo[ \t]+)?(?:/usr/sbin/)?crm(?:[ \t]+(?:-F|-w|--force|--wait))*[ "
+    r"\t]+(?:configure|config|conf|cfg)[ \t]+(?=\w)"
+)
 _TYPED: Final = re.compile(f"(?:{_PROMPT})?(?:{_COMMAND})?")
 """Prompt and command before a statement that was copied from a terminal."""
 PROMPT: Final = re.compile(_PROMPT)

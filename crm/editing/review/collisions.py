@@ -54,7 +54,8 @@ def collisions(cib: etree._Element) -> Iterator[Advice]:
         yield Advice(
             f"{claim.kind}-twice",
             f"primitive {names[1]}",
-            f"{some(names)} have the same {claim.kind.replace('-', ' ')}, {claim.name}: {claim.harm}; give each its own",
+            f"{some(names)} have the same {claim.kind.replace('-', ' ')}, {claim.name}: {claim.harm}; "
+            f"give each its own",
         )
 
 

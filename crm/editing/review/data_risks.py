@@ -73,7 +73,8 @@ def _no_device(cib: etree._Element) -> Iterator[Advice]:
         yield Advice(
             "no-fence-device",
             "cluster",
-            "nothing is started: fencing is enabled, and there is no fence device; add one (crm configure primitive NAME "
+            "nothing is started: fencing is enabled, and there is no fence device; "
+            "add one (crm configure primitive NAME "
             "stonith:AGENT params ...)",
         )
 
@@ -88,7 +89,8 @@ def _stopped_devices(cib: etree._Element) -> Iterator[Advice]:
         yield Advice(
             "devices-stopped",
             "cluster",
-            f"{some(names)} {'is' if len(names) == 1 else 'are'} stopped, and no other device can fence: if a node dies, what it ran starts nowhere else",
+            f"{some(names)} {'is' if len(names) == 1 else 'are'} stopped, and no other device can fence: "
+            f"if a node dies, what it ran starts nowhere else",
             f"crm resource start {names[0]}",
         )
 
@@ -98,7 +100,8 @@ def _not_fenced(cib: etree._Element) -> Iterator[Advice]:
         yield Advice(
             "node-not-fenced",
             f"node {node}",
-            f"no device can fence {node} ({devices}): if it dies, what it ran starts nowhere else; add it to a device's pcmk_host_list, or add a device",
+            f"no device can fence {node} ({devices}): if it dies, what it ran starts nowhere else; "
+            f"add it to a device's pcmk_host_list, or add a device",
         )
 
 
@@ -120,7 +123,8 @@ def _not_watched(cib: etree._Element) -> Iterator[Advice]:
         yield Advice(
             "not-watched",
             element,
-            f"{some(names)} {'has' if len(names) == 1 else 'have'} no monitor: if {'it dies' if len(names) == 1 else 'one dies'}, the cluster does not notice",
+            f"{some(names)} {'has' if len(names) == 1 else 'have'} no monitor: "
+            f"if {'it dies' if len(names) == 1 else 'one dies'}, the cluster does not notice",
             f"crm configure monitor {names[0]} 30s" if len(names) == 1 else "",
         )
 
@@ -211,6 +215,7 @@ def _split_brain(cib: etree._Element) -> Iterator[Advice]:
         yield Advice(
             "split-brain",
             "cluster",
-            "fencing is off and no-quorum-policy is ignore: if the nodes lose contact, each one runs all resources, and data is written twice",
+            "fencing is off and no-quorum-policy is ignore: if the nodes lose contact, each one runs all resources, "
+            "and data is written twice",
             "crm configure property no-quorum-policy=stop",
         )

@@ -234,7 +234,10 @@ class Dependencies:
                     path = networkx.shortest_path(graph, one, two)
                     steps = itertools.pairwise(path)
                     reasons = dict.fromkeys((needs.get(step) or needs[step[::-1]]).reason for step in steps)
-                    text = f"keeps {one} and {two} apart, and {' and '.join(reasons)} {'keeps' if len(reasons) == 1 else 'keep'} them together: one of them can never run"
+                    text = (
+                        f"keeps {one} and {two} apart, and {' and '.join(reasons)} "
+                        f"{'keeps' if len(reasons) == 1 else 'keep'} them together: one of them can never run"
+                    )
                     yield _item(Severity.WARNING, "apart-and-together", apart.reason, text)
                     break
                 else:

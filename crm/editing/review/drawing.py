@@ -172,6 +172,7 @@ def _arrow(need: Need, places: dict[str, tuple[float, float]]) -> str:
     start, end = (y1 + BOX_HEIGHT, y2) if y2 > y1 else (y1, y2 + BOX_HEIGHT)
     dashes = "" if need.firm else ' stroke-dasharray="5 4"'
     return (
-        f'<path d="M{x1 + middle:g} {start:g} L{x2 + middle:g} {end:g}" fill="none" stroke="{_COLOURS[need.kind]}"{dashes} '
-        f'marker-end="url(#{need.kind})"><title>{escape(_sentence(need) if need.kind != "group" else need.reason)}</title></path>'
+        f'<path d="M{x1 + middle:g} {start:g} L{x2 + middle:g} {end:g}" fill="none" '
+        f'stroke="{_COLOURS[need.kind]}"{dashes} '
+        f'marker-end="url(#{need.kind})"><title>{escape(_sentence(need) if need.kind != "group" else need.reason)}</title></path>'  # noqa: E501
     )

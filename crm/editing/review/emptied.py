@@ -20,6 +20,7 @@ def emptied(configuration: Configuration) -> str:
         return ""
     names = ", ".join(item.identity for item in before[:_MAX_NAMED])
     return (
-        f"this would remove all {len(before)} resources ({names}{'...' if len(before) > _MAX_NAMED else ''}); nothing was changed. "
+        f"this would remove all {len(before)} resources ({names}{'...' if len(before) > _MAX_NAMED else ''}); "
+        f"nothing was changed. "
         "If that is wanted: crm configure erase"
     )

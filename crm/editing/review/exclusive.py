@@ -87,7 +87,8 @@ def used_twice(cib: etree._Element) -> Iterator[Advice]:
             yield Advice(
                 f"{thing.kind}-everywhere",
                 f"primitive {primitive.get('id')}",
-                f"clone {clone.get('id')} uses {thing.name} on several nodes at once: {thing.harm}; use it without a clone{thing.advice}",
+                f"clone {clone.get('id')} uses {thing.name} on several nodes at once: {thing.harm}; "
+                f"use it without a clone{thing.advice}",
             )
     twice = {thing: names for thing, names in users.items() if len(names) > 1}
     together = Dependencies(cib) if twice else None
@@ -98,7 +99,8 @@ def used_twice(cib: etree._Element) -> Iterator[Advice]:
             yield Advice(
                 f"{thing.kind}-twice",
                 f"primitive {names[1]}",
-                f"{some(names)} use {thing.name} and may run on different nodes: {thing.harm}; give each its own, or put them into one group",
+                f"{some(names)} use {thing.name} and may run on different nodes: {thing.harm}; give each its own, "
+                f"or put them into one group",
             )
         elif thing.kind == "address":
             yield Advice(

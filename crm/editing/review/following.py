@@ -1,4 +1,6 @@
-"""Compute the transitions after the first one, such as promotions and what waits for them, until the cluster is idle."""
+"""Compute the transitions after the first one, such as promotions and what waits for them, until the cluster
+is idle.
+"""
 
 from __future__ import annotations
 

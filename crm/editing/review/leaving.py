@@ -71,7 +71,8 @@ def lost_services(cib: etree._Element, leaving: Collection[str], *, standby: boo
     """Return sentences about services of these nodes that would stop everywhere, or would lose data. Empty if none.
 
     If the last online nodes leave, the result is empty, because this is how a cluster is stopped. `standby`: the nodes
-    do not leave, but go on standby. Then the last online nodes are treated like others, except in a cluster of one node.
+    do not leave, but go on standby. Then the last online nodes are treated like others, except in a cluster of one
+    node.
     """
     left = deepcopy(cib)
     known = {str(node.get("uname")) for node in cib.iterfind("configuration/nodes/node")}

@@ -36,14 +36,16 @@ def replicated(cib: etree._Element) -> Iterator[Advice]:
             yield Advice(
                 "database-everywhere",
                 f"primitive {name}",
-                f"clone {clone.get('id')} runs {name} on several nodes at once, and nothing replicates its data: each node has its own, "
+                f"clone {clone.get('id')} runs {name} on several nodes at once, and nothing replicates its data: "
+                f"each node has its own, "
                 "or all destroy a shared one; use it without a clone, or with promotable=true and replication",
             )
         elif clone is not None and promotable and agent in _NOTIFIED and not truthy(meta.get("notify")):
             yield Advice(
                 "not-notified",
                 f"clone {clone.get('id')}",
-                f"{name} learns from notifications which instance is promoted, and gets none: standbys follow the wrong one",
+                f"{name} learns from notifications which instance is promoted, and gets none: "
+                f"standbys follow the wrong one",
                 f"crm resource meta {clone.get('id')} set notify true",
             )
     yield from _not_with_promoted(cib)
@@ -94,7 +96,8 @@ def _not_with_promoted(cib: etree._Element) -> Iterator[Advice]:
             yield Advice(
                 "not-with-promoted",
                 f"primitive {name}",
-                f"{name} is on DRBD, and nothing binds it to the node where that is promoted: elsewhere it cannot be mounted; add: "
+                f"{name} is on DRBD, and nothing binds it to the node where that is promoted: "
+                f"elsewhere it cannot be mounted; add: "
                 f"colocation {name}-with-{clone} inf: {name} {clone}:Promoted",
             )
 

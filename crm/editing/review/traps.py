@@ -137,7 +137,8 @@ def _not_interleaved(state: ClusterState, found: Dependencies) -> Iterator[Advic
         yield Advice(
             "not-interleaved",
             f"clone {then.id}",
-            f"{need.reason} lets each instance wait for all of {first.id}: when one of those stops on {nodes[0]}, {then.id} restarts on {some(nodes[1:])}, too",
+            f"{need.reason} lets each instance wait for all of {first.id}: when one of those stops on {nodes[0]}, "
+            f"{then.id} restarts on {some(nodes[1:])}, too",
             f"crm resource meta {then.id} set interleave true",
         )
 
@@ -216,7 +217,8 @@ def _slow(cib: etree._Element) -> Iterator[Advice]:
             yield Advice(
                 "timeout-nearly-used",
                 f"primitive {name}",
-                f"{task} has taken {longest / 1000:.1f} s of the {limit / 1000:.0f} s it may take; if it takes longer, {after}",
+                f"{task} has taken {longest / 1000:.1f} s of the {limit / 1000:.0f} s it may take; "
+                f"if it takes longer, {after}",
                 f"crm configure set {name}.{task}.timeout {max(1, round(2 * longest / 1000))}s",
             )
 
@@ -239,6 +241,7 @@ def _duel(cib: etree._Element, state: ClusterState, *, tie_breaker: bool) -> Ite
     yield Advice(
         "two-nodes-alone",
         "cluster",
-        f"when {members[0]} and {members[1]} cannot hear each other, nothing decides between them (no fencing, no tie-breaker): "
+        f"when {members[0]} and {members[1]} cannot hear each other, nothing decides between them (no fencing, "
+        f"no tie-breaker): "
         f"{some(single)} may run on both, or on neither",
     )

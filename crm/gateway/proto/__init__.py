@@ -1,1 +1,3 @@
-"""The messages between clients and gateway: cluster.proto, and the code that protoc generates from it (`make proto`)."""
+"""The messages between clients and gateway: cluster.proto, and the code that protoc generates from it
+(`make proto`).
+"""

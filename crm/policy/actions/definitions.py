@@ -166,7 +166,10 @@ def _is_replaced(rsc: Primitive, lrm: LrmResource) -> bool:
 
 
 def _is_extra_instance(rsc: Primitive) -> bool:
-    """Return whether this is a surplus instance of an anonymous clone. Its history belongs to the other instances, too."""
+    """Return whether this is a surplus instance of an anonymous clone.
+
+    Its history belongs to the other instances, too.
+    """
     parent: Resource | None = rsc.parent
     while parent is not None:
         if isinstance(parent, Clone) and not parent.unique:

@@ -1,4 +1,5 @@
-"""Creates the fencing and shutdown actions of nodes, and adapts the actions of resources there (spec: Fencing and shutdown).
+"""Creates the fencing and shutdown actions of nodes, and adapts the actions of resources there (spec: Fencing and
+shutdown).
 
 A lost node is fenced first. Stops that can no longer be executed there become pseudo-actions after the fencing. Actions
 for which the node must be off wait for it. A guest itself is never fenced: its container is recovered, and a

@@ -1,4 +1,5 @@
-"""Creates the stop, start, promote and demote actions of one primitive (spec: Steps between roles; Primitive: stop, start, promote, demote).
+"""Creates the stop, start, promote and demote actions of one primitive (spec: Steps between roles; Primitive: stop,
+start, promote, demote).
 
 Theory of operation. The roles of a primitive are steps: Stopped, Started or Unpromoted, Promoted. Its actions are
 created in two passes. `_restart_walk` goes from the current role down to Stopped and up again. These actions are

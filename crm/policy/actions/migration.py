@@ -1,4 +1,6 @@
-"""Creates the actions of a live migration, if it is allowed, and orders them with stop and start (spec: Live migration)."""
+"""Creates the actions of a live migration, if it is allowed, and orders them with stop and start (spec: Live
+migration).
+"""
 
 from __future__ import annotations
 

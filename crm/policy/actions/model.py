@@ -52,7 +52,8 @@ LOAD: Final = 1 << 18
 SERIAL: Final = 1 << 19
 GUESTOK: Final = 1 << 20
 
-# Completion names (spec: Relations; Re-evaluating an action): what a collective's action is called once all its parts are done, and back.
+# Completion names (spec: Relations; Re-evaluating an action): what a collective's action is called once all its parts
+# are done, and back.
 COMPLETED: Final = {
     "start": "running",
     "stop": "stopped",

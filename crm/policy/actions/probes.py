@@ -3,9 +3,9 @@
 Actions are created node by node, and for each node in the order of resources. The kind of a resource (primitive, group,
 clone, bundle) decides which of its primitives are considered. `_probe_leaf` decides whether a probe is necessary.
 
-`enable-startup-probes=false` saves the probes of resources that never ran on a node. It does not save those of resources that
-may run there unseen: after a clean-up or a refresh, and after an interrupted live migration. Otherwise, such a resource could
-start a second time. Pacemaker does not make these probes.
+`enable-startup-probes=false` saves the probes of resources that never ran on a node. It does not save those of
+resources that may run there unseen: after a clean-up or a refresh, and after an interrupted live migration. Otherwise,
+such a resource could start a second time. Pacemaker does not make these probes.
 """
 
 from __future__ import annotations
@@ -129,7 +129,9 @@ def _probe_bundle(plan: Plan, bundle: Bundle, node: Node) -> bool:
 
 
 def _before_other_containers(plan: Plan, bundle: Bundle, container: Primitive, node: Node) -> None:
-    """Order the probe of a container before the start of the others on the same node, because a host may have only one."""
+    """Order the probe of a container before the start of the others on the same node, because a host may have
+    only one.
+    """
     for other in bundle.replicas:
         if other.container is not container:
             plan.declare(container, "monitor", other.container, "start", ORD | SAMENODE)

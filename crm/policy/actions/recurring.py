@@ -1,4 +1,6 @@
-"""Creates the recurring actions of a primitive, and cancels those that do not fit its next role (spec: Recurring actions)."""
+"""Creates the recurring actions of a primitive, and cancels those that do not fit its next role (spec: Recurring
+actions).
+"""
 
 from __future__ import annotations
 

@@ -249,7 +249,8 @@ def _pair(run: Run, colocation: Colocation, dependent: Resource, partner: Resour
         return apply(run, colocation, dependent, partner)
     if colocation.score >= INFINITY and isinstance(dependent, Primitive):
         if run.settled[dependent.index] and isinstance(dependent.parent, Group):
-            return 0  # the roles of cloned groups are being decided: taking the node of one member would tear its group apart
+            # The roles of cloned groups are being decided: taking the node of one member would tear its group apart.
+            return 0
         assign_to(run, dependent, None, final=True)
         run.unpaired[dependent] = colocation
     return 0

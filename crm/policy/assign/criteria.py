@@ -87,7 +87,10 @@ def _apply_location(run: Run, record: Location) -> None:
 
 
 def _locate_group(run: Run, group: Group, record: Location) -> None:
-    """Apply a location constraint to a group. Only the first member gets the scores, unless members may run on different nodes."""
+    """Apply a location constraint to a group.
+
+    Only the first member gets the scores, unless members may run on different nodes.
+    """
     _add_location(run, group, record, record.scores)
     nothing = dict.fromkeys(record.scores, 0)
     for number, member in enumerate(group.children):

@@ -78,7 +78,7 @@ class EffectiveColocations:
         for child in rsc.children:
             self.forget(child)
 
-    # --- collecting ----------------------------------------------------------------------------------------------------
+    # --- collecting ---------------------------------------------------------------------------------------------------
 
     def _contribute(
         self, rsc: Resource, asker: Resource, into: list[Colocation], lists: list[list[Colocation]], down: bool

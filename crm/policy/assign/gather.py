@@ -41,7 +41,9 @@ def has_influence(run: Run, colocation: Colocation, primary: Resource) -> bool:
 
 
 def absorb(run: Run, rsc: Resource, colocation: Colocation, soft: bool = False) -> None:
-    """Add the preferences of one dependent to the scores of the primary that is being assigned (spec: Merging wishes)."""
+    """Add the preferences of one dependent to the scores of the primary that is being assigned (spec:
+    Merging wishes).
+    """
     if not has_influence(run, colocation, colocation.primary):
         return
     table = run.tables[rsc.index]

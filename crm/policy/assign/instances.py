@@ -1,4 +1,5 @@
-"""Distributes the instances of a clone, or the containers of a bundle, over nodes (spec: Order of instances; Distributing instances; Keeping an instance on its node; Placing one instance).
+"""Distributes the instances of a clone, or the containers of a bundle, over nodes (spec: Order of instances;
+Distributing instances; Keeping an instance on its node; Placing one instance).
 
 Theory of operation. Instances that should stay on their nodes come first. The first pass tries to keep each active
 instance on its node. It assigns the instance on trial, and checks whether it gets that node. If it gets a better one, a
@@ -119,7 +120,9 @@ def _colocation_score(run: Run, rsc: Resource, node: Node) -> int:
 
 
 def distribute(run: Run, collective: Resource, instances: list[Resource], total: int, per_node: int) -> None:
-    """Place up to `total` instances, at most `per_node` on a node; the others are banned everywhere (spec: Distributing instances)."""
+    """Place up to `total` instances, at most `per_node` on a node; the others are banned everywhere (spec: Distributing
+    instances).
+    """
     run.counts[collective] = {}
     on_available = sum(run.available[node.index] for node in run.tables[collective.index])
     optimal = max(1, total // on_available) if on_available else 1

@@ -147,13 +147,13 @@ class Run:
         if self.quiet is not None:
             self.quiet.end(rsc)
 
-    # --- procedures ----------------------------------------------------------------------------------------------------
+    # --- procedures ---------------------------------------------------------------------------------------------------
 
     def assign(self, rsc: Resource, prefer: Node | None = None, final: bool = True) -> Node | None:
         """Assign a resource of any kind, after the resources on which it depends. Each one is processed once."""
         return self.procedures[rsc.kind](self, rsc, prefer, final)
 
-    # --- nodes ---------------------------------------------------------------------------------------------------------
+    # --- nodes --------------------------------------------------------------------------------------------------------
 
     def refresh_available(self, node: Node) -> None:
         self.available[node.index] = self.result.available(node)
@@ -212,14 +212,17 @@ class Run:
         """Return the tickets that this clone lacks for promotion (spec: Final promotion score)."""
         return self.state.missing_promotion_tickets.get(clone, [])
 
-    # --- roles and marks -----------------------------------------------------------------------------------------------
+    # --- roles and marks ----------------------------------------------------------------------------------------------
 
     def role_of(self, rsc: Resource) -> Role:
         """Return the current role. For groups and clones, this is the highest role of their children (spec: Roles)."""
         return self._highest(rsc, self.role)
 
     def next_role_of(self, rsc: Resource) -> Role:
-        """Return the next role. For groups and clones, this is the highest next role of their children (spec: Roles)."""
+        """Return the next role.
+
+        For groups and clones, this is the highest next role of their children (spec: Roles).
+        """
         return self._highest(rsc, self.next_role)
 
     def _highest(self, rsc: Resource, roles: list[Role]) -> Role:
@@ -278,7 +281,7 @@ class Run:
         """
         return attribute == UNAME and self.distinct_names and all(self.is_plain(rsc) for rsc in resources)
 
-    # --- tables --------------------------------------------------------------------------------------------------------
+    # --- tables -------------------------------------------------------------------------------------------------------
 
     def in_table_order(self, table: Scores) -> list[Node]:
         """Return the nodes that have a score, in the order of Pacemaker's hash table.
@@ -328,7 +331,7 @@ class Run:
             if discovery is Discovery.EXCLUSIVE:
                 self.result.exclusive[rsc.index] = True
 
-    # --- explanations --------------------------------------------------------------------------------------------------
+    # --- explanations -------------------------------------------------------------------------------------------------
 
     def before(self, rsc: Resource) -> Scores | None:
         """Return a copy of a resource's node scores for a later comparison. None if no explanations are wanted."""
@@ -360,7 +363,7 @@ class Run:
             undone = {rsc, *rsc.leaves()}
             recorded[mark:] = [item for item in recorded[mark:] if item.resource not in undone]
 
-    # --- output --------------------------------------------------------------------------------------------------------
+    # --- output -------------------------------------------------------------------------------------------------------
 
     def show(self, rsc: Resource, label: str) -> None:
         """Print the scores of a resource and its children, if scores are requested (spec: Node scores)."""

@@ -1,4 +1,5 @@
-"""Reads colocation constraints: which resources run on the same node, or on different ones (spec: Colocation constraints).
+"""Reads colocation constraints: which resources run on the same node, or on different ones (spec: Colocation
+constraints).
 
 Theory of operation. One `rsc_colocation` names two resources, or several sets of them. A tag or template stands for the
 resources that it lists, as a set without order. The members of a set are colocated with each other (with the set's own

@@ -97,7 +97,7 @@ class LocationReader:
     def report(self, xml: _Element, code: str, attribute: str, message: str) -> None:
         self.problems.append(ReportItem("error", code, str(xml.tag), xml.get("id", ""), attribute, message))
 
-    # --- which resources -------------------------------------------------------------------------------------------------
+    # --- which resources ----------------------------------------------------------------------------------------------
 
     def _targets(self, xml: _Element) -> list[_Target]:
         role, score = xml.get("role"), xml.get("score")
@@ -137,7 +137,7 @@ class LocationReader:
                 found.append(_Target(rsc, xml.get("role"), xml.get("score"), parts))
         return found
 
-    # --- which nodes -----------------------------------------------------------------------------------------------------
+    # --- which nodes --------------------------------------------------------------------------------------------------
 
     def _read_node(self, xml: _Element, target: _Target, discovery: Discovery) -> None:
         name = xml.get("node", "")
@@ -200,7 +200,10 @@ class LocationReader:
         self._add(xml, target, role_text, discovery, scores)
 
     def _attribute_score(self, rule: _Element, name: str, target: _Target, node: Node) -> int | None:
-        """Return the score in a node attribute (`score-attribute`). For a guest, this can be the attribute of its host."""
+        """Return the score in a node attribute (`score-attribute`).
+
+        For a guest, this can be the attribute of its host.
+        """
         if target.submatches:
             parts = target.submatches
             name = _SUBMATCH.sub(lambda m: parts[int(m[1])] if int(m[1]) < len(parts) else "", name)
@@ -215,7 +218,7 @@ class LocationReader:
             self.report(rule, "invalid-score", "score-attribute", message)
         return score
 
-    # --- records ---------------------------------------------------------------------------------------------------------
+    # --- records ------------------------------------------------------------------------------------------------------
 
     def _add(self, xml: _Element, target: _Target, role_text: str | None, discovery: Discovery, scores: Scores) -> None:
         role = read_role(role_text)

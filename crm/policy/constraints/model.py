@@ -43,7 +43,9 @@ class Location:
 
 @dataclass(slots=True, frozen=True)
 class Locations:
-    """All location records, oldest first, and the resources that a constraint made exclusive (spec: Reading locations)."""
+    """All location records, oldest first, and the resources that a constraint made exclusive (spec:
+    Reading locations).
+    """
 
     records: list[Location] = field(default_factory=list)
     exclusive: list[tuple[str, Resource]] = field(default_factory=list)  # by constraint id, even where no node matched

@@ -1,4 +1,5 @@
-"""Reads ordering constraints (spec: Ordering constraints), and adds those that colocations imply (spec: Orderings from colocations).
+"""Reads ordering constraints (spec: Ordering constraints), and adds those that colocations imply (spec: Orderings from
+colocations).
 
 Theory of operation. Each constraint is declared as an ordering between tasks of its resources, with bits for its kind.
 A symmetric constraint also declares the inverse. The only actions created here are pseudo-actions that wait until
@@ -37,7 +38,8 @@ _INVERSE = {
     "demoted": "promoted",
 }
 _RAISING = frozenset(("start", "promote", "migrate_from"))
-# (first, its action, then, its action) -> the bits of all constraints between the two so far, and the id of the first of them
+# (first, its action, then, its action) -> the bits of all constraints between the two so far, and the id of the first
+# of them
 Ordered: TypeAlias = dict[tuple[Resource, str, Resource, str], tuple[int, str]]
 
 
@@ -237,7 +239,8 @@ class _Reader:
         if known & bits and bits & ~known and first_action in _RAISING and (earlier, self.id) not in self.compared:
             self.compared.add((earlier, self.id))
             message = (
-                f"'{earlier}' orders {then.id} after {first.id}, too, but less strictly. Pacemaker ignores the later of such a pair; "
+                f"'{earlier}' orders {then.id} after {first.id}, too, but less strictly. "
+                f"Pacemaker ignores the later of such a pair; "
                 f"here both hold: {then.id} stops when {first.id} does. Remove the one that is not meant"
             )
             self.report("warning", "ordered-twice", "kind", message)

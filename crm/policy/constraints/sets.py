@@ -1,4 +1,5 @@
-"""Resolves resource sets, tags and templates in constraints (spec: Tags, templates and sets in constraints; Colocation sets).
+"""Resolves resource sets, tags and templates in constraints (spec: Tags, templates and sets in constraints; Colocation
+sets).
 
 Theory of operation. A constraint names a resource by its id, or by the name that an instance has in the history. It can
 also name a template or a tag, which stands for several resources. `References` resolves these names. `read_sets`

@@ -98,7 +98,10 @@ class Interpreter:
     # --- expiry -------------------------------------------------------------------------------------------------------
 
     def _is_expired(self, entry: HistoryEntry) -> bool:
-        """Return whether the result is too old to count. Also plan to clear expired failures (spec: Expired failures)."""
+        """Return whether the result is too old to count.
+
+        Also plan to clear expired failures (spec: Expired failures).
+        """
         if entry.status == NOT_INSTALLED:
             return False
         state, rsc, counts = self.state, self.rsc, self.reader.fail_counts
@@ -110,7 +113,8 @@ class Interpreter:
             if unexpired > 0 and state.now < due:
                 state.config.changes.append(due)
             elif unexpired == 0 and not expired and (counts.total(rsc, self.node) > 0 or _failed_probe(entry)):
-                # The count is cleared only when this entry expires, too. A failed probe has no count, and is repeated then.
+                # The count is cleared only when this entry expires, too. A failed probe has no count, and is repeated
+                # then.
                 state.config.changes.append(entry.last_rc_change + timeout)
         last_failure = entry.id.endswith("_last_failure_0")
         reason: str | None = None

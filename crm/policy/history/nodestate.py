@@ -6,7 +6,8 @@ guest, from its container and the container's host (spec: Status of remote nodes
 computed only when the history of these has been read. Transient attributes are read first, and replace permanent ones,
 because both can request standby, maintenance or shutdown.
 
-Spec: Node attributes; Standby, maintenance, shutdown; Status of a cluster node; Status of remote nodes, guests and bundle nodes.
+Spec: Node attributes; Standby, maintenance, shutdown; Status of a cluster node; Status of remote nodes, guests and
+bundle nodes.
 """
 
 from __future__ import annotations

@@ -61,11 +61,11 @@ def _after_untried_stop(node: Node, entry: HistoryEntry) -> OnFail:
     """Return the reaction to a stop that was not tried: the agent is missing or not executable, or says that its
     service is not installed.
 
-    The resource may still be active, so it must not start elsewhere. But fencing the node would interrupt everything else there.
-    So the resource is blocked until somebody has installed the agent and cleaned up.
+    The resource may still be active, so it must not start elsewhere. But fencing the node would interrupt everything
+    else there. So the resource is blocked until somebody has installed the agent and cleaned up.
 
-    Nothing may run on a node that has shut down. So the stop is tried again after the node has asked to shut down: the agent may
-    be back, for example after an upgrade of its package. If it is still missing then, the node is fenced.
+    Nothing may run on a node that has shut down. So the stop is tried again after the node has asked to shut down: the
+    agent may be back, for example after an upgrade of its package. If it is still missing then, the node is fenced.
     """
     if not node.shutdown:
         return OnFail.BLOCK

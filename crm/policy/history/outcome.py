@@ -1,8 +1,8 @@
 """Finds the state of a resource on a node from its whole history.
 
-A live migration may have moved a resource to a node that has sent no status since (`crm.cib.live_migrations`). If the node can
-be reached, the resource is probed there. Otherwise, the resource counts as active there, so that it starts on no other
-node.
+A live migration may have moved a resource to a node that has sent no status since (`crm.cib.live_migrations`). If the
+node can be reached, the resource is probed there. Otherwise, the resource counts as active there, so that it starts on
+no other node.
 
 Theory of operation. `read_resources` interprets the entries. Then it decides which recurring operations are running,
 whether the node must be fenced because the resource may be active there, what the reaction to a failure requires, and
@@ -182,7 +182,8 @@ class _Outcome:
         self.state = reader.state
         self.rsc = rsc
         self.node = node
-        # The fencing budget spares a living node: the resource is blocked there, so that nothing else waits for the fencing.
+        # The fencing budget spares a living node: the resource is blocked there, so that nothing else waits for the
+        # fencing.
         spared = reaction is OnFail.FENCE and node.online and node.name in reader.state.options.fencing_refused
         self.reaction = OnFail.BLOCK if spared else reaction
         self.active = rsc.role > Role.STOPPED

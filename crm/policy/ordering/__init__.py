@@ -1,5 +1,5 @@
 """Puts actions in order, and finds out which ones are needed and possible.
 
-`internal` declares the orderings that follow from the kind of a resource, and `crm.policy.constraints.order` those of the
-configuration. `apply` connects the actions. `propagate` then passes changes from action to action.
+`internal` declares the orderings that follow from the kind of a resource, and `crm.policy.constraints.order` those of
+the configuration. `apply` connects the actions. `propagate` then passes changes from action to action.
 """

@@ -26,7 +26,8 @@ def pointless_restarts(plan: Plan) -> list[tuple[str, str]]:
             continue
         for relation in action.inputs:
             first = relation.first
-            # A relation may have been dropped since (an ordering between a guest and what is inside), but has had its effect.
+            # A relation may have been dropped since (an ordering between a guest and what is inside), but has had its
+            # effect.
             contradictory = relation.declared & THENREQ and first in unreachable
             if contradictory or (relation.bits & THENREQ and _is_empty_demand(plan, first)):
                 found.append((first.key, action.key))

@@ -1,11 +1,13 @@
-"""Updates actions when the state of a related action changes (spec: Re-evaluating an action; Applying a relation; Interleaving; Blocked by colocation).
+"""Updates actions when the state of a related action changes (spec: Re-evaluating an action; Applying a relation;
+Interleaving; Blocked by colocation).
 
 Theory of operation. `update(T)` evaluates every relation in which T is the second action. If an action changes, it is
 evaluated again at once, with the actions after it. The order of this recursion is that of the specification, because
 the first cause that is found becomes an action's reason. The result of a relation depends only on its two actions. So a
 relation is skipped if neither of them has changed since its last evaluation. `Plan.clock` is the time for this
 comparison. For an action of a group, clone or bundle, a change of any member counts, too, unless the members have no
-such action. Flags change in one direction only, so this ends. For the two exceptions, CANCEL and MIN, there is a budget.
+such action. Flags change in one direction only, so this ends. For the two exceptions, CANCEL and MIN, there is a
+budget.
 
 The depth of the recursion is limited: beyond `_DEPTH`, an update is postponed until the stack has unwound. That can
 change which of two causes is found first, but never the flags.

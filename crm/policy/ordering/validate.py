@@ -111,7 +111,9 @@ def counts(plan: Plan, first: Action, then: Action, bits: int) -> bool:
 
 
 def _load_counts(plan: Plan, first: Action, then: Action) -> bool:
-    """Return whether a start waits for capacity: only on the same node, and only if something stops there (spec: Bits of a relation)."""
+    """Return whether a start waits for capacity: only on the same node, and only if something stops there (spec: Bits
+    of a relation).
+    """
     if then.task == "migrate_to":
         return then.rsc is not None and first.node is plan.node[then.rsc.index]
     return first.node is not None and first.node is then.node and not first.flags & OPTIONAL

@@ -66,7 +66,10 @@ def reasons_of(plan: Plan) -> list[Reason]:
 
 
 def _is_wanted(plan: Plan, action: Action) -> bool:
-    """Return whether the plan needs the action. A start that cannot run is marked optional, but its resource still needs it."""
+    """Return whether the plan needs the action.
+
+    A start that cannot run is marked optional, but its resource still needs it.
+    """
     if not action.flags & OPTIONAL:
         return True
     rsc = action.rsc

@@ -127,7 +127,9 @@ def _facts_of(state: ClusterState, rule: _Element, context: Context, node: Node)
 
 
 def unmet(state: ClusterState, rsc: Resource, node: Node) -> str:
-    """Return why no location constraint with a rule allows a node in an opt-in cluster: `l needs disk eq ssd, and disk is hdd on n1`."""
+    """Return why no location constraint with a rule allows a node in an opt-in cluster: `l needs disk eq ssd, and disk
+    is hdd on n1`.
+    """
     found = []
     context = Context(state.now, attributes=node.attributes, resolve=state.config.resolve)
     for constraint in locations_of(state, rsc):
@@ -242,7 +244,7 @@ def _parameter(rsc: Primitive, name: str) -> str:
     return found.get("value", "") if found is not None else ""
 
 
-# --- constraints that were made by hand --------------------------------------------------------------------------------
+# --- constraints that were made by hand -------------------------------------------------------------------------------
 
 
 def made_by(state: ClusterState, identity: str) -> str:
@@ -253,7 +255,7 @@ def made_by(state: ClusterState, identity: str) -> str:
     return f"by {owner}" if owner else ""
 
 
-# --- failures -----------------------------------------------------------------------------------------------------------
+# --- failures ---------------------------------------------------------------------------------------------------------
 
 _STAMP: Final = re.compile(r"\d{4}[/-]\d\d[/-]\d\d[ T]\d\d:\d\d:\d\d(?:[.,]\d+)?\s+|(?<=\] )\d+#\d+: ")
 """Matches the time and process id in a log line.
@@ -287,7 +289,8 @@ def last_words(state: ClusterState, rsc: Resource, node: Node | None = None) -> 
 def pending_since(state: ClusterState, rsc: Primitive) -> int:
     """Return when the pending operation of a resource began, in seconds since 1970; 0 if the history does not tell.
 
-    A pending operation has no time of its own. The operation before it in the same transition ended when this one began.
+    A pending operation has no time of its own. The operation before it in the same transition ended when this one
+    began.
     """
     entries = [
         entry
@@ -319,7 +322,7 @@ def clock(moment: int) -> str:
     return f"{seconds // 3600:02}:{seconds // 60 % 60:02}:{seconds % 60:02}"
 
 
-# --- settings -----------------------------------------------------------------------------------------------------------
+# --- settings ---------------------------------------------------------------------------------------------------------
 
 
 def where_set(state: ClusterState, rsc: Resource, name: str) -> str:
@@ -346,7 +349,7 @@ def _has(element: _Element, name: str) -> bool:
     return any(pair.get("name") == name for pair in element.iterfind("meta_attributes/nvpair"))
 
 
-# --- capacity -----------------------------------------------------------------------------------------------------------
+# --- capacity ---------------------------------------------------------------------------------------------------------
 
 
 def capacity_users(state: ClusterState, assignment: Assignment, leaf: Primitive, node: Node, lacking: str) -> str:

@@ -113,7 +113,8 @@ class Placement:
 
     def _why_host(self, host: Resource) -> str | None:
         """Return why the host of a guest, or the connection to a remote node, is stopped."""
-        # The reasons of a host name other guests. Their hosts are not explained again: guests may even live in each other.
+        # The reasons of a host name other guests. Their hosts are not explained again: guests may even live in each
+        # other.
         self._explains_host = True
         try:
             return self.why_nowhere(host, None, depth=1)
@@ -121,7 +122,10 @@ class Placement:
             self._explains_host = False
 
     def node_state(self, node: Node) -> str | None:
-        """Return why no resource can use the node, or why an unclean node must be fenced. None if the node is usable."""
+        """Return why no resource can use the node, or why an unclean node must be fenced.
+
+        None if the node is usable.
+        """
         down = node_state(node, self.assignment)
         if down is not None and isinstance(node.connection, Primitive) and self.node_of(node.connection) is None:
             reason = None if self._explains_host else self._why_host(node.connection)

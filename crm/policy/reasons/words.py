@@ -38,7 +38,10 @@ def place_of(assignment: Assignment, rsc: Resource) -> str:
 
 
 def listed(words: Sequence[str], most: int | None = None) -> str:
-    """Join words: `a`, `a and b`, `a, b and c`. If there are more than `most`, name the first ones: `a, b and 4 more`."""
+    """Join words: `a`, `a and b`, `a, b and c`.
+
+    If there are more than `most`, name the first ones: `a, b and 4 more`.
+    """
     if most is not None and len(words) > most:
         words = [*words[:most], f"{len(words) - most} more"]
     return " and ".join(filter(None, (", ".join(words[:-1]), *words[-1:])))

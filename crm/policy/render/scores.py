@@ -27,7 +27,9 @@ def promotion_line(rsc: Resource, node: Node | None, score: int) -> str:
 
 
 def capacity_lines(label: str, nodes: list[Node], capacity: list[dict[str, int]]) -> list[str]:
-    """Return a line for each node, such as `Original: n1 capacity: cpu=2 memory=1024` (spec: Demotion without quorum)."""
+    """Return a line for each node, such as `Original: n1 capacity: cpu=2 memory=1024` (spec: Demotion
+    without quorum).
+    """
     return [f"{label}: {node.name} capacity:{_amounts(capacity[node.index])}" for node in nodes]
 
 

@@ -413,11 +413,16 @@ class Listing:
                 self.item(level + 1, f"{text}: {_bracketed(names)}")
 
     def _is_pending(self, rsc: Resource) -> bool:
-        """Return whether the line of a resource shows its pending operation. Members of a cloned group do not show it."""
+        """Return whether the line of a resource shows its pending operation.
+
+        Members of a cloned group do not show it.
+        """
         return self.pending and isinstance(rsc, Primitive) and rsc.pending_operation is not None
 
     def _gathered_on(self, instance: Resource) -> Node | None:
-        """Return the node of an instance that is listed together with others; None for an instance with its own line."""
+        """Return the node of an instance that is listed together with others; None for an instance with its
+        own line.
+        """
         leaves = instance.leaves()
         if self._is_pending(instance) or not all(map(_leaf_active, leaves)):
             return None

@@ -1,4 +1,5 @@
-"""Writes the Transition Summary (spec: Transition summary): one line for each fenced node and each resource that changes.
+"""Writes the Transition Summary (spec: Transition summary): one line for each fenced node and each resource that
+changes.
 
 Theory of operation. The line of a primitive depends on its roles and nodes before and after the transition, and on its
 stop, start, promote and demote. The first row that matches in the tables of the specification decides. The column
@@ -40,7 +41,8 @@ class Summary:
         for change in self.changes:
             reason = f"  {change.reason}" if change.reason else ""
             out.append(
-                f"  * {change.change:<8}   {change.resource.id:<{id_width}}   ( {change.details:>{detail_width}} ){reason}"
+                f"  * {change.change:<8}   {change.resource.id:<{id_width}}   ( "
+                f"{change.details:>{detail_width}} ){reason}"
             )
         return out
 

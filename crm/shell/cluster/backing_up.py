@@ -57,7 +57,8 @@ def backup(
     data = backup_file.pack(document, _password(password_file, new=True))
     setup.write_all([setup.File(file.absolute(), data, 0o600)], force=force or shell.force)
     shell.say(
-        f"{file}: cluster {document['cluster']}, {len(data)} bytes, encrypted. Keep it and its password in different places"
+        f"{file}: cluster {document['cluster']}, {len(data)} bytes, encrypted. "
+        f"Keep it and its password in different places"
     )
     shell.say(f"to create the cluster from it, on each new node:  {program()} cluster restore {shlex.quote(file.name)}")
 
@@ -79,7 +80,8 @@ def _collect(shell: Shell, config: str) -> dict[str, Any]:
         shell.warn("the daemons of this node do not run: the backup has the configuration from its disk")
     if missing:
         raise ShellError(
-            f"this node does not have the secret values of {', '.join(missing)}; make the backup on a node that has them, or give them to all: crm resource secret ... sync"
+            f"this node does not have the secret values of {', '.join(missing)}; "
+            f"make the backup on a node that has them, or give them to all: crm resource secret ... sync"
         )
     status = cib.find(xml.STATUS)
     if status is not None:
@@ -181,7 +183,8 @@ def _files(document: dict[str, Any], made: Config, place: Path) -> list[setup.Fi
     cib = made.state_dir / "cib" / "cib.xml"
     if cib.exists():
         raise ShellError(
-            f"this machine has the configuration of a cluster in {cib.parent}; remove that folder first if nobody needs it"
+            f"this machine has the configuration of a cluster in {cib.parent}; "
+            f"remove that folder first if nobody needs it"
         )
     files = [
         setup.File(place, configuration.render(made), 0o644),

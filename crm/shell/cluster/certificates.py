@@ -110,7 +110,8 @@ def _make(shell: Shell, name: str, output: Path, days: int, config: str) -> None
         raise ShellError(str(error)) from None
     if not days:
         shell.say(
-            f"{output}: copy it to {name} as /etc/vigil/remote.pem, mode 0600; then, there: systemctl enable --now vigil-remote"
+            f"{output}: copy it to {name} as /etc/vigil/remote.pem, mode 0600; then, there: "
+            f"systemctl enable --now vigil-remote"
         )
         return
     number = certificates.number_of(x509.load_pem_x509_certificate(made.certificate).fingerprint(hashes.SHA256()))
@@ -121,7 +122,8 @@ def _make(shell: Shell, name: str, output: Path, days: int, config: str) -> None
         output.unlink()
         raise
     shell.say(
-        f"{output}: for {name}, until {until}; copy it to the user's machine as ~/.config/vigil/certificate.pem, mode 0600"
+        f"{output}: for {name}, until {until}; copy it to the user's machine as ~/.config/vigil/certificate.pem, "
+        f"mode 0600"
     )
 
 

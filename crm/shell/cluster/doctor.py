@@ -1,8 +1,8 @@
 """Test the network between this node and the others for `crm cluster doctor`, and say how to fix its problems.
 
-`messaging.doctor` tries unicast, multicast, broadcast and TCP on every link in both directions. The daemons do this while
-they run. Otherwise this command opens a session of its own. This module turns the findings into one table for each link,
-and one sentence with the remedy for each finding that needs action.
+`messaging.doctor` tries unicast, multicast, broadcast and TCP on every link in both directions. The daemons do this
+while they run. Otherwise this command opens a session of its own. This module turns the findings into one table for
+each link, and one sentence with the remedy for each finding that needs action.
 """
 
 from __future__ import annotations
@@ -120,11 +120,15 @@ def _line_advice(link: Mapping[str, Any]) -> Iterator[str]:
         state = _both(peer, "serial")
         if state == "nothing":
             yield (
-                f"link {number}: nothing comes from {peer['name']} over {device}: is a null-modem cable in both devices, does the other end use {link['baud']} baud "
+                f"link {number}: nothing comes from {peer['name']} over {device}: "
+                f"is a null-modem cable in both devices, does the other end use {link['baud']} baud "
                 "too, and does nothing else read them (systemctl disable serial-getty@...)?"
             )
         elif state != "both ways":
-            yield f"link {number}: to {peer['name']} over {device}: {state}: is one of the two data lines of the cable broken, or flow control on at one end?"
+            yield (
+                f"link {number}: to {peer['name']} over {device}: {state}: "
+                f"is one of the two data lines of the cable broken, or flow control on at one end?"
+            )
 
 
 def _both(peer: Mapping[str, Any], way: str) -> str:
@@ -180,12 +184,16 @@ def _advice(link: Mapping[str, Any]) -> Iterator[str]:
         if peer["name"] not in silent and _tcp(peer) != "connects"
     ]
     if refused:
-        yield f"link {number}: no TCP connection to {_names(refused)}: open TCP port {port} there, and let the answers through; the messages of the cluster go over it"
+        yield (
+            f"link {number}: no TCP connection to {_names(refused)}: open TCP port {port} there, "
+            f"and let the answers through; the messages of the cluster go over it"
+        )
     yield from _size_advice(link, heard)
     changed = [peer["name"] for peer in heard if _dscp(peer, link["dscp"]).startswith("arrives")]
     if changed:
         yield (
-            f"link {number}: the network changes the DSCP on the way to {_names(changed)}: heartbeats get no priority there; let the switches trust "
+            f"link {number}: the network changes the DSCP on the way to {_names(changed)}: "
+            f"heartbeats get no priority there; let the switches trust "
             f"DSCP {link['dscp']} on these ports, or accept it"
         )
 
@@ -198,7 +206,8 @@ def _size_advice(link: Mapping[str, Any], heard: Sequence[Mapping[str, Any]]) ->
         lost = [size for size in _SIZES if size <= 1500 and size < refused and f"size-{size}" not in peer["there"]]
         if lost:
             yield (
-                f"link {link['number']}: packets of {min(lost)} bytes do not reach {peer['name']} in one piece, although the interface here takes them: "
+                f"link {link['number']}: packets of {min(lost)} bytes do not reach {peer['name']} in one piece, "
+                f"although the interface here takes them: "
                 "set the interface's MTU to what the path takes. The cluster gets along, but other programs may hang"
             )
 
@@ -228,9 +237,11 @@ def _silent_advice(
         yield (
             f"nothing comes from {name} ({where}). Try in this order:\n"
             f"{_name_step(places[0][1].get('address') or '', name, on)}"
-            f"    ping {address}   no answer: {name} is off, or a cable, an address or a netmask is wrong (ip address, on both nodes)\n"
+            f"    ping {address}   no answer: {name} is off, or a cable, "
+            f"an address or a netmask is wrong (ip address, on both nodes)\n"
             f"    on {name}: systemctl status vigild   not running: crm cluster start\n"
-            f"    both are good: a firewall drops the packets. Open {ports} on all nodes, and let the answers through (nft list ruleset)"
+            f"    both are good: a firewall drops the packets. Open {ports} on all nodes, "
+            f"and let the answers through (nft list ruleset)"
         )
 
 
@@ -239,7 +250,8 @@ def _name_step(address: str, name: str, on: str) -> str:
     if not address or ip_address(address) is not None:
         return ""
     return (
-        f"    on {on}: getent ahosts {address}   must print an address that {name} has (on {name}: ip address). If it prints another: correct "
+        f"    on {on}: getent ahosts {address}   must print an address that {name} has (on {name}: ip address). "
+        f"If it prints another: correct "
         f"the line of {address} in /etc/hosts on {on}, then there: crm cluster restart\n"
     )
 
@@ -252,7 +264,8 @@ def _remedy(link: Mapping[str, Any], way: str, names: Sequence[str]) -> str:
     number, port = link["number"], link["port"]
     if way == "unicast":
         return (
-            f"link {number}: UDP unicast does not pass both ways to {_names(names)}: open UDP port {port} in the firewalls of both ends "
+            f"link {number}: UDP unicast does not pass both ways to {_names(names)}: "
+            f"open UDP port {port} in the firewalls of both ends "
             "(nft list ruleset shows them)"
         )
     instead = (

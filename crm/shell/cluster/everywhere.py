@@ -118,14 +118,18 @@ def copy(
         raise ShellError(f"cannot read {path}: {error.strerror}") from None
     if path == Path(config).absolute() and _names_its_node(data):
         raise ShellError(
-            f"{path} says which node this is, and a copy would make the others the same node. To use its timers, links and addresses on all "
+            f"{path} says which node this is, and a copy would make the others the same node. To use its timers, "
+            f"links and addresses on all "
             f"nodes:  {program()} cluster reload"
         )
     # The new file is complete before it replaces the old one. Nobody sees half of it, and the old file stays if the
     # connection breaks.
     new, place = shlex.quote(f"{path}.vigil-new"), shlex.quote(str(path))
     size = f'[ "$(wc -c < {new})" = {len(data)} ]'
-    command = f"umask 077 && cat > {new} && {size} && chmod {mode:o} {new} && mv -f {new} {place} || {{ rm -f {new}; exit 1; }}"
+    command = (
+        f"umask 077 && cat > {new} && {size} && chmod {mode:o} {new} && mv -f {new} {place} || "
+        f"{{ rm -f {new}; exit 1; }}"
+    )
     chosen = hosts(config, nodes or (), with_this=False)
     failed = False
     for host, ended in zip(chosen, _on_each(chosen, command, data), strict=True):

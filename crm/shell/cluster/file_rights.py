@@ -1,7 +1,7 @@
 """Find files of this node that the wrong users can read or change: keys, certificates, secrets, configuration, state.
 
-`crm cluster health` and `doctor` print these problems. The daemons run all the same, so `restart` does not refuse because
-of them.
+`crm cluster health` and `doctor` print these problems. The daemons run all the same, so `restart` does not refuse
+because of them.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ _OTHERS_WRITE: Final = 0o002
 def problems(config: Config, user: int, secrets: Path = secret_files.FOLDER) -> Iterator[str]:
     """Yield a sentence with the remedy for each file whose owner or rights are wrong.
 
-    `user`: the id of the user whose daemons use the files. `secrets`: has a folder with the secret parameters of each resource. A key file
-    that others can read is left out, since the daemons refuse it (`messaging.keyring`).
+    `user`: the id of the user whose daemons use the files. `secrets`: has a folder with the secret parameters of each
+    resource. A key file that others can read is left out, since the daemons refuse it (`messaging.keyring`).
     """
     private = [Path(config.state_dir) / "cib", *sorted(secrets.glob("*/"))]
     if certificate := config.quorum.tie_breaker.certificate:

@@ -1,7 +1,8 @@
 """Writes the first configuration of a new cluster, which has the defaults that people expect.
 
-`resource-stickiness=1` keeps a service where it is as long as nothing says otherwise. Without it, a service moves because an
-unrelated one was started. crmsh and pcs set the same. Clusters that exist, imports and takeovers keep their own values.
+`resource-stickiness=1` keeps a service where it is as long as nothing says otherwise. Without it, a service moves
+because an unrelated one was started. crmsh and pcs set the same. Clusters that exist, imports and takeovers keep their
+own values.
 """
 
 from __future__ import annotations

@@ -173,7 +173,8 @@ def received(token: Token) -> Iterator[dict[str, Any]]:
         ) from None
     except (OSError, ValueError) as error:
         raise ShellError(
-            f"cannot get the cluster's files from {token.host} port {token.port}: {error}; is `crm cluster invite` still waiting there, and the port open?"
+            f"cannot get the cluster's files from {token.host} port {token.port}: {error}; "
+            f"is `crm cluster invite` still waiting there, and the port open?"
         ) from None
 
 

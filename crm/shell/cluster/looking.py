@@ -104,7 +104,8 @@ def _wrong_files(shell: Shell) -> list[str]:
 
 
 def _fencing_errors(shell: Shell, named: set[str]) -> list[str]:
-    """Return the errors of `crm fencing check` that the status does not have, because only agents and devices know them.
+    """Return the errors of `crm fencing check` that the status does not have, because only agents and devices know
+    them.
 
     `named`: the nodes that notices of the status are about.
     """

@@ -157,14 +157,18 @@ def _is_member(shell: Shell, node: str) -> bool:
 
 
 def _check_absent(shell: Shell, node: str, named: list[str] | None) -> None:
-    """Raise ShellError if there is an absent node that is not `named`. Its vigil.toml would keep the old list of nodes."""
+    """Raise ShellError if there is an absent node that is not `named`.
+
+    Its vigil.toml would keep the old list of nodes.
+    """
     nodes: list[dict[str, Any]] = shell.live.call("status")["nodes"]
     remote = connections.remote_nodes(shell.session.query_cib())
     absent = [str(each["name"]) for each in nodes if not each.get("member") and each["name"] not in {node, *remote}]
     missing = [name for name in absent if name not in (named or ())]
     if missing:
         raise ShellError(
-            f"not here: {', '.join(missing)}; they would come back with the old list of nodes. Start them first, or remove them. "
+            f"not here: {', '.join(missing)}; they would come back with the old list of nodes. Start them first, "
+            f"or remove them. "
             f"Or go on without them: add{_options(absent)}"
         )
 
@@ -209,7 +213,10 @@ def _check_known(shell: Shell, node: str) -> None:
 
 
 def _check_change(shell: Shell, **parameters: Any) -> None:
-    """Raise ApiError if the cluster would refuse this change. Commands check this before they ask for a confirmation."""
+    """Raise ApiError if the cluster would refuse this change.
+
+    Commands check this before they ask for a confirmation.
+    """
     try:
         _change_nodes(shell, only_check=True, **parameters)
     except ApiError as error:

@@ -38,9 +38,9 @@ class Consequences:
 class Question:
     """An assumed situation, for which `what_if` predicts the quorum.
 
-    `down`: nodes that are off. `split`: groups of nodes that hear each other, as `n1,n2/n3`. All nodes that are not named
-    form one more group. `seeing`: nodes that see the ping target, None if unknown. `cold`: all nodes have just been
-    booted.
+    `down`: nodes that are off. `split`: groups of nodes that hear each other, as `n1,n2/n3`. All nodes that are not
+    named form one more group. `seeing`: nodes that see the ping target, None if unknown. `cold`: all nodes have just
+    been booted.
     """
 
     down: str = ""
@@ -110,7 +110,8 @@ def danger_of(answer: Mapping[str, Any], votes: int) -> tuple[str, str]:
     absent, quorate, present = away(answer), answer.get("quorate"), int(answer.get("present_votes") or 0)
     if absent and (not quorate or votes < int(answer.get("expected_votes") or 0)):
         return (
-            f"not here: {', '.join(absent)}. With fewer expected votes this part may go on without them. Make sure that they are "
+            f"not here: {', '.join(absent)}. With fewer expected votes this part may go on without them. "
+            f"Make sure that they are "
             "switched off. If not, both parts may start the same resources, and shared data is lost.",
             f"{'Is' if len(absent) == 1 else 'Are'} {', '.join(absent)} off?",
         )
@@ -206,8 +207,8 @@ def what_if(
 ) -> list[str]:
     """Describe whether each side of an assumed split has quorum, and what it does then.
 
-    `away`: nodes that are absent now. They stay absent unless `question.split` names them. After a boot of all nodes, no
-    node is absent. Raise ShellError if the question names a node twice, or an unknown node.
+    `away`: nodes that are absent now. They stay absent unless `question.split` names them. After a boot of all nodes,
+    no node is absent. Raise ShellError if the question names a node twice, or an unknown node.
     """
     away = frozenset() if question.cold else away.difference(_ids(names, question.split.replace("/", ","), "--split"))
     sides = _sides(names, question, away)
@@ -263,14 +264,18 @@ def _recovery(then: Consequences, gone: Sequence[str]) -> str:
     who = ", ".join(gone)
     if then.fencing and (unfenced := [name for name in gone if name in then.unfenced]):
         return (
-            f"goes on, but no fence device can switch {', '.join(unfenced)} off now: what ran there starts nowhere else until somebody has "
+            f"goes on, but no fence device can switch {', '.join(unfenced)} off now: "
+            f"what ran there starts nowhere else until somebody has "
             "made sure that it is off (crm node clearstate NODE)"
         )
     if then.fencing is None:
         return f"goes on, and fences {who} before it recovers what ran there, unless fencing is disabled in the CIB"
     if then.fencing:
         return f"goes on, and fences {who} before it recovers what ran there"
-    return f"goes on and recovers what ran on {who} at once: fencing is disabled, so nobody knows whether it still runs there"
+    return (
+        f"goes on and recovers what ran on {who} at once: fencing is disabled, "
+        f"so nobody knows whether it still runs there"
+    )
 
 
 def _sides(names: Mapping[int, str], question: Question, away: frozenset[int]) -> list[frozenset[int]]:

@@ -2,14 +2,15 @@
 
 For each node:
 
-    check     all nodes are online, nothing has failed, and the others keep the quorum and every service without this node
+    check     all nodes are online, nothing has failed, and the others keep the quorum and every service without
+              this node
     standby   its services move, and none fails; it stays a member and keeps its vote
     command   runs there, by ssh (on this node directly); or the node reboots, and the update waits for it
     online    the update's standby ends, and the cluster is idle again
 
-The first problem ends the update and leaves the node in its current state. The progress is written to a file before each
-step, so `--resume` continues wherever the update ended. A node is done only if its command has ended without an error.
-This also works after a reboot of the node where the command runs, because that node is always the last.
+The first problem ends the update and leaves the node in its current state. The progress is written to a file before
+each step, so `--resume` continues wherever the update ended. A node is done only if its command has ended without an
+error. This also works after a reboot of the node where the command runs, because that node is always the last.
 """
 
 from __future__ import annotations
@@ -78,7 +79,8 @@ def update(
         if place.exists() and not (force or shell.force):
             before = read_progress(place)
             raise ShellError(
-                f"an update has stopped before {', '.join(before.left)}; go on with --resume, or begin anew with --force"
+                f"an update has stopped before {', '.join(before.left)}; go on with --resume, "
+                f"or begin anew with --force"
             )
         if not (run or reboot):
             raise ShellError("expected --run COMMAND, --reboot, or both")
@@ -174,7 +176,8 @@ class Worker:
         if ended.returncode != 0:
             said = (ended.stdout + ended.stderr).decode(errors="replace").splitlines()[-10:]
             raise ShellError(
-                f"{node}: the command ended with code {ended.returncode}. Its services stay away until {program()} node online {node}. After a repair, "
+                f"{node}: the command ended with code {ended.returncode}. "
+                f"Its services stay away until {program()} node online {node}. After a repair, "
                 f"this repeats the command there and goes on:  {program()} cluster update --resume",
                 tuple(said),
             )

@@ -1,4 +1,6 @@
-"""Implement `crm cluster start`, `stop`, `restart`, `enable`, `disable` and `wait`, which control this node's daemons."""
+"""Implement `crm cluster start`, `stop`, `restart`, `enable`, `disable` and `wait`, which control this
+node's daemons.
+"""
 
 from __future__ import annotations
 
@@ -111,7 +113,10 @@ def cost_of_starting_alone(shell: Shell) -> str:
     absent = ", ".join(quorum.away(answer))
     if not absent or len(answer.get("members") or ()) != 1:
         return ""
-    return f"Not here: {absent}. A node that starts alone waits for the others or fences them before it runs services. Better start them first."
+    return (
+        f"Not here: {absent}. A node that starts alone waits for the others or fences them before it runs services. "
+        f"Better start them first."
+    )
 
 
 @app.command()

@@ -50,7 +50,8 @@ def serves(config: str) -> bool:
     if told.get("LoadState") == "masked":
         raise ShellError(f"{NAME} is masked, so systemd does not start it; to allow it:  systemctl unmask {NAME}")
     command = told.get("ExecStart", "")
-    # A drop-in may start vigild in its own way, such as by a script. The usual configuration is the service's in any case.
+    # A drop-in may start vigild in its own way, such as by a script. The usual configuration is the service's in any
+    # case.
     return bool(command) and (config == CONFIG or re.search(rf"{re.escape(config)}(?![\w./-])", command) is not None)
 
 

@@ -238,8 +238,8 @@ def build(wanted: Wanted) -> configuration.Config:
 def make_quorum_disk(device: str, label: str, cluster: str, config: str, *, force: bool = False) -> Label:
     """Write the label of a quorum disk.
 
-    Raise ShellError if the device has other content, or the cluster's name is unknown. `force`: overwrite the content. A
-    device that this machine uses is refused in any case.
+    Raise ShellError if the device has other content, or the cluster's name is unknown. `force`: overwrite the content.
+    A device that this machine uses is refused in any case.
     """
     _refuse_used(device)
     if not cluster:
@@ -262,7 +262,10 @@ def _refuse_used(device: str) -> None:
         os.close(os.open(device, os.O_RDONLY | os.O_EXCL))
     except OSError as error:
         if error.errno == errno.EBUSY:
-            text = f"{device} is in use on this machine: mounted, or part of a volume group or RAID. Is it the right device?"
+            text = (
+                f"{device} is in use on this machine: mounted, or part of a volume group or RAID. "
+                f"Is it the right device?"
+            )
             raise ShellError(text) from None
 
 

@@ -88,7 +88,8 @@ def start(shell: Shell, config: str) -> None:
     while missing := wanted - _online(shell):
         if time.monotonic() > deadline:
             raise ShellError(
-                f"not here after {TOGETHER_S:.0f} s: {', '.join(sorted(missing))}. The services wait; to start them without these nodes: "
+                f"not here after {TOGETHER_S:.0f} s: {', '.join(sorted(missing))}. The services wait; "
+                f"to start them without these nodes: "
                 f"{program()} configure property {OPTION}=false"
             )
         time.sleep(POLL_S)

@@ -22,7 +22,10 @@ if TYPE_CHECKING:
 
 @contextmanager
 def enduring(shell: Shell) -> Iterator[None]:
-    """Carry out the block to its end, even if the terminal is closed or nobody reads the output. Ctrl-C still ends it."""
+    """Carry out the block to its end, even if the terminal is closed or nobody reads the output.
+
+    Ctrl-C still ends it.
+    """
     before, shell.enduring = shell.enduring, True
     # Processes that the block starts do not inherit a function, but they would inherit SIG_IGN.
     is_main = threading.current_thread() is threading.main_thread()

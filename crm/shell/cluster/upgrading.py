@@ -1,4 +1,6 @@
-"""Implement `crm cluster upgrade-check`: find decisions that differ between the installed version and the running one."""
+"""Implement `crm cluster upgrade-check`: find decisions that differ between the installed version and the
+running one.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
 """Find out whether this node's daemons could start with the present files, and whether the running daemons use them.
 
-`crm cluster check` and `health` print the problems. `crm cluster restart` refuses because of them, before the node leaves.
+`crm cluster check` and `health` print the problems. `crm cluster restart` refuses because of them, before the node
+leaves.
 """
 
 from __future__ import annotations

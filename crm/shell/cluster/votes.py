@@ -104,13 +104,15 @@ def _unblock(shell: Shell) -> list[str]:
     cut_off = (answer.get("network") or {}).get("cut_off")
     if not absent or not (waits or cut_off):
         raise ShellError(
-            f"nothing to unblock: {answer.get('reason')}. This part waits neither for nodes that it has not seen since its start, nor for its network",
+            f"nothing to unblock: {answer.get('reason')}. "
+            f"This part waits neither for nodes that it has not seen since its start, nor for its network",
             tuple(line.strip() for line in words.solo_start(answer)),
         )
     names, them = ", ".join(absent), "it" if len(absent) == 1 else "them"
     _say_newest_state(shell, answer)
     shell.warn(
-        f"DANGER: not here: {names}. Make sure that {names} {'is' if len(absent) == 1 else 'are'} switched off. If not, both parts may "
+        f"DANGER: not here: {names}. Make sure that {names} {'is' if len(absent) == 1 else 'are'} switched off. "
+        f"If not, both parts may "
         "start the same resources, and shared data is lost."
     )
     if not shell.confirm(

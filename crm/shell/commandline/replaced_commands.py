@@ -7,7 +7,8 @@ from typing import Final
 _ADDRESSES: Final = "the nodes and links are in vigil.toml of each node; "
 
 _PREFERENCES: Final = (
-    "preferences of this shell are options for one run (crm -o wait=yes, crm -D plain) and the environment (EDITOR, NO_COLOR); "
+    "preferences of this shell are options for one run (crm -o wait=yes, crm -D plain) and the environment (EDITOR, "
+    "NO_COLOR); "
     "crm options explains the options of the cluster"
 )
 _PREFERENCE_COMMANDS: Final = (
@@ -18,11 +19,20 @@ _GEO: Final = "sites share out tickets: crm site ticket, and booth, whose comman
 
 INSTEAD: Final[dict[str, dict[str, str]]] = {
     "": {
-        "corosync": f"Vigil has its own messaging, no corosync.conf: {_ADDRESSES}crm cluster links shows them, crm cluster add and remove change them",
-        "sbd": "a disk that nodes are fenced by is a fencing device here (crm ra list stonith); a disk that votes: crm cluster mkqdisk",
+        "corosync": (
+            f"Vigil has its own messaging, no corosync.conf: {_ADDRESSES}crm cluster links shows them, "
+            f"crm cluster add and remove change them"
+        ),
+        "sbd": (
+            "a disk that nodes are fenced by is a fencing device here (crm ra list stonith); a disk that votes: "
+            "crm cluster mkqdisk"
+        ),
     },
     "configure": {
-        "rsctest": "crm maintenance action RESOURCE start (monitor, stop) runs an agent on this node while the cluster leaves the resource alone",
+        "rsctest": (
+            "crm maintenance action RESOURCE start (monitor, "
+            "stop) runs an agent on this node while the cluster leaves the resource alone"
+        ),
     },
     "options": dict.fromkeys(_PREFERENCE_COMMANDS, _PREFERENCES),
     "cluster": {

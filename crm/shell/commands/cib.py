@@ -142,7 +142,8 @@ def _use(shell: Shell, name: str) -> None:
     shell.use(session)
     if shell.interactive:
         shell.say(
-            f"commands now work on the shadow {name}; 'cib use live' ends it, 'cib commit {name}' writes it to the cluster"
+            f"commands now work on the shadow {name}; 'cib use live' ends it, "
+            f"'cib commit {name}' writes it to the cluster"
         )
     else:
         shell.say(f"the shadow {name} is {session.path}; work on it with: {shadows.ENV_SHADOW}={name} crm ...")
@@ -174,7 +175,10 @@ def diff(
         list[str] | None,
         typer.Argument(
             metavar="[A] [B]",
-            help="Each is live, the number of a version, or a shadow. Default for B: live. Without A and B: the last change.",
+            help=(
+                "Each is live, the number of a version, or a shadow. Default for B: live. Without A and B: "
+                "the last change."
+            ),
         ),
     ] = None,
 ) -> None:
@@ -230,7 +234,8 @@ def history(
             who += f" via {client}"  # the client's name includes the reason that was given
         where = f" on {origin}" if (origin := document.get("update-origin")) else ""
         shell.say(
-            f"  {each['serial']:>5}  {versions.when(each['written'])}  {each['version']:<10} {who}{where}: {what or 'no object'}"
+            f"  {each['serial']:>5}  {versions.when(each['written'])}  {each['version']:<10} {who}{where}: "
+            f"{what or 'no object'}"
         )
 
 
@@ -304,7 +309,8 @@ def commit(
             committing.commit(live, configuration, force=force or shell.force)
         except committing.ConflictError as conflict:
             raise ShellError(
-                f"the cluster's configuration was changed since the shadow was made, the same objects as in it; crm cib commit --force {name} "
+                f"the cluster's configuration was changed since the shadow was made, the same objects as in it; "
+                f"crm cib commit --force {name} "
                 f"overwrites them, crm cib reset {name} begins anew",
                 conflict.items,
             ) from None

@@ -256,7 +256,10 @@ def delete(
 
 
 def _refuse_nodes_at_work(shell: Shell, objects: list[str]) -> None:
-    """Raise ShellError or VerbError if one of the objects is a node that may run services. `crm node delete` does so, too."""
+    """Raise ShellError or VerbError if one of the objects is a node that may run services.
+
+    `crm node delete` does so, too.
+    """
     from crm.shell.commands.node import refuse_if_there
 
     for node in changes.current(shell).root.iterfind("configuration/nodes/node"):
@@ -270,7 +273,8 @@ def _refuse_running(shell: Shell, objects: list[str]) -> None:
     running = still_running(shell, objects)
     if running:
         raise ShellError(
-            f"{', '.join(running)} must be stopped first: crm resource stop {' '.join(running)} --wait (with --force the cluster stops it as it goes)",
+            f"{', '.join(running)} must be stopped first: "
+            f"crm resource stop {' '.join(running)} --wait (with --force the cluster stops it as it goes)",
             tuple(f"{name} runs on {', '.join(nodes)}" for name, nodes in running.items()),
         )
 

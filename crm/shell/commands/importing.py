@@ -56,7 +56,8 @@ def import_files(
             shell.warn(f"  {note}")
     if to is not None:
         shell.say(
-            f"next, on each node:  crm cluster join --config {to}/vigil.toml --key KEYS --node NAME     (KEYS: crm cluster keygen --key-file KEYS)"
+            f"next, on each node:  crm cluster join --config {to}/vigil.toml --key KEYS --node NAME     (KEYS: "
+            f"crm cluster keygen --key-file KEYS)"
         )
         if found.statements:
             shell.say(f"then, on one of them:  crm --preview configure load update {to}/site.crm")

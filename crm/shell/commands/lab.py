@@ -130,7 +130,8 @@ def _agents_folder(folder: Path) -> Path:
         return folder
     if any(path.is_file() and os.access(path, os.X_OK) for path in folder.glob("*")):
         raise LabError(
-            f"{folder} has agents, but no folder for their provider: name the folder above it, {folder.resolve().parent}"
+            f"{folder} has agents, but no folder for their provider: name the folder above it, "
+            f"{folder.resolve().parent}"
         )
     raise LabError(f"{folder} has no agents: expected executable files {folder}/PROVIDER/TYPE")
 

@@ -365,7 +365,8 @@ def refuse_if_there(shell: Shell, name: str) -> None:
     if any(each.get("name") == name and each.get("state") == "unclean" for each in nodes):
         # Without the node's state, its resources would start elsewhere although they may still run there.
         raise ShellError(
-            f"{name} is lost and not known to be off; fence it (crm node fence {name} off), or, when you have switched it off yourself: "
+            f"{name} is lost and not known to be off; fence it (crm node fence {name} off), or, "
+            f"when you have switched it off yourself: "
             f"crm node clearstate {name}"
         )
     verbs.check_left_nothing(shell.session.query_cib(), name)

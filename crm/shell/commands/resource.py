@@ -466,7 +466,10 @@ def cleanup(
     force: Alone = None,
     wait: Wait = False,
 ) -> None:
-    """Try resources again that have failed. Their data stays as it is; only the cluster's record of failures is cleared."""
+    """Try resources again that have failed.
+
+    Their data stays as it is; only the cluster's record of failures is cleared.
+    """
     _clear_history(context, "failures", resource, node, wait, alone=_is_forced(force))
 
 

@@ -40,7 +40,8 @@ def _question(shell: Shell, action: str, name: str) -> str:
         return f"{action.capitalize()} {name}? booth would undo it."
     if action == "grant":
         return (
-            f"Grant {name}? A ticket allows a service to run at one site only: with two holders, both sites write the same "
+            f"Grant {name}? A ticket allows a service to run at one site only: with two holders, "
+            f"both sites write the same "
             f"data. Type `crm site ticket show {name}` on a node of each other site first: it must say revoked."
         )
     return f"Revoke {name}? What needs it stops at this site."

@@ -59,7 +59,8 @@ def plan(context: typer.Context, corosync_conf: Corosync = CONF, node: Addresses
     made = planning.make(corosync_conf, node or ())
     running = {name: nodes for name, nodes in made.where.items() if nodes}
     shell.say(
-        f"cluster {made.config.cluster_name}: {', '.join(each.name for each in made.config.nodes)}; {len(running)} of {len(made.where)} resources run"
+        f"cluster {made.config.cluster_name}: {', '.join(each.name for each in made.config.nodes)}; "
+        f"{len(running)} of {len(made.where)} resources run"
     )
     for note in made.notes:
         shell.say(f"  look at: {note}")
@@ -96,7 +97,8 @@ def detach(
     shell.say(f"copy {folder} to every other node; then on each, this one too:  crm takeover switch --as NAME")
     for remote in remotes.names(made.cib):
         shell.say(
-            f"copy {remotes.certificate(folder, remote)} to {remote} as /etc/vigil/remote.pem, mode 0600. When all members run Vigil, there:  "
+            f"copy {remotes.certificate(folder, remote)} to {remote} as /etc/vigil/remote.pem, mode 0600. "
+            f"When all members run Vigil, there:  "
             "systemctl disable --now pacemaker_remote; systemctl enable --now vigil-remote"
         )
 
@@ -114,7 +116,8 @@ def switch(
     with _repeatable("switch", *(("--as", name) if name else ()), *_given(CONF, None, folder)):
         if steps.without_sbd(folder):
             shell.say(
-                "Pacemaker runs on this node without SBD. Do the same on the other nodes, one after the other; then once more on each:  crm takeover switch"
+                "Pacemaker runs on this node without SBD. Do the same on the other nodes, one after the other; "
+                "then once more on each:  crm takeover switch"
             )
             return
         made = steps.switch(shell, folder, name)
@@ -158,7 +161,8 @@ def back(context: typer.Context, folder: Folder = FOLDER) -> None:
         left = steps.back(shell, folder)
     for remote in remotes.with_certificate(folder):
         shell.say(
-            f"first, on {remote}:  systemctl disable --now vigil-remote; systemctl enable --now pacemaker_remote     (else its services would start a second time)"
+            f"first, on {remote}:  systemctl disable --now vigil-remote; "
+            f"systemctl enable --now pacemaker_remote     (else its services would start a second time)"
         )
     shell.say("Pacemaker is running here; when it does everywhere, on one node:")
     for command in left:

@@ -55,7 +55,10 @@ def why(
 def _unknown(cib: etree._Element, resource: str, node: str | None, name: str) -> str:
     """Return a sentence that names the unknown resource or node, and similar names."""
     if node is not None and name.lower() == node.lower():
-        return f"there is no node {node!r}{suggestion(node, [str(each.get('uname')) for each in cib.iterfind('configuration/nodes/node')])}"
+        return (
+            f"there is no node "
+            f"{node!r}{suggestion(node, [str(each.get('uname')) for each in cib.iterfind('configuration/nodes/node')])}"
+        )
     known = [str(each.get("id")) for each in cib.iterfind("configuration/resources//*") if each.tag in RESOURCE_TAGS]
     return f"there is no resource {resource!r}{suggestion(resource, known)}"
 

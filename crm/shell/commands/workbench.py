@@ -103,7 +103,10 @@ def test(
     patience: Annotated[
         float | None,
         typer.Option(
-            help="Seconds that an action may do nothing before it counts as hanging. Without it: the time that the agent asks for."
+            help=(
+                "Seconds that an action may do nothing before it counts as hanging. Without it: "
+                "the time that the agent asks for."
+            )
         ),
     ] = None,
     sequence: Annotated[

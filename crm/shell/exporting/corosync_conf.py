@@ -84,7 +84,8 @@ def _quorum(config: configuration.Config, lost: list[str]) -> Iterator[str]:
         net = _section("net", [f"host: {host}", f"algorithm: {breaker.algorithm}", f"tie_breaker: {breaker.prefer}"])
         yield from _section("device", ["model: net", *votes, *net, *_heuristics(breaker, lost)])
         lost.append(
-            f"quorum.tie_breaker: {host} needs corosync-qnetd in place of vigil-arbiter, and the nodes corosync-qdevice with its certificates"
+            f"quorum.tie_breaker: {host} needs corosync-qnetd in place of vigil-arbiter, "
+            f"and the nodes corosync-qdevice with its certificates"
         )
 
 
@@ -113,7 +114,8 @@ def _reported(config: configuration.Config) -> list[str]:
     breaker = config.quorum.tie_breaker
     if breaker.type == "ping":
         found.append(
-            "quorum.tie_breaker: corosync has no ping tie-breaker; use a quorum device (corosync-qnetd), or heuristics of one"
+            "quorum.tie_breaker: corosync has no ping tie-breaker; use a quorum device (corosync-qnetd), "
+            "or heuristics of one"
         )
     if breaker.type == "qdisk":
         found.append("quorum.tie_breaker: corosync 3 has no quorum disk; use a quorum device (corosync-qnetd)")
@@ -129,6 +131,7 @@ def _reported(config: configuration.Config) -> list[str]:
     if config.messaging != "vigil":
         found.append("cluster.messaging: this cluster runs on corosync already, with a corosync.conf of its own")
     found.append(
-        "cluster.key_file: corosync has a key of its own: corosync-keygen on one node; copy /etc/corosync/authkey to the others"
+        "cluster.key_file: corosync has a key of its own: corosync-keygen on one node; "
+        "copy /etc/corosync/authkey to the others"
     )
     return found

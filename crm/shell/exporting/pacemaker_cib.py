@@ -81,7 +81,10 @@ def _agents(cib: etree._Element) -> Iterator[str]:
             continue
         name, kind = primitive.get("id"), primitive.get("type", "")
         if kind not in AGENTS:
-            yield f"{name}: ocf:vigil:{kind} comes with Vigil; leave its package installed on the nodes, or choose another agent"
+            yield (
+                f"{name}: ocf:vigil:{kind} comes with Vigil; leave its package installed on the nodes, "
+                f"or choose another agent"
+            )
             continue
         provider, other, known = AGENTS[kind]
         primitive.set("provider", provider)
@@ -99,12 +102,21 @@ def _fencing(cib: etree._Element) -> Iterator[str]:
             for pair in list(primitive.iterfind("instance_attributes/nvpair")):
                 if pair.get("name") == "watcher":
                     _drop(pair)
-            yield f"{primitive.get('id')} becomes fence_sbd on the same disks: enable sbd.service on every node in place of vigil-sbd"
+            yield (
+                f"{primitive.get('id')} becomes fence_sbd on the same disks: "
+                f"enable sbd.service on every node in place of vigil-sbd"
+            )
         if primitive.get("provider") == "pacemaker" and primitive.get("type") == "remote":
-            yield f"{primitive.get('id')} is a remote node: it needs pacemaker_remote in place of vigil-remote, and /etc/pacemaker/authkey"
+            yield (
+                f"{primitive.get('id')} is a remote node: it needs pacemaker_remote in place of vigil-remote, "
+                f"and /etc/pacemaker/authkey"
+            )
 
 
 def _alerts(cib: etree._Element) -> Iterator[str]:
     for alert in cib.iterfind("configuration/alerts/alert"):
         if not Path(alert.get("path", "")).is_absolute():
-            yield f"alert {alert.get('id')}: the agent {alert.get('path')!r} comes with Vigil; Pacemaker needs the path of a program"
+            yield (
+                f"alert {alert.get('id')}: the agent {alert.get('path')!r} comes with Vigil; "
+                f"Pacemaker needs the path of a program"
+            )

@@ -178,7 +178,8 @@ class _Conf:
                 if least > total:
                     self.note(
                         disk.place,
-                        f"min_score={least}: more than all heuristics together ({total}), so no node could have quorum; {total} is taken",
+                        f"min_score={least}: more than all heuristics together ({total}), "
+                        f"so no node could have quorum; {total} is taken",
                     )
         return found
 

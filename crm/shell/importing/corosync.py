@@ -31,7 +31,10 @@ HEURISTICS_TIMEOUT_MS: Final = 5000
 KEYS: Final = re.compile(r"(?<!\s)\s++(?=[\w.-]+:\s)")
 """Blanks before the next `key:` in a line."""
 RING: Final = re.compile(r"ring(\d+)_addr")
-CIB: Final = "the resources are in Pacemaker's CIB: cibadmin -Q > cib.xml there, then here  crm configure load xml replace cib.xml"
+CIB: Final = (
+    "the resources are in Pacemaker's CIB: cibadmin -Q > cib.xml there, "
+    "then here  crm configure load xml replace cib.xml"
+)
 
 
 @dataclass(slots=True)
@@ -201,7 +204,8 @@ class _Conf:
         place = next(node.place for node in nodes if node.id > MAX_ID) or Place(self.source.name)
         self.note(
             place,
-            f"nodeid: Vigil's ids go up to {MAX_ID}; the nodes become {', '.join(f'{new} (was {old})' for old, new in ids.items())}. The CIB's nodes are found by their names",
+            f"nodeid: Vigil's ids go up to {MAX_ID}; the nodes become "
+            f"{', '.join(f'{new} (was {old})' for old, new in ids.items())}. The CIB's nodes are found by their names",
         )
         return tuple(replace(node, id=ids.get(node.id, 0)) for node in nodes), ids
 
@@ -239,7 +243,8 @@ class _Conf:
             if nodes and number >= width and network:
                 self.note(
                     interface.place,
-                    f"interface of ring {number}, {network}: the nodes' addresses there are in no file; give both:  --node NAME=ADDRESS,ADDRESS",
+                    f"interface of ring {number}, {network}: the nodes' addresses there are in no file; "
+                    f"give both:  --node NAME=ADDRESS,ADDRESS",
                 )
             preference = interface.get("knet_link_priority") if transport == "knet" and passive else ""
             if transport != "udp":
@@ -340,7 +345,8 @@ class _Conf:
         unknown = [number for number in numbers if number not in ids]
         if unknown or not numbers:
             raise NotUnderstoodError(
-                f"{self.quorum.place_of('auto_tie_breaker_node')}: auto_tie_breaker_node is {chosen!r}; expected lowest, highest or ids of the nodes"
+                f"{self.quorum.place_of('auto_tie_breaker_node')}: auto_tie_breaker_node is {chosen!r}; "
+                f"expected lowest, highest or ids of the nodes"
             )
         return [ids[number] for number in numbers]
 
@@ -367,12 +373,14 @@ class _Conf:
             if self.quorum.is_true(rule):
                 self.note(
                     device.place,
-                    f"the quorum device {host} is left out: corosync does not use one beside {rule} (votequorum(5)). For an arbiter remove {rule} and import again",
+                    f"the quorum device {host} is left out: corosync does not use one beside {rule} (votequorum(5)). "
+                    f"For an arbiter remove {rule} and import again",
                 )
                 return {}
         self.note(
             device.place,
-            f"the quorum device {host} becomes an arbiter: start vigil-arbiter there, and put what `vigil-arbiter add` gives into /etc/vigil/arbiter.pem",
+            f"the quorum device {host} becomes an arbiter: start vigil-arbiter there, "
+            f"and put what `vigil-arbiter add` gives into /etc/vigil/arbiter.pem",
         )
         if prefer.isdecimal() and int(prefer) in (min(ids, default=0), max(ids, default=0)):
             prefer = "highest" if int(prefer) == max(ids) else "lowest"
@@ -405,7 +413,8 @@ class _Conf:
             return {}
         self.note(
             section.place,
-            f"heuristics: {len(programs)} of {len(programs)} programs must succeed on a node that asks for the arbiter's vote; they run every {interval} ms",
+            f"heuristics: {len(programs)} of {len(programs)} programs must succeed on a node that asks for the "
+            f"arbiter's vote; they run every {interval} ms",
         )
         each = {"score": 1, "interval_ms": interval, "timeout_ms": timeout, "tko": 1}
         return {"min_score": len(programs), "heuristics": [{"program": program, **each} for program in programs]}

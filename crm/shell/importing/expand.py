@@ -1,10 +1,13 @@
 """Expands the text of keepalived.conf like keepalived: included files, conditions, definitions, sequences and lists.
 
     include FILE...                            patterns, relative to the file that has them
-    @NAME text      @^NAME text                only for the node NAME, or for all others (keepalived's config-id, by default the host's name)
-    $NAME=value                                $NAME before a blank, or ${NAME}, later in the text; with \\ at the end of its lines: several lines
+    @NAME text      @^NAME text                only for the node NAME, or for all others
+                                               (keepalived's config-id, by default the host's name)
+    $NAME=value                                $NAME before a blank, or ${NAME}, later in the text;
+                                               with \\ at the end of its lines: several lines
     ~SEQ(VAR, START, STEP, END) text           the text once for each number; ~SEQx: in hexadecimal
-    ~LST(VAR, VALUE, ...) text                 the text once for each value; ~LST({A, B}, {1, 2}, ...): several at a time
+    ~LST(VAR, VALUE, ...) text                 the text once for each value; ~LST({A, B}, {1, 2}, ...):
+                                               several at a time
 
 A comment begins with # or !, except within quotes. Black-box runs of `keepalived -t` 2.2.7 have confirmed this, and
 that `$NAME.7` stays as it is.

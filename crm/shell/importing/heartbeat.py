@@ -169,7 +169,8 @@ class _Heartbeat:
                     known.append(words[1])
                     self.note(
                         place,
-                        f"ucast {rest}: {words[1]} is a node's address on {words[0]}: give it with --node NAME={words[1]}",
+                        f"ucast {rest}: {words[1]} is a node's address on {words[0]}: "
+                        f"give it with --node NAME={words[1]}",
                     )
             case "auto_failback" | "nice_failback":
                 self._failback(place, directive, rest.lower())
@@ -218,7 +219,8 @@ class _Heartbeat:
         else:
             self.note(
                 place,
-                f"respawn {rest}: {program or 'the program'} was kept running by heartbeat: make a unit of it, or a clone of ocf:heartbeat:anything",
+                f"respawn {rest}: {program or 'the program'} was kept running by heartbeat: make a unit of it, "
+                f"or a clone of ocf:heartbeat:anything",
             )
 
     def _timers(self) -> dict[str, int]:
@@ -238,7 +240,8 @@ class _Heartbeat:
             if name in timers and is_wrong:
                 self.note(
                     self.places[f"timers.{name}"],
-                    f"{name.removesuffix('_ms')} of {timers.pop(name)} ms: does not fit the deadtime of {dead} ms (expected {expected}); it follows from deadtime here",
+                    f"{name.removesuffix('_ms')} of {timers.pop(name)} ms: "
+                    f"does not fit the deadtime of {dead} ms (expected {expected}); it follows from deadtime here",
                 )
         return timers
 
@@ -338,7 +341,8 @@ class _Heartbeat:
         else:
             self.note(
                 place,
-                f"{kind} is taken for an init script; with a unit: systemd:{kind}, with a script of resource.d: heartbeat:{kind}",
+                f"{kind} is taken for an init script; with a unit: systemd:{kind}, with a script of resource.d: "
+                f"heartbeat:{kind}",
             )
             self.say(name, place, primitive(name, f"service:{kind}", {}, operations=("monitor interval=30s",)))
         return name
@@ -382,7 +386,8 @@ class _Heartbeat:
         if not self.wholes:
             self.note(
                 place,
-                "ipfail: the ping nodes become the tie-breaker; give haresources, too, so that resources move to the node that reaches them",
+                "ipfail: the ping nodes become the tie-breaker; give haresources, too, "
+                "so that resources move to the node that reaches them",
             )
             return
         for title, targets in self.pinged.items():

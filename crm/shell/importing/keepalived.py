@@ -83,7 +83,8 @@ class _Translator:
             self._place([self.conf.instances[name] for name in together if together[name] == group], group, blocks)
         self.conf.note(
             Place(self.conf.files[0].source.name),
-            "keepalived does not fence, so fencing is off here (property fencing-enabled=false). Turn it on before you add a service that writes data",
+            "keepalived does not fence, so fencing is off here (property fencing-enabled=false). "
+            "Turn it on before you add a service that writes data",
         )
         balanced = VirtualServers([file.root for file in self.conf.files], self.owners, self.conf.names, self.conf.note)
         self.conf.statements += balanced.statements
@@ -117,7 +118,8 @@ class _Translator:
         known = f" (unicast_peer): --node NAME={' --node NAME='.join(dict.fromkeys(peers))}" if peers else ""
         self.conf.note(
             Place(file.source.name),
-            f"one file is one node: give the others' files, too, so that their priorities are known, or at least their addresses{known}",
+            f"one file is one node: give the others' files, too, so that their priorities are known, "
+            f"or at least their addresses{known}",
         )
 
     def _address(self, root: Block) -> tuple[str, ...]:
@@ -155,7 +157,8 @@ class _Translator:
             if time != shortest:
                 self.conf.note(
                     block.place_of("advert_int", "down_timer_adverts"),
-                    f"advert_int or down_timer_adverts of {block.text}: a lost node is noticed after {time:g} s there; here after {shortest:g} s for all",
+                    f"advert_int or down_timer_adverts of {block.text}: "
+                    f"a lost node is noticed after {time:g} s there; here after {shortest:g} s for all",
                 )
         return max(MIN_DEADTIME_MS, round(shortest * 1000))
 
@@ -239,7 +242,8 @@ class _Translator:
         name = self.conf.names.new(title)
         self.conf.note(
             place,
-            f"vrrp_instance {title}: has no addresses; the resource {name} (ocf:pacemaker:Dummy) stands for its state MASTER",
+            f"vrrp_instance {title}: has no addresses; the resource {name} (ocf:pacemaker:Dummy) stands "
+            f"for its state MASTER",
         )
         self.conf.say(
             name, place, primitive(name, "ocf:pacemaker:Dummy", {}, operations=("monitor interval=10s timeout=20s",))
@@ -320,7 +324,8 @@ class _Translator:
             if block.first("state") == "MASTER" and block.one("nopreempt") is not None:
                 self.conf.note(
                     block.place_of("nopreempt"),
-                    f"nopreempt of {instance.name}: has no effect with state MASTER (keepalived.conf(5)); for it here set resource-stickiness={STAYS}",
+                    f"nopreempt of {instance.name}: has no effect with state MASTER (keepalived.conf(5)); "
+                    f"for it here set resource-stickiness={STAYS}",
                 )
 
 

@@ -44,7 +44,8 @@ def add_notices(
     if stops:
         conf.note(
             stops[0].place_of("notify_stop"),
-            f"notify_stop {_script(stops[0], 'notify_stop')} of {title}: runs when keepalived ends; here `stopped` of the alert runs then, too. "
+            f"notify_stop {_script(stops[0], 'notify_stop')} of {title}: runs when keepalived ends; "
+            f"here `stopped` of the alert runs then, too. "
             "For another command add ExecStopPost= to vigild.service",
         )
     if any(commands.values()):
@@ -54,7 +55,8 @@ def add_notices(
         conf.say(
             name,
             place,
-            f"alert {name} script \\\n    meta probes=true \\\n    attributes {pairs(values)} \\\n    select resources \\\n    to {name}",
+            f"alert {name} script \\\n    meta probes=true \\\n    attributes {pairs(values)} \\\n    select "
+            f"resources \\\n    to {name}",
         )
 
 
@@ -85,7 +87,8 @@ def add_mail(conf: Conf) -> None:
     if not any(wanted):
         conf.note(
             mail.place,
-            f"notification_email {recipients}: no smtp_alert asks for mails; for mails from Vigil configure the alert `mail`",
+            f"notification_email {recipients}: no smtp_alert asks for mails; "
+            f"for mails from Vigil configure the alert `mail`",
         )
         return
     name = conf.names.new("mail")

@@ -111,7 +111,8 @@ def files_of(sources: Sequence[Source], includes: Includes, notes: list[Note]) -
         node = next((name for name in (path.parent.name, path.stem) if name in named), "")
         if named and not node:
             raise NotUnderstoodError(
-                f"{source.name}: has settings for @{', @'.join(named)}, but not which of them it is; expected its name as that of its folder"
+                f"{source.name}: has settings for @{', @'.join(named)}, but not which of them it is; "
+                f"expected its name as that of its folder"
             )
         roots.append(_parsed(source, includes, node, notes))
     for node, source, root in zip(_node_names(sources, roots, notes), sources, roots, strict=True):

@@ -37,7 +37,9 @@ class Tracking:
         self.tracked: dict[str, str] = {}  # node attribute for each tracked object
 
     def own_link(self, instance: Instance, whole: str) -> None:
-        """Move the addresses when the link of the instance's own interface is down, unless `dont_track_primary` is set."""
+        """Move the addresses when the link of the instance's own interface is down, unless `dont_track_primary`
+        is set.
+        """
         nics = {node: block.first("interface").partition(":")[0] for node, block in instance.blocks.items()}
         tracked = [
             line.name for block in instance.block.inside if block.name == "track_interface" for line in block.inside
@@ -79,7 +81,8 @@ class Tracking:
                 if owner and weight[0] and alone:
                     self.conf.note(
                         line.place,
-                        f"{line.whole} of {keyword}: keepalived ignores its weight on {owner}, which has priority {OWNER}; here it counts",
+                        f"{line.whole} of {keyword}: keepalived ignores its weight on {owner}, "
+                        f"which has priority {OWNER}; here it counts",
                     )
                 self._weighted(whole, line, made(line.name, known, others), weight, alone=alone)
         for line, nodes in self._tracked_lines(blocks, "track_interface"):
@@ -92,7 +95,8 @@ class Tracking:
             ):
                 self.conf.note(
                     line.place,
-                    f"{line.whole} of track_interface: {line.name} is the instance's own interface; ignored, as by keepalived",
+                    f"{line.whole} of track_interface: {line.name} is the instance's own interface; ignored, "
+                    f"as by keepalived",
                 )
                 if block.one("dont_track_primary"):
                     continue

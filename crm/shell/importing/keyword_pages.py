@@ -14,8 +14,10 @@ def render(table: Table) -> str:
     """Return the page as Markdown, with a table for each block. Keywords that are treated alike share a row."""
     head = (
         f"# {table.title}: what becomes of each keyword\n\n"
-        f"`crm import` translates a keyword (*becomes*), tells what to do instead (*by hand*), or says why nothing is missing (*not needed*). "
-        f"The last two are reported with the line of your file. Keywords are those of {table.manual}. This page is made of the tables that the import reads.\n"
+        f"`crm import` translates a keyword (*becomes*), tells what to do instead (*by hand*), "
+        f"or says why nothing is missing (*not needed*). "
+        f"The last two are reported with the line of your file. Keywords are those of {table.manual}. "
+        f"This page is made of the tables that the import reads.\n"
     )
     return head + "".join(_blocks(table))
 

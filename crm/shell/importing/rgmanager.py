@@ -125,7 +125,8 @@ class Services:
                 if element.outer is service and element.tag == "action":
                     self.note(
                         element.place,
-                        f"{element.title} of {service.title}: left out, because an action belongs in a resource; set the time on its operation",
+                        f"{element.title} of {service.title}: left out, because an action belongs in a resource; "
+                        f"set the time on its operation",
                     )
                 if element.tag == "nfsexport":
                     self._source(element).used |= {"", "name"}
@@ -174,7 +175,8 @@ class Services:
             case "disable":
                 self.note(
                     service.place,
-                    f"recovery=disable of {service.values.get('name')}: set on-fail=stop on the monitors that it is for",
+                    f"recovery=disable of {service.values.get('name')}: "
+                    f"set on-fail=stop on the monitors that it is for",
                 )
         return meta
 
@@ -209,7 +211,8 @@ class Services:
         if wanted and not interface:
             self.note(
                 source.place,
-                f"monitor_link of {source.title}: IPaddr2 does not look at the link; add a clone of ocf:heartbeat:ethmonitor for its interface, and a location rule",
+                f"monitor_link of {source.title}: IPaddr2 does not look at the link; "
+                f"add a clone of ocf:heartbeat:ethmonitor for its interface, and a location rule",
             )
         return [interface] if wanted and interface else []
 
@@ -267,7 +270,8 @@ class Services:
             if reference is not None and self._shared(element.tag, reference) is None:
                 self.note(
                     element.place,
-                    f'<{element.tag} ref="{reference}">: leads to nothing in <resources>; left out with all inside, as by rgmanager',
+                    f'<{element.tag} ref="{reference}">: leads to nothing in <resources>; left out with all inside, '
+                    f"as by rgmanager",
                 )
                 element.used |= set(element.values)
                 continue
@@ -325,14 +329,16 @@ class Services:
             source.used |= set(source.values)
             self.note(
                 element.place,
-                f"{source.title}: no agent is known for it; choose one (crm ra list ocf) in place of ocf:heartbeat:Dummy. "
+                f"{source.title}: no agent is known for it; "
+                f"choose one (crm ra list ocf) in place of ocf:heartbeat:Dummy. "
                 f"It had {', '.join(f'{key}={value}' for key, value in source.values.items()) or 'no parameters'}",
             )
             return name, primitive(name, "ocf:heartbeat:Dummy", {}, operations=operations)
         if source.values.get("fstype", "gfs2" if tag == "clusterfs" else "") in SHARED:
             self.note(
                 element.place,
-                f"{source.title}: a file system that several nodes mount needs DLM, and DLM needs corosync: let Vigil run on top of it (docs/guide/corosync.md)",
+                f"{source.title}: a file system that several nodes mount needs DLM, and DLM needs corosync: "
+                f"let Vigil run on top of it (docs/guide/corosync.md)",
             )
         agent, called = AGENTS[tag]
         parameters = {called[key]: source.get(key) for key in called if key in source.values}
@@ -350,7 +356,8 @@ class Services:
             if source.get("use_virsh", "1") == "0":
                 self.note(
                     element.place,
-                    f'use_virsh="0" of {source.title}: xm started it; VirtualDomain needs a description for libvirt (virsh domxml-from-native)',
+                    f'use_virsh="0" of {source.title}: xm started it; '
+                    f"VirtualDomain needs a description for libvirt (virsh domxml-from-native)",
                 )
         if tag == "oracledb":
             self.note(

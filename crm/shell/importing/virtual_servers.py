@@ -95,7 +95,8 @@ class VirtualServers:
         elif words[1] == "0":
             self._note(
                 server.place,
-                f"{server.whole}: all ports; left out. Configure an ocf:vigil:Director for each port, with this address in `virtual`",
+                f"{server.whole}: all ports; left out. Configure an ocf:vigil:Director for each port, "
+                f"with this address in `virtual`",
             )
         else:
             if words[2:]:
@@ -116,7 +117,8 @@ class VirtualServers:
             if line.name == "fwmark" or not addresses or not line.words or not line.words[0].isdecimal():
                 self._note(
                     line.place,
-                    f"{line.whole} of virtual_server_group {name}: left out; expected ADDRESS PORT (a range has at most {MAX_RANGE} addresses)",
+                    f"{line.whole} of virtual_server_group {name}: left out; "
+                    f"expected ADDRESS PORT (a range has at most {MAX_RANGE} addresses)",
                 )
             else:
                 yield from ((address, line.words[0]) for address in addresses)
@@ -183,7 +185,8 @@ class VirtualServers:
         if owner is None:
             self._note(
                 server.place,
-                f"{server.whole}: no vrrp_instance has {address}; so the cluster does not move this address, and {name} runs on every node",
+                f"{server.whole}: no vrrp_instance has {address}; so the cluster does not move this address, "
+                f"and {name} runs on every node",
             )
         else:
             whole = owner.resource
@@ -192,7 +195,8 @@ class VirtualServers:
         if method == "dr":
             self._note(
                 server.place,
-                f"{server.whole}: the real servers need {address} on lo, as before (or ocf:vigil:RealServer, where they are nodes of this cluster)",
+                f"{server.whole}: the real servers need {address} on lo, as before (or ocf:vigil:RealServer, "
+                f"where they are nodes of this cluster)",
             )
 
     def _with_port(self, reals: Sequence[Block], port: str) -> Iterator[Block]:
@@ -251,7 +255,8 @@ class VirtualServers:
             if line is not None and (keyword not in ("quorum", "hysteresis") or line.text not in ("0", "1")):
                 self._note(
                     line.place,
-                    f"{line.whole} of {server.whole}: the Director serves while one server is left. For a script, use its `notify`; "
+                    f"{line.whole} of {server.whole}: the Director serves while one server is left. For a script, "
+                    f"use its `notify`; "
                     "the event log tells when the last server is gone",
                 )
 

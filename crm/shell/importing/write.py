@@ -66,7 +66,8 @@ def with_addresses(found: Found, given: Sequence[str]) -> Found:
             notes.append(
                 Note(
                     place,
-                    f"no file has the address of {name}: it is reached by its name, unless you give --node {name}=ADDRESS",
+                    f"no file has the address of {name}: it is reached by its name, "
+                    f"unless you give --node {name}=ADDRESS",
                 )
             )
     return _with_links(_without_two_node(replace(found, nodes=tuple(known.values()), notes=tuple(notes))))
@@ -90,7 +91,8 @@ def _with_links(found: Found) -> Found:
     cut = tuple(
         Note(
             node.place or Place(node.name),
-            f"the address {', '.join(node.addresses[width:])} of {node.name}: left out, since {short} has none on this link; give it:  --node NAME=ADDRESS,ADDRESS",
+            f"the address {', '.join(node.addresses[width:])} of {node.name}: left out, "
+            f"since {short} has none on this link; give it:  --node NAME=ADDRESS,ADDRESS",
         )
         for node in found.nodes
         if len(node.addresses) > width
@@ -103,7 +105,8 @@ def _with_links(found: Found) -> Found:
     missing = tuple(
         Note(
             found.places.get(f"links.{number}", Place(found.name or "the files")),
-            f"{_shown(link)}: left out, since no file has the nodes' addresses on this second network; give both:  --node NAME=ADDRESS,ADDRESS",
+            f"{_shown(link)}: left out, since no file has the nodes' addresses on this second network; "
+            f"give both:  --node NAME=ADDRESS,ADDRESS",
         )
         for number, link in enumerate(found.links, start=1)
         if found.nodes and number > width and not cut

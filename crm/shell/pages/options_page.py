@@ -12,8 +12,8 @@ from crm.cib.values import Type
 _HEAD: Final = """\
 # Options
 
-Every option with its default and its effect. This page is what `crm options --markdown` prints, and a test holds it to that; `crm options NAME` explains one on the
-command line. Values are checked when a configuration is committed.
+Every option with its default and its effect. `crm options --markdown` prints this page.
+`crm options NAME` explains one on the command line. Values are checked when a configuration is committed.
 
 | value | written as |
 |---|---|

@@ -36,7 +36,10 @@ def describe(rehearsal: Rehearsal, *, everything: bool = False) -> Iterator[str]
     pairs = [result for result in rehearsal.results if len(result.faults) == 2]
     if pairs:
         worse = beyond_single(rehearsal)
-        yield f"{len(pairs)} pairs of faults: {_count(len(worse), 'takes', 'take')} down what neither fault takes down alone"
+        yield (
+            f"{len(pairs)} pairs of faults: {_count(len(worse), 'takes', 'take')} down what neither "
+            f"fault takes down alone"
+        )
         for result, services in worse[:MAX_PAIRS]:
             yield f"  {result.faults[0]}, then {result.faults[1]}: {', '.join(services)} DOWN"
         if len(worse) > MAX_PAIRS:

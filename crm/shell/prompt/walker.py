@@ -269,8 +269,8 @@ def _is_level(command: Any) -> bool:
 def join_lines(lines: list[str]) -> list[tuple[int, str]]:
     """Return the logical lines, each with the number of its first physical line.
 
-    A backslash at the end continues a line. A comment inside a statement is left out. The statement continues after it if
-    the comment ends with a backslash, or if the next line is indented.
+    A backslash at the end continues a line. A comment inside a statement is left out. The statement continues after it
+    if the comment ends with a backslash, or if the next line is indented.
     """
     from crm.editing.grammar.lexer import is_comment_line
 

@@ -40,7 +40,9 @@ def files(shell: Shell) -> list[Path]:
 
 
 def is_meant(path: Path, word: str) -> bool:
-    """Return whether a word selects a file: by its number, a range of numbers such as 440:444, or a part of the name."""
+    """Return whether a word selects a file: by its number, a range of numbers such as 440:444, or a part of
+    the name.
+    """
     match = _NUMBER.search(path.name)
     number = int(match[1]) if match else -1
     first, colon, last = word.partition(":")

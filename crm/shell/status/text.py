@@ -154,4 +154,7 @@ def _page(lines: list[Any]) -> str:
     from html import escape
 
     text = escape("\n".join(lines))
-    return f'<!DOCTYPE html>\n<html><head><meta charset="utf-8"><title>Cluster status</title></head>\n<body><pre>{text}</pre></body></html>'
+    return (
+        f'<!DOCTYPE html>\n<html><head><meta charset="utf-8"><title>Cluster status</title></head>\n'
+        f"<body><pre>{text}</pre></body></html>"
+    )

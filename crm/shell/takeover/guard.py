@@ -63,7 +63,8 @@ def obstacles(config: Config) -> Iterator[str]:
     quorum = config.quorum
     if quorum.two_node or quorum.policy == "ignore" or quorum.tie_breaker.shared:
         yield (
-            "SBD without a disk guards the nodes, but both halves of this cluster may have quorum, so neither would reset itself: "
+            "SBD without a disk guards the nodes, but both halves of this cluster may have quorum, "
+            "so neither would reset itself: "
             "first configure a fence device or a quorum device"
         )
 

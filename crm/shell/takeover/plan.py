@@ -87,7 +87,8 @@ def make(corosync_conf: Path, given: Sequence[str], this_node: str = "") -> Plan
         guard.convert(own)
         why_not += guard.obstacles(config)
         notes.append(
-            f"SBD guards the nodes without a disk: Vigil does it with {config.watchdog.device}. So each node has to run  crm takeover switch  twice"
+            f"SBD guards the nodes without a disk: Vigil does it with {config.watchdog.device}. "
+            f"So each node has to run  crm takeover switch  twice"
         )
     notes += [
         f"{name} is a remote node: when all members have changed, put vigil-remote in place of pacemaker_remote there"
@@ -131,9 +132,15 @@ def obstacles(cib: etree._Element) -> Iterator[str]:
         if kind in NEED_COROSYNC:
             yield f"{name} ({kind}) needs corosync itself, which would be stopped"
         elif kind == "Filesystem" and values.get("fstype") in SHARED_FILESYSTEMS:
-            yield f"{name} is a {values['fstype']} file system: it needs DLM, and DLM needs corosync, which would be stopped"
+            yield (
+                f"{name} is a {values['fstype']} file system: it needs DLM, and DLM needs corosync, "
+                f"which would be stopped"
+            )
         elif kind == "LVM-activate" and values.get("vg_access_mode") in SHARED_VOLUMES:
-            yield f"{name} is a shared volume group ({values['vg_access_mode']}): it needs DLM, and DLM needs corosync, which would be stopped"
+            yield (
+                f"{name} is a shared volume group ({values['vg_access_mode']}): it needs DLM, and DLM needs corosync, "
+                f"which would be stopped"
+            )
 
 
 def changes(cib: etree._Element) -> dict[str, str]:

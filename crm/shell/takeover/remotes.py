@@ -34,7 +34,8 @@ def obstacles(cib: etree._Element) -> Iterator[str]:
     """Yield the remote nodes that cannot be taken over, with the reason."""
     for name, container in containers(cib).items():
         yield (
-            f"{name} is a node inside {container}: a cluster connects to it only when it starts {container}, which would interrupt its services. "
+            f"{name} is a node inside {container}: a cluster connects to it only when it starts {container}, "
+            f"which would interrupt its services. "
             f"Take {name} out of the configuration, and add it again after the takeover"
         )
 

@@ -51,7 +51,8 @@ def convert(cib: etree._Element, *, has_watcher: bool) -> tuple[list[str], list[
                 parent.remove(pair)
     if devices and not has_watcher:
         obstacles.append(
-            f"{devices[0].get('id')} fences by SBD's disks, and {WATCHER}.service, which has to read them, is not installed here (docs/guide/fencing.md)"
+            f"{devices[0].get('id')} fences by SBD's disks, and {WATCHER}.service, which has to read them, "
+            f"is not installed here (docs/guide/fencing.md)"
         )
     return notes, obstacles
 

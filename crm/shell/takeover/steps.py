@@ -77,7 +77,8 @@ def without_sbd(folder: Path) -> bool:
     if guard.is_running():
         if missing := guard.absent(pacemaker.cib()):
             raise ShellError(
-                f"{_listed(missing)} is not online: SBD would reset the other nodes when this one leaves. Start it first"
+                f"{_listed(missing)} is not online: SBD would reset the other nodes when this one leaves. "
+                f"Start it first"
             )
         # With this option, Pacemaker does not run without SBD.
         if guard.timeout(pacemaker.cib()):
@@ -92,7 +93,8 @@ def without_sbd(folder: Path) -> bool:
         return True
     if nodes := guard.guarded(pacemaker.cib()):
         raise ShellError(
-            f"SBD still guards {_listed(nodes)}, and would reset it when this node leaves: run  crm takeover switch  there first"
+            f"SBD still guards {_listed(nodes)}, and would reset it when this node leaves: "
+            f"run  crm takeover switch  there first"
         )
     return False
 

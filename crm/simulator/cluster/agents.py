@@ -33,7 +33,7 @@ CHANGING: Final = frozenset(("start", "stop", "promote", "demote", "migrate_to",
 
 _DESCRIPTION: Final = """<resource-agent name="{name}" version="1.0"><version>1.1</version><parameters>
 <parameter name="fixed" unique="0" reloadable="0"><content type="string"/></parameter>
-<parameter name="soft" unique="0" reloadable="1"><content type="string"/></parameter></parameters><actions>{actions}</actions></resource-agent>"""
+<parameter name="soft" unique="0" reloadable="1"><content type="string"/></parameter></parameters><actions>{actions}</actions></resource-agent>"""  # noqa: E501
 _OCF_ACTIONS: Final = ("start", "stop", "monitor", "promote", "demote", "notify", "reload-agent", "meta-data")
 _FENCE_ACTIONS: Final = ("on", "off", "reboot", "status", "monitor", "list", "metadata")
 STORAGE: Final = "fence_storage"

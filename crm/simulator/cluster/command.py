@@ -37,9 +37,12 @@ class Totals:
     def lines(self) -> list[str]:
         wall_s = max(0.001, time.monotonic() - self._began)
         return [
-            f"{self.outcomes} seeds, {self.failures} failed; {self.virtual_ms / HOUR_MS:.2f} simulated hours in {wall_s:.1f} s",
-            f"{self.faults} faults, {self.cuts} machines fenced, {self.decisions} decisions, {self.actions} operations, "
-            f"{self.calls} calls of clients, {self.promises} promises kept; slowest to settle {self.slowest_ms / 1000:.1f} s; "
+            f"{self.outcomes} seeds, {self.failures} failed; "
+            f"{self.virtual_ms / HOUR_MS:.2f} simulated hours in {wall_s:.1f} s",
+            f"{self.faults} faults, {self.cuts} machines fenced, {self.decisions} decisions, "
+            f"{self.actions} operations, "
+            f"{self.calls} calls of clients, {self.promises} promises kept; "
+            f"slowest to settle {self.slowest_ms / 1000:.1f} s; "
             f"{self.refused} orders refused by interlocks",
         ]
 

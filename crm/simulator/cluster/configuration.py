@@ -72,7 +72,9 @@ class Configuration:
         levels = f"<fencing-topology>{''.join(self.levels)}</fencing-topology>"
         return {
             **({"fencing-topology": levels} if self.levels else {}),
-            "crm_config": f'<crm_config><cluster_property_set id="options">{options}</cluster_property_set></crm_config>',
+            "crm_config": (
+                f'<crm_config><cluster_property_set id="options">{options}</cluster_property_set></crm_config>'
+            ),
             "rsc_defaults": f'<rsc_defaults><meta_attributes id="defaults">{defaults}</meta_attributes></rsc_defaults>',
             "resources": f"<resources>{''.join(self.resources)}</resources>",
             "constraints": f"<constraints>{''.join(self.constraints)}</constraints>",
@@ -173,7 +175,8 @@ def draw_bundle(made: Configuration, rng: random.Random) -> None:
     inside = _primitive(rng, "bi", "Stateful" if promotable else "Dummy")
     promoted = ' promoted-max="1"' if promotable else ""
     made.resources.append(
-        f'<bundle id="b"><podman image="sim" replicas="{count}"{promoted}/><network control-port="3121"/>{inside}</bundle>'
+        f'<bundle id="b"><podman image="sim" replicas="{count}"{promoted}/><network '
+        f'control-port="3121"/>{inside}</bundle>'
     )
 
 
@@ -192,7 +195,8 @@ def draw_remotes(made: Configuration, rng: random.Random, names: list[str]) -> N
         again = _nvpairs(name, {"reconnect_interval": "5s"} if rng.random() < 0.3 else {})
         made.resources.append(
             f'<primitive id="{name}" class="ocf" provider="pacemaker" type="remote">'
-            f'<instance_attributes id="{name}-ia">{again}</instance_attributes><operations>{operations}</operations></primitive>'
+            f"<instance_attributes "
+            f'id="{name}-ia">{again}</instance_attributes><operations>{operations}</operations></primitive>'
         )
     if names and made.primitives:
         # Let a primitive prefer a remote node. Only then does the run test that this node is fenced when it is lost.
@@ -261,8 +265,14 @@ def _primitive(rng: random.Random, name: str, agent: str) -> str:
     if agent == "Stateful":
         ops += f'<op id="{name}-monitor-p" name="monitor" interval="{interval + 1}s" timeout="2s" role="Promoted"/>'
     meta = _meta(name, {"allow-migrate": "true"}) if agent == "Moving" else ""
-    parameters = f'<instance_attributes id="{name}-ia"><nvpair id="{name}-ia-fixed" name="fixed" value="0"/></instance_attributes>'
-    return f'<primitive id="{name}" class="ocf" provider="sim" type="{agent}">{parameters}{meta}<operations>{ops}</operations></primitive>'
+    parameters = (
+        f'<instance_attributes id="{name}-ia"><nvpair id="{name}-ia-fixed" name="fixed" '
+        f'value="0"/></instance_attributes>'
+    )
+    return (
+        f'<primitive id="{name}" class="ocf" provider="sim" '
+        f'type="{agent}">{parameters}{meta}<operations>{ops}</operations></primitive>'
+    )
 
 
 def _device(made: Configuration, rng: random.Random, number: int, nodes: list[str]) -> None:
@@ -282,7 +292,8 @@ def _constraint(made: Configuration, rng: random.Random, number: int, nodes: lis
     one, other, score = rng.choice(made.tops), rng.choice(made.tops), rng.choice(SCORES)
     if one == other or rng.random() < 0.3:
         made.constraints.append(
-            f'<rsc_location id="k{number}" rsc="{one}" node="{rng.choice(nodes)}" score="{rng.choice(("100", "INFINITY", "-INFINITY"))}"/>'
+            f'<rsc_location id="k{number}" rsc="{one}" node="{rng.choice(nodes)}" '
+            f'score="{rng.choice(("100", "INFINITY", "-INFINITY"))}"/>'
         )
     elif rng.random() < 0.5:
         # Avoid contradictory colocations: a promoted role would move without end. Also avoid clones that must not run

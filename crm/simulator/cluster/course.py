@@ -385,8 +385,8 @@ def _actions(graph: bytes) -> list[tuple[str, str | None, str]]:
 def _abandoned(box: Box, node: Node) -> frozenset[str]:
     """Return the resources that a machine may run without the cluster's knowledge.
 
-    They were unmanaged when the node left, and are no longer in the configuration. So nobody looks for them when the node
-    is back, as with Pacemaker.
+    They were unmanaged when the node left, and are no longer in the configuration. So nobody looks for them when the
+    node is back, as with Pacemaker.
     """
     return box.left_running - {element.get("id", "") for element in node.cib.document.iter("primitive")}
 

@@ -116,7 +116,10 @@ class Wire:
             receiver.arrived.put_nowait(json.loads(text) if text else None)
 
     def _look(self) -> None:
-        """Deliver delayed frames. Report a closed connection if the other end has died and all its frames have arrived."""
+        """Deliver delayed frames.
+
+        Report a closed connection if the other end has died and all its frames have arrived.
+        """
         for end, other in (self.ends, self.ends[::-1]):
             self._deliver(end)
             if other.dead and not self._under_way[end] and self._world.now >= self._remote.cut_until:

@@ -131,7 +131,8 @@ class ClusterSwarm:
             f"{'wild, ' if self.wild else ''}{'' if self.fencing else 'no fencing, '}{self.size} nodes, "
             f"votes {self.messaging.votes or 'equal'}, {self.messaging.mode}, deadtime {timers.deadtime_ms}, "
             f"watchdog {self.messaging.watchdog_ms or 'none'}; {self.remotes} remote; {self.configuration.describe()}; "
-            f"{'sound, ' if self.sound else ''}broken parts {','.join(self.parts) or 'none'}; faults {','.join(self.faults)} every {self.fault_gap_ms} ms, clients every {self.client_gap_ms} ms"
+            f"{'sound, ' if self.sound else ''}broken parts {','.join(self.parts) or 'none'}; "
+            f"faults {','.join(self.faults)} every {self.fault_gap_ms} ms, clients every {self.client_gap_ms} ms"
         )
 
 

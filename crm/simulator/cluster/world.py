@@ -265,8 +265,8 @@ class ClusterWorld(World):
     def crm_left(self, box: Box, process: Process) -> None:
         """End messaging, as the supervisor does when crm has ended with 0."""
         if box.running and box.node is not None:
-            # A node that leaves does not stop unmanaged resources, as with Pacemaker. They continue to run. If it returns
-            # and leaves again before it has joined, only these may run.
+            # A node that leaves does not stop unmanaged resources, as with Pacemaker. They continue to run. If it
+            # returns and leaves again before it has joined, only these may run.
             joined = box.node.controller.has_joined
             may_run = _left_alone(box) if joined else box.left_running
             if managed := set(box.running) - may_run:

@@ -87,8 +87,10 @@ def _warn(made: Moved, given: Given) -> None:
         return
     what = "being promoted" if given.has("promoted") else "running"
     print(
-        f"WARNING: Creating rsc_location constraint '{made.id}' with a score of -INFINITY for resource {made.resource} on {made.node}.\n"
-        f"\tThis will prevent {made.resource} from {what} on {made.node} until the constraint is removed using the clear option "
+        f"WARNING: Creating rsc_location constraint '{made.id}' with a score of -INFINITY for resource "
+        f"{made.resource} on {made.node}.\n"
+        f"\tThis will prevent {made.resource} from {what} on {made.node} until the constraint is removed "
+        f"using the clear option "
         "or by editing the CIB with an appropriate tool\n"
         f"\tThis will be the case even if {made.node} is the last node in the cluster"
     )

@@ -102,7 +102,9 @@ def nodes_with_history(state: ClusterState) -> list[Node]:
 
 
 def connectivity(rsc: Primitive) -> tuple[str, int]:
-    """Return the attribute that a ping resource sets, and its value when all hosts answer. ("", 0) for other resources."""
+    """Return the attribute that a ping resource sets, and its value when all hosts answer. ("", 0) for
+    other resources.
+    """
     if rsc.xml.get("type") not in ("ping", "pingd"):
         return "", 0
     given = {pair.get("name", ""): pair.get("value", "") for pair in rsc.xml.iterfind("instance_attributes/nvpair")}

@@ -248,7 +248,10 @@ def _down(status: ClusterStatus, down: Sequence[ResourceStatus]) -> Headline:
                 steps = (f"Switch {names} on, or repair the network to {'it' if len(lost) == 1 else 'them'}.", *steps)
     elif unknown:
         names = listed(sorted(unknown))
-        reason = f"it ran on {names}, and the connection to {names} is lost. The cluster starts it elsewhere when {names} is known to be off"
+        reason = (
+            f"it ran on {names}, and the connection to {names} is lost. "
+            f"The cluster starts it elsewhere when {names} is known to be off"
+        )
         steps = _steps(waiting)
     elif waiting is not None and (not failures or waiting.effect is Effect.WAITS):
         reason, steps = waiting.reason, _steps(waiting)
@@ -321,7 +324,10 @@ def _repairs(status: ClusterStatus, failures: Sequence[Failure], read: ResourceS
     blocked = sorted(parts & {count.resource for count in status.fail_counts if count.banned})
     blocked += sorted({each.resource for each in failures if not blocked and each.operation == "stop"})
     if blocked:
-        yield f"{'Then' if alike else 'When the cause is repaired, let the cluster try again'}:  crm resource cleanup {blocked[0]}"
+        yield (
+            f"{'Then' if alike else 'When the cause is repaired, let the cluster try again'}:  crm resource "
+            f"cleanup {blocked[0]}"
+        )
 
 
 def _steps(notice: Notice | None) -> tuple[str, ...]:

@@ -49,7 +49,8 @@ def _in_no_network(entry: etree._Element, name: str) -> str:
     if not given.get("ip") or not mask:
         return ""
     return (
-        f"no interface there has the network of {given['ip'].partition('/')[0]}/{mask}: compare it with the output of ip address. "
+        f"no interface there has the network of {given['ip'].partition('/')[0]}/{mask}: "
+        f"compare it with the output of ip address. "
         f"If the netmask is wrong: crm resource param {name} set cidr_netmask NUMBER"
     )
 
@@ -65,6 +66,7 @@ def _sets(primitive: etree._Element) -> str:
 def _set_by_none(name: str, address: str, setters: dict[str, etree._Element]) -> str:
     have = " and ".join(f"{setter.get('id')} has {value}" for value, setter in list(setters.items())[:2])
     return (
-        f"no resource sets {address or 'this address'}{f'; {have}' if have else ''}: compare the address in the settings of {name}, "
+        f"no resource sets {address or 'this address'}{f'; {have}' if have else ''}: "
+        f"compare the address in the settings of {name}, "
         "and its name in /etc/hosts"
     )

@@ -64,7 +64,8 @@ def _versions(controller: Mapping[str, Any]) -> list[Notice]:
             Notice(
                 Level.NOTICE,
                 f"Mixed versions: an upgrade is under way (feature sets: {each}).",
-                "During the upgrade, the cluster uses only the features of the oldest node. After it, nodes with an older version cannot rejoin.",
+                "During the upgrade, the cluster uses only the features of the oldest node. After it, "
+                "nodes with an older version cannot rejoin.",
             )
         )
     return found
@@ -76,9 +77,11 @@ def _cib(about: Mapping[str, Any]) -> list[Notice]:
         found.append(
             Notice(
                 Level.ERROR,
-                f"Nothing is decided: every copy of the configuration on {', '.join(lost)} is damaged, and no other node has one.",
+                f"Nothing is decided: every copy of the configuration on {', '.join(lost)} is damaged, "
+                f"and no other node has one.",
                 "Start a node that has it. Or, on each of them: put a good copy at "
-                f"{about.get('folder')}/cib.xml\nand restart vigild; to begin with an empty configuration, remove the folder instead.",
+                f"{about.get('folder')}/cib.xml\nand restart vigild; to begin with an empty configuration, "
+                f"remove the folder instead.",
                 Effect.NOTHING_STARTS,
             )
         )
@@ -197,7 +200,10 @@ def _misnamed(state: ClusterState, about: Mapping[str, Any]) -> list[Notice]:
     members = {str(each.get("id")): str(each.get("name")) for each in (about.get("view") or {}).get("members") or ()}
     found = []
     for member, (identity, name) in dict(misnamed(state.cib, members)).items():
-        text = f"The cluster cannot control {member}: vigil.toml contradicts the entry 'node {identity}: {name}' of the configuration."
+        text = (
+            f"The cluster cannot control {member}: vigil.toml contradicts the entry 'node {identity}: "
+            f"{name}' of the configuration."
+        )
         found.append(Notice(Level.ERROR, text, _correction(name, member, renamed=name not in members.values())))
     return found
 
@@ -217,7 +223,10 @@ def _nodes(state: ClusterState, waits: Sequence[Waiting], *, quorate: bool) -> l
     found: list[Notice] = []
     for node in state.nodes:
         if node.unclean and not node.online and node.name not in named:
-            text = f"{node.name} is lost and not known to be off: what it ran starts elsewhere when the cluster has switched it off (fencing)."
+            text = (
+                f"{node.name} is lost and not known to be off: "
+                f"what it ran starts elsewhere when the cluster has switched it off (fencing)."
+            )
             if not quorate:
                 found.append(Notice(Level.ERROR, f"{text} Fencing needs quorum.", about=(node.name,)))
                 continue
@@ -238,7 +247,10 @@ def _fence_devices(state: ClusterState) -> list[Notice]:
             continue
         if members and all(rsc.fail_counts.get(node, 0) >= rsc.migration_threshold for node in members):
             words = last_words(state, rsc)
-            text = f"The fence device {rsc.config_id} does not work{f': {words}' if words else ''}. A lost node may stay unfenced, and its services down."
+            text = (
+                f"The fence device {rsc.config_id} does not work{f': {words}' if words else ''}. "
+                f"A lost node may stay unfenced, and its services down."
+            )
             found.append(Notice(Level.WARNING, text, f"Once it is repaired:  crm resource cleanup {rsc.config_id}"))
     return found
 
@@ -251,7 +263,10 @@ def _not_fenceable(state: ClusterState) -> list[Notice]:
     if not found or waiting.stopped_device(state.cib, state, found[0]):
         return []
     it = "it" if len(found) == 1 else "one of them"
-    text = f"No configured device can fence {listed(found, fence_reach.MAX_NAMED)}: if {it} dies, its services start nowhere else."
+    text = (
+        f"No configured device can fence {listed(found, fence_reach.MAX_NAMED)}: if {it} dies, "
+        f"its services start nowhere else."
+    )
     return [Notice(Level.WARNING, text, "The devices, and what is wrong:  crm fencing check", about=tuple(found))]
 
 
@@ -278,8 +293,14 @@ def _slow_stops(state: ClusterState) -> list[Notice]:
             continue
         limit_ms = int(state.operations.meta(primitives[name], "stop", 0)[1]["timeout"])
         if took_ms >= slow_stops.NEARLY * limit_ms:
-            took = f"The last stop of {name} on {node} took {took_ms / 1000:.1f} s of the {limit_ms / 1000:g} s that it may take."
-            hint = f"If it takes longer, {node} is fenced. Give it more time:  crm configure set {name}.stop.timeout {round(took_ms / 500)}s"
+            took = (
+                f"The last stop of {name} on {node} took {took_ms / 1000:.1f} s of the "
+                f"{limit_ms / 1000:g} s that it may take."
+            )
+            hint = (
+                f"If it takes longer, {node} is fenced. Give it more time:  crm configure set {name}.stop.timeout "
+                f"{round(took_ms / 500)}s"
+            )
             found.append(Notice(Level.WARNING, took, hint))
     return found
 

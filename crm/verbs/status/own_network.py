@@ -15,7 +15,10 @@ LOOK_S: Final = 2.0
 
 
 class Trouble(TypedDict):
-    """A problem of this node's network. `text`: a fact that the user can check. `command`: repairs it, or shows more."""
+    """A problem of this node's network.
+
+    `text`: a fact that the user can check. `command`: repairs it, or shows more.
+    """
 
     text: str
     command: str
@@ -24,7 +27,8 @@ class Trouble(TypedDict):
 def look(links: Sequence[Mapping[str, Any]]) -> Trouble | None:
     """Return the problem of this node's interfaces. None if a link works, or if this is unknown.
 
-    `links`: from `messaging.query`. On a remote node, they are those of a member, so their addresses are not on this machine.
+    `links`: from `messaging.query`. On a remote node, they are those of a member, so their addresses are not on this
+    machine.
     """
     failing = all(each.get("last_error") for each in links)
     addresses = {str(each["address"]) for each in links if each.get("address")}

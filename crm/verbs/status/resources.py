@@ -80,7 +80,10 @@ class Resources:
         return [self._one(rsc) for rsc in shown]
 
     def inside_bundle(self, name: str) -> ResourceStatus | None:
-        """Return a resource that runs inside the containers of a bundle, or None. The tree of resources shows the containers only."""
+        """Return a resource that runs inside the containers of a bundle, or None.
+
+        The tree of resources shows the containers only.
+        """
         bundles = [rsc for rsc in self._state.resources if isinstance(rsc, Bundle)]
         inner = [replica.inner for bundle in bundles for replica in bundle.replicas if replica.inner is not None]
         found = tuple(self._primitive(rsc) for rsc in inner if name == rsc.config_id)

@@ -14,7 +14,9 @@ from crm.verbs.status.model import Ban, Level, Notice
 
 
 def read(state: ClusterState) -> Iterator[Notice]:
-    """Yield a notice for each service that can run on its present node only, with the commands that allow the others."""
+    """Yield a notice for each service that can run on its present node only, with the commands that allow
+    the others.
+    """
     bans = _bans(state)
     for rsc in state.resources:
         notice = _about(state, rsc, bans)

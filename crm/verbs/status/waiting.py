@@ -67,7 +67,7 @@ def read(cib: etree._Element, state: ClusterState, about: Mapping[str, Any], *, 
     return tuple(found)
 
 
-# --- fencing ------------------------------------------------------------------------------------------------------------
+# --- fencing ----------------------------------------------------------------------------------------------------------
 
 
 def fencing(cib: etree._Element, state: ClusterState, about: Mapping[str, Any]) -> Iterator[Waiting]:
@@ -142,7 +142,10 @@ def _plain(words: str) -> str:
     found = _PROGRAM_ERROR.search(words)
     if found is None:
         return words
-    return f"its switch gave an answer that the agent does not understand ({found[0]}): are its address, user and password right?"
+    return (
+        f"its switch gave an answer that the agent does not understand ({found[0]}): are its address, "
+        f"user and password right?"
+    )
 
 
 def _since_success(events: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
@@ -151,7 +154,7 @@ def _since_success(events: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any
     return list(events[done[-1] + 1 :] if done else events)
 
 
-# --- quorum and tickets -------------------------------------------------------------------------------------------------
+# --- quorum and tickets -----------------------------------------------------------------------------------------------
 
 
 def _quorum(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Waiting]:

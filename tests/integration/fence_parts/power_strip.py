@@ -1,6 +1,8 @@
-"""A switched power strip for net-snmp's `pass_persist`: `power_strip.py NUMBER=FILE ...`. The outlets' power is `on` or `off` in the files.
+"""A switched power strip for net-snmp's `pass_persist`: `power_strip.py NUMBER=FILE ...`. The outlets' power is `on` or
+`off` in the files.
 
-PowerNet-MIB, below .1.3.6.1.4.1.318.1.1.12: outlet names (3.3.1.1.2), commands (3.3.1.1.4: 1 on, 2 off, 3 reboot) and states (3.5.1.1.4: 1 on, 2 off).
+PowerNet-MIB, below .1.3.6.1.4.1.318.1.1.12: outlet names (3.3.1.1.2), commands (3.3.1.1.4: 1 on, 2 off, 3 reboot) and
+states (3.5.1.1.4: 1 on, 2 off).
 """
 
 # ruff: noqa: T201 - what it prints is its protocol

@@ -1,4 +1,7 @@
-"""As much of `virsh` as fencing needs: `virsh.py FOLDER COMMAND ...`. The guests are the files of FOLDER, with `on` or `off`."""
+"""As much of `virsh` as fencing needs: `virsh.py FOLDER COMMAND ...`.
+
+The guests are the files of FOLDER, with `on` or `off`.
+"""
 
 # ruff: noqa: T201 - what it prints is its protocol
 

@@ -1,7 +1,8 @@
 """Builds the CIB of a cluster with a history from a few words, and reads its status listing.
 
-`entry` is one operation's record, `history` a resource's on a node, `node` a node's state with histories, `read` unpacks all of it. Nodes are n1, n2, ...
-in the order given; entries are numbered in the order written, so a later one is newer.
+`entry` is one operation's record, `history` a resource's on a node, `node` a node's state with histories, `read`
+unpacks all of it. Nodes are n1, n2, ... in the order given; entries are numbered in the order written, so a later one
+is newer.
 """
 
 from __future__ import annotations
@@ -36,7 +37,8 @@ def entry(
     like: Mapping[str, str] | None = None,
     **attributes: str,
 ) -> str:
-    """Return the record of one operation, with RSC for the resource. Parameters: `every` in seconds, `age` since it ended, `name` instead of the usual id.
+    """Return the record of one operation, with RSC for the resource. Parameters: `every` in seconds, `age` since it
+    ended, `name` instead of the usual id.
 
     Further attributes by name, or several at once as `like`.
     """
@@ -165,7 +167,10 @@ def text(
     schema: str = "pacemaker-4.0",
     quorate: bool = True,
 ) -> str:
-    """Return the text of a CIB. Fencing is off by default. `more`: further sections. `root`: attributes of the cib element."""
+    """Return the text of a CIB. Fencing is off by default.
+
+    `more`: further sections. `root`: attributes of the cib element.
+    """
     filled = [each.replace("NUMBER", str(i)) for i, each in enumerate(states, 1)]
     number = nodes if nodes is not None else sum(1 for each in filled if 'uname="n' in each)
     settings = {"fencing-enabled": "false", **(options or {})}

@@ -1,6 +1,7 @@
 """Builds the CIBs of small clusters from a few words, and lets the policy engine assign their resources.
 
-`cib(...)` writes a CIB with nodes n1, n2, ... online and nothing active unless said; `placed(...)` assigns its resources.
+`cib(...)` writes a CIB with nodes n1, n2, ... online and nothing active unless said; `placed(...)` assigns its
+resources.
 """
 
 from __future__ import annotations
@@ -68,7 +69,10 @@ def cib(
     state: Mapping[str, Mapping[str, str]] | None = None,
     quorate: bool = True,
 ) -> str:
-    """Return the text of a CIB. `active` maps a node to its resources (`x promoted` for a promoted one). `state` overrides a node's state."""
+    """Return the text of a CIB. `active` maps a node to its resources (`x promoted` for a promoted one).
+
+    `state` overrides a node's state.
+    """
     names = [f"n{i}" for i in range(1, nodes + 1)]
     settings = {"stonith-enabled": "false", **(options or {})}
     node_list = "".join(

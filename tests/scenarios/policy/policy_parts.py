@@ -1,4 +1,6 @@
-"""Parts of small clusters beyond what `policy_cib` writes: operations, parameters, histories with monitors, fence devices, remote nodes."""
+"""Parts of small clusters beyond what `policy_cib` writes: operations, parameters, histories with monitors, fence
+devices, remote nodes.
+"""
 
 from __future__ import annotations
 

@@ -198,7 +198,9 @@ def test_members_after_a_stopped_one_say_whom_they_must_be_with() -> None:
 
 
 def test_the_reasons_are_those_of_the_cluster_itself_which_hides_no_parameter() -> None:
-    """In a CIB file for others' eyes a difference in private parameters alone says nothing; the cluster acts on it, and says so."""
+    """In a CIB file for others' eyes a difference in private parameters alone says nothing; the cluster acts on it, and
+    says so.
+    """
     text = cib(with_parameter(primitive("web"), "secret"), active={"n1": ("web",)})
     private = f'op-secure-params="state" op-secure-digest="{attribute_digest({})}" op-digest='
     text = text.replace("op-digest=", private)
@@ -231,7 +233,7 @@ def test_a_resource_that_was_removed_says_so() -> None:
     ]
 
 
-# --- for programs ---------------------------------------------------------------------------------------------------------
+# --- for programs -----------------------------------------------------------------------------------------------------
 
 
 def reasons(text: str) -> dict[str, tuple[str, str]]:

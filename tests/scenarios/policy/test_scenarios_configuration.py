@@ -1,4 +1,6 @@
-"""How a configuration is read: sets and their precedence, inheritance, templates, operations, options, old syntax (docs/policy-engine/state.md)."""
+"""How a configuration is read: sets and their precedence, inheritance, templates, operations, options, old syntax
+(docs/policy-engine/state.md).
+"""
 
 from __future__ import annotations
 

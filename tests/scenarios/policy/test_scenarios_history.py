@@ -28,7 +28,7 @@ def one(*entries: str, rsc: str | None = None, options: dict[str, str] | None = 
     return read([rsc or dummy("r", "monitor 10s")], [state(history("r", *entries)), state()], options=options)
 
 
-# --- the matrix of result codes (spec: Results and their meaning) -----------------------------------------------------------
+# --- the matrix of result codes (spec: Results and their meaning) -----------------------------------------------------
 
 FAILED, FAILED_PROMOTED = "FAILED n1", "FAILED Promoted n1"
 

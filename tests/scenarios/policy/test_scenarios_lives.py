@@ -1,4 +1,6 @@
-"""What clusters come to in the course of their lives: leftovers of history, of roles and of failures that a prepared situation rarely has."""
+"""What clusters come to in the course of their lives: leftovers of history, of roles and of failures that a prepared
+situation rarely has.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Which instance a history belongs to, and what stands behind bundles, tickets and locks (spec: Bundles; Tickets; Mapping history to resources; Shutdown locks)."""
+"""Which instance a history belongs to, and what stands behind bundles, tickets and locks (spec: Bundles; Tickets;
+Mapping history to resources; Shutdown locks).
+"""
 
 from __future__ import annotations
 

@@ -90,7 +90,7 @@ def test_limits_for_the_one_who_carries_it_out_are_in_the_graph() -> None:
     assert 'batch-limit="7"' in text and 'migration-limit="2"' in text and 'cluster-delay="90s"' in text
 
 
-# --- definitions that changed ---------------------------------------------------------------------------------------------
+# --- definitions that changed -----------------------------------------------------------------------------------------
 
 
 def started_with(text: str, name: str, value: str, **digests: str) -> str:
@@ -167,14 +167,16 @@ def test_a_difference_in_private_parameters_counts_only_where_nothing_is_hidden(
 
 
 def test_tracing_restarts_nothing_in_the_cluster_whose_executor_leaves_it_out_of_its_digests() -> None:
-    """For a CIB file nobody knows whose executor wrote its histories; Pacemaker's digests contain the parameter, and it restarts."""
+    """For a CIB file nobody knows whose executor wrote its histories; Pacemaker's digests contain the parameter, and it
+    restarts.
+    """
     resource = with_parameters(primitive("A"), "A", trace_ra="1")
     text = cib(resource, options=NO_PROBES, active={"n1": ("A",)})
     assert schedule(parsed(text), NOW, masked=False).idle
     assert not schedule(parsed(text), NOW, masked=True).idle
 
 
-# --- removed, failed, active twice ---------------------------------------------------------------------------------------
+# --- removed, failed, active twice ------------------------------------------------------------------------------------
 
 
 def test_a_resource_that_was_removed_stops_and_is_forgotten() -> None:

@@ -1,4 +1,6 @@
-"""Ordering constraints: kinds, roles, sets, templates and tags; and what a promotable clone and notifications add to them."""
+"""Ordering constraints: kinds, roles, sets, templates and tags; and what a promotable clone and notifications add to
+them.
+"""
 
 from __future__ import annotations
 
@@ -203,7 +205,7 @@ def test_nobody_is_told_where_nothing_happens() -> None:
     assert planned(text).real == []
 
 
-# --- groups and clones among each other --------------------------------------------------------------------------------
+# --- groups and clones among each other -------------------------------------------------------------------------------
 
 
 def test_what_follows_a_clone_waits_for_every_instance_of_it() -> None:

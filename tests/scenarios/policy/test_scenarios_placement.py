@@ -11,7 +11,7 @@ INF = INFINITY
 STOPPED = {"target-role": "Stopped"}
 
 
-# --- colocations ----------------------------------------------------------------------------------------------------------
+# --- colocations ------------------------------------------------------------------------------------------------------
 
 
 def test_an_optional_colocation_with_a_stopped_primary_lowers_every_node() -> None:
@@ -180,7 +180,7 @@ def test_a_colocation_with_what_does_not_exist_is_reported_and_does_nothing() ->
     ]
 
 
-# --- locations --------------------------------------------------------------------------------------------------------------
+# --- locations --------------------------------------------------------------------------------------------------------
 
 
 def test_location_scores_apply_newest_first_and_clamping_makes_that_visible() -> None:
@@ -260,7 +260,7 @@ def test_a_pattern_places_every_resource_it_is_found_in() -> None:
     assert [found.scores(name)[2] for name in ("web1", "db", "web2")] == [9, 0, 9]
 
 
-# --- health, stickiness, failures -------------------------------------------------------------------------------------------
+# --- health, stickiness, failures -------------------------------------------------------------------------------------
 
 
 def test_node_health_adds_up_and_counts_for_a_group_once() -> None:

@@ -129,7 +129,7 @@ def test_a_planned_recovery_says_what_happens() -> None:
     assert explanation.why_restarts(explanation.resource("web")) == ["web moves from n1 to n2."]
 
 
-# --- conflicts --------------------------------------------------------------------------------------------------------------
+# --- conflicts --------------------------------------------------------------------------------------------------------
 
 PINNED_APART = (
     location("db", "n2", "-INFINITY"),

@@ -116,7 +116,9 @@ def test_a_connection_that_was_lost_with_its_host_is_taken_up_elsewhere_without_
 def test_without_quorum_a_remote_node_is_fenced_only_where_nobody_else_could_have_it_or_that_is_allowed(
     allowed: bool,
 ) -> None:
-    """Its connection failed on n2; n1, which could have taken it up, is in another part of the cluster for all we know."""
+    """Its connection failed on n2; n1, which could have taken it up, is in another part of the cluster for all
+    we know.
+    """
     options = {**FENCING, "no-quorum-policy": "freeze", "fence-remote-without-quorum": str(allowed).lower()}
     state = {"n1": OFF}
     text = cib(

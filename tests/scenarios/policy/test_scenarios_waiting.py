@@ -1,4 +1,6 @@
-"""What `crm why` says about what has to wait, or cannot be done: fencing, a node nobody can fence, a partner that cannot start."""
+"""What `crm why` says about what has to wait, or cannot be done: fencing, a node nobody can fence, a partner that
+cannot start.
+"""
 
 from __future__ import annotations
 

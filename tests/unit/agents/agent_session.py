@@ -1,6 +1,8 @@
-"""A program, not a test: runs operations one after the other and prints their results, for tests in a namespace of their own.
+"""A program, not a test: runs operations one after the other and prints their results, for tests in a namespace of
+their own.
 
-Standard input: {"operations": [{"agent", "action", "parameters"}, ...], "rsctmp": folder}. An entry {"shell": text} runs a command instead.
+Standard input: {"operations": [{"agent", "action", "parameters"}, ...], "rsctmp": folder}. An entry {"shell": text}
+runs a command instead.
 """
 
 from __future__ import annotations

@@ -1,11 +1,14 @@
-"""A small network for tests of load balancing, in namespaces of its own: a director, two real servers and a client on one switch.
+"""A small network for tests of load balancing, in namespaces of its own: a director, two real servers and a client on
+one switch.
 
-Run as process 1 of a PID namespace (`unshare --pid --fork --kill-child --mount-proc --net --mount`): whatever it starts ends with it. It reads steps as JSON lines, one answer each:
+Run as process 1 of a PID namespace (`unshare --pid --fork --kill-child --mount-proc --net --mount`): whatever it starts
+ends with it. It reads steps as JSON lines, one answer each:
 
     {"on": "d", "run": ["ip", "addr"]}                          {"code": 0, "out": "..."}
-    {"on": "r1", "agent": "RealServer", "action": "start", "parameters": {...}}     {"code": 0, "out": "...", "said": "..."}
+    {"on": "r1", "agent": "RealServer", "action": "start", "parameters": {...}}
+                                                                {"code": 0, "out": "...", "said": "..."}
     {"serve": "r1"}, {"end": "r1"}                              its web server begins and ends
-    {"ask": "http://10.9.0.100/", "times": 6}                   {"answers": ["r1", "r2", ""]}: who answered the client
+    {"ask": "http://10.9.0.100/", "times": 6}                   {"answers": ["r1", "r2", ""]}: the servers
 """
 
 from __future__ import annotations

@@ -188,7 +188,10 @@ def test_a_script_that_has_run_gives_the_answer_itself(tmp_path: Path, text: str
 
 @pytest.mark.parametrize("agent", ["ocf:own:web", "lsb:web", "heartbeat:web"])
 def test_the_executor_hears_that_a_program_is_missing(tmp_path: Path, agent: str) -> None:
-    """It knows whether the service may run. A script can start a service, and end with 127 because of another command."""
+    """It knows whether the service may run.
+
+    A script can start a service, and end with 127 because of another command.
+    """
     script(tmp_path / ("own/web" if agent.startswith("ocf") else "web"), "#!/bin/sh\nno-such-program $1\n")
     paths = AgentPaths(ocf_search=(tmp_path,), lsb=tmp_path, heartbeat=tmp_path, rsctmp=tmp_path / "s")
     for action in ("start", "stop"):

@@ -60,7 +60,7 @@ def test_any_text_can_be_read() -> None:
             assert line.text.strip() == line.text and "\n" not in line.text, f"seed {seed}: {text!r}"
 
 
-# --- last words stand in for an exit reason -------------------------------------------------------------------------------
+# --- last words stand in for an exit reason ---------------------------------------------------------------------------
 
 
 def result_of(

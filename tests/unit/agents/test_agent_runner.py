@@ -85,7 +85,7 @@ def read_when_there(path: Path, seconds: float = 60.0) -> str:
     raise AssertionError(f"{path} did not appear")
 
 
-# --- what an agent is given -----------------------------------------------------------------------------------------------
+# --- what an agent is given -------------------------------------------------------------------------------------------
 
 
 def test_an_ocf_agent_gets_the_environment_that_pacemaker_gives(
@@ -164,7 +164,7 @@ def test_the_stop_of_a_fence_device_needs_no_agent(workshop: Workshop) -> None:
     assert workshop.run(Operation(gone, "start", "r")).rc == OcfCode.NOT_INSTALLED
 
 
-# --- what can go wrong ----------------------------------------------------------------------------------------------------
+# --- what can go wrong ------------------------------------------------------------------------------------------------
 
 
 def test_an_agent_that_is_not_there_is_not_installed(workshop: Workshop) -> None:
@@ -301,7 +301,7 @@ def test_no_descriptor_is_lost_when_there_are_too_few(workshop: Workshop, monkey
     assert asyncio.run(scene()) == {OcfCode.OK, OcfCode.UNKNOWN_ERROR}
 
 
-# --- init scripts and units -----------------------------------------------------------------------------------------------
+# --- init scripts and units -------------------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize(
@@ -449,7 +449,7 @@ def test_an_agent_that_the_machine_cannot_start_at_the_moment_is_tried_again(
     assert workshop.run(short).status is ExecStatus.ERROR, "its time is up"
 
 
-# --- a runner that was killed ---------------------------------------------------------------------------------------------
+# --- a runner that was killed -----------------------------------------------------------------------------------------
 
 SCENE = """
 import asyncio, sys

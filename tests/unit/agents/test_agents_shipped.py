@@ -93,7 +93,7 @@ def port() -> int:
             return chosen
 
 
-# --- Dummy and Stateful ---------------------------------------------------------------------------------------------------
+# --- Dummy and Stateful -----------------------------------------------------------------------------------------------
 
 
 def test_dummy_starts_and_stops_and_may_be_told_twice(paths: AgentPaths) -> None:
@@ -158,7 +158,7 @@ def test_stateful_tells_its_promotion_score_to_the_clusters_tool(tmp_path: Path)
     ]
 
 
-# --- WebServer ------------------------------------------------------------------------------------------------------------
+# --- WebServer --------------------------------------------------------------------------------------------------------
 
 
 @pytest.fixture
@@ -255,7 +255,7 @@ def test_the_web_server_names_a_wrong_parameter(paths: AgentPaths, params: dict[
     assert (result.rc, result.exit_reason) == (OcfCode.NOT_CONFIGURED, words)
 
 
-# --- IPaddr ---------------------------------------------------------------------------------------------------------------
+# --- IPaddr -----------------------------------------------------------------------------------------------------------
 
 
 def test_an_address_comes_and_goes_and_may_be_told_twice(tmp_path: Path) -> None:
@@ -353,7 +353,7 @@ def test_ipaddr_says_when_there_is_no_such_interface(tmp_path: Path) -> None:
     assert (result["rc"], result["reason"]) == (1, "there is no interface eth77 on this node")
 
 
-# --- agents of others -----------------------------------------------------------------------------------------------------
+# --- agents of others -------------------------------------------------------------------------------------------------
 
 
 def test_heartbeat_ipaddr2_runs_unmodified(tmp_path: Path) -> None:
@@ -390,7 +390,7 @@ def test_pacemakers_dummy_runs_unmodified(paths: AgentPaths) -> None:
     assert [run(paths, "ocf:pacemaker:Dummy", action, state=state).rc for action in walk] == [7, 0, 0, 0, 7]
 
 
-# --- what agents say about themselves -------------------------------------------------------------------------------------
+# --- what agents say about themselves ---------------------------------------------------------------------------------
 
 
 @pytest.mark.parametrize("name", SHIPPED)

@@ -30,7 +30,7 @@ WEB = Service("web", "10.9.0.100", 80, (ONE, TWO), scheduler="wrr", sorry=SORRY)
 LIMIT_S = 30.0
 
 
-# --- deciding -------------------------------------------------------------------------------------------------------------
+# --- deciding ---------------------------------------------------------------------------------------------------------
 
 
 WELL, ILL = Look(), Look("no answer")
@@ -200,7 +200,7 @@ def test_what_is_no_server_is_refused_by_name(text: str) -> None:
     assert text.split()[0].partition("=")[0] in str(caught.value)
 
 
-# --- what the kernel is told ------------------------------------------------------------------------------------------------
+# --- what the kernel is told ------------------------------------------------------------------------------------------
 
 
 def test_ipvs_is_told_the_difference() -> None:
@@ -247,7 +247,7 @@ def test_weights_are_shares_and_take_turns() -> None:
     assert nft.slots((Real("a", 1, 4), Real("b", 1, 4)), True) == [Real("a", 1, 4), Real("b", 1, 4)]
 
 
-# --- connections --------------------------------------------------------------------------------------------------------------
+# --- connections ------------------------------------------------------------------------------------------------------
 
 
 def until(found: Callable[[], list[str]]) -> list[str]:

@@ -114,7 +114,7 @@ def test_a_parameter_of_no_type_is_a_mistake_of_the_author() -> None:
     assert Seconds(1.5) == 1.5
 
 
-# --- Process ----------------------------------------------------------------------------------------------------------------
+# --- Process ----------------------------------------------------------------------------------------------------------
 
 
 def test_process_watches_any_command(workshop: Workshop) -> None:
@@ -186,7 +186,7 @@ def test_process_ends_what_does_not_want_to_end(workshop: Workshop) -> None:
     assert stopped.ok and "is killed" in stopped.stderr
 
 
-# --- Template ---------------------------------------------------------------------------------------------------------------
+# --- Template ---------------------------------------------------------------------------------------------------------
 
 CLUSTER = """<pacemaker-result><nodes><node name="n1" online="true"/><node name="n2" online="true" standby="true"/></nodes>
 <resources><resource id="ip" role="Stopped" active="false"/><clone id="web-clone">

@@ -127,7 +127,7 @@ def test_what_is_no_agent_or_no_parameter_is_refused_in_a_sentence(tmp_path: Pat
     assert ran.returncode != 0 and "Traceback" not in ran.stderr and ran.stderr.strip()
 
 
-# --- lint -------------------------------------------------------------------------------------------------------------------
+# --- lint -------------------------------------------------------------------------------------------------------------
 
 
 def seen(path: Path) -> str:

@@ -1,4 +1,6 @@
-"""The shipped alert agents, as the cluster runs them, against a real file, a real SMTP server and a real HTTP server."""
+"""The shipped alert agents, as the cluster runs them, against a real file, a real SMTP server and a real
+HTTP server.
+"""
 
 from __future__ import annotations
 
@@ -150,7 +152,10 @@ def test_file_that_is_configured_wrongly_says_how(recipient: str, parameters: di
 
 
 class SmtpServer(socketserver.ThreadingTCPServer):
-    """Enough of RFC 5321 to take mail; addresses at refused.example are refused. With `tls`, from the start or when asked."""
+    """Enough of RFC 5321 to take mail; addresses at refused.example are refused.
+
+    With `tls`, from the start or when asked.
+    """
 
     allow_reuse_address = True
     daemon_threads = True

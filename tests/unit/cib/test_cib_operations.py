@@ -263,7 +263,9 @@ def test_compare_and_swap_refuses_when_the_document_has_moved_on() -> None:
 
 
 def test_an_edit_of_another_configuration_of_the_same_version_is_a_conflict() -> None:
-    """Both sides of a partition may have come to the same epoch; an edit begun on the side that lost is none of the winner's configuration."""
+    """Both sides of a partition may have come to the same epoch; an edit begun on the side that lost is none of the
+    winner's configuration.
+    """
     read, winner = _base(), _base()
     _apply(read, Operation(Kind.MODIFY, xml='<primitive id="b" type="loser"/>'))
     _apply(winner, Operation(Kind.MODIFY, xml='<primitive id="b" type="winner"/>'))

@@ -187,7 +187,9 @@ def _persist(replica: CibReplica) -> list[Effect]:
 
 
 def test_a_member_that_is_done_before_the_asker_has_applied_its_own_change_is_not_waited_for() -> None:
-    """Seed 43 of the cluster simulator: the multicast was on its way to the asker when another's disk had it; its client waited for ever."""
+    """Seed 43 of the cluster simulator: the multicast was on its way to the asker when another's disk had it; its
+    client waited for ever.
+    """
     asker, quick = _replica(1, 1, 2), _replica(2, 1, 2)
     payload = _payload(asker.request(7, _create("a")))
     quick.on_delivered(1, 1, payload)

@@ -1,4 +1,6 @@
-"""What a running cluster cannot carry out yet is refused when a client brings it, with a sentence that names it; what is there already stays."""
+"""What a running cluster cannot carry out yet is refused when a client brings it, with a sentence that names it; what
+is there already stays.
+"""
 
 from __future__ import annotations
 

@@ -319,7 +319,9 @@ def test_looking_only_at_what_changed_misses_nothing(changes: list[Operation]) -
     ],
 )
 def test_a_permission_that_could_never_select_anything_is_not_accepted(xpath: str, message: str) -> None:
-    """`deny xpath://nvpair[@name='passwd']` without quotes around all of it loses those within, and would deny nothing."""
+    """`deny xpath://nvpair[@name='passwd']` without quotes around all of it loses those within, and would
+    deny nothing.
+    """
     lists = f'<acls><acl_role id="role"><acl_permission id="perm" kind="deny" xpath="{xpath}"/></acl_role></acls></configuration>'
     found = _with("</configuration>", lists)
     assert [item.attribute for item in found] == (["xpath"] if message else [])

@@ -1,4 +1,6 @@
-"""Fencing must not be disabled where both halves of a cluster may go on after a split, unless the operator accepts that."""
+"""Fencing must not be disabled where both halves of a cluster may go on after a split, unless the operator accepts
+that.
+"""
 
 from __future__ import annotations
 

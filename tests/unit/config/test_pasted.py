@@ -1,4 +1,6 @@
-"""vigil.toml as people paste and mistype it: each message names the place and the likely mistake, and all mistakes come at once."""
+"""vigil.toml as people paste and mistype it: each message names the place and the likely mistake, and all mistakes come
+at once.
+"""
 
 from __future__ import annotations
 

@@ -162,7 +162,8 @@ class World:
     ) -> View:
         """Install the next view on the named nodes. Messages in transit are lost with the old view.
 
-        With `late_news`, their senders learn of the loss only after the new view. Departed nodes are first reported as late (`PeerLate`), unless the loss is `abrupt`, as after a restart of messaging.
+        With `late_news`, their senders learn of the loss only after the new view. Departed nodes are first reported as
+        late (`PeerLate`), unless the loss is `abrupt`, as after a restart of messaging.
         """
         dead = [entry for entry in self._wire if entry[0] in members]
         self._wire.clear()

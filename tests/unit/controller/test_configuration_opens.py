@@ -1,6 +1,8 @@
-"""When half of a cluster takes changes of the configuration: once nobody is left to be fenced, also while agents are at work.
+"""When half of a cluster takes changes of the configuration: once nobody is left to be fenced, also while agents are at
+work.
 
-An agent that promotes a database writes which copy is the latest, and waits for that; were the configuration closed until the agent has ended, both would wait.
+An agent that promotes a database writes which copy is the latest, and waits for that; were the configuration closed
+until the agent has ended, both would wait.
 """
 
 from __future__ import annotations

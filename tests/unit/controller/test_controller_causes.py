@@ -1,4 +1,6 @@
-"""Causal ids through the controllers: everything that is done because of one happening carries its id, on every node."""
+"""Causal ids through the controllers: everything that is done because of one happening carries its id, on
+every node.
+"""
 
 from __future__ import annotations
 

@@ -372,7 +372,9 @@ def test_a_node_is_let_go_when_its_own_probes_have_told_and_not_when_one_found_s
 
 
 def test_fencing_comes_first_and_then_whatever_tells_what_runs() -> None:
-    """Seed 460821590: the start before the probes was refused each time, so that nobody found out where the resource was."""
+    """Seed 460821590: the start before the probes was refused each time, so that nobody found out where the resource
+    was.
+    """
     fence = '<crm_event id="4" operation="stonith" operation_key="stonith-n2" on_node="n2" on_node_uuid="2"><attributes/></crm_event>'
     steps = (
         synapse(0, action(1, "start", "a")),

@@ -1,4 +1,6 @@
-"""`crm resource fail`: what somebody declared failed stays failed while the node's crm comes and goes, until something has run since."""
+"""`crm resource fail`: what somebody declared failed stays failed while the node's crm comes and goes, until something
+has run since.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Nodes of different versions: they work together while an upgrade is under way; once it is over, who is older is told to stay away."""
+"""Nodes of different versions: they work together while an upgrade is under way; once it is over, who is older is told
+to stay away.
+"""
 
 from __future__ import annotations
 

@@ -29,7 +29,9 @@ ENDS = {"migrate_source": "n1", "migrate_target": "n2"}
 
 
 def test_what_has_been_sent_away_makes_what_was_found_at_the_target_worthless() -> None:
-    """Seed 700033: the source's next stop hid the migration, and it was started once more although the target had not given it up."""
+    """Seed 700033: the source's next stop hid the migration, and it was started once more although the target had not
+    given it up.
+    """
     world = two(Plans(graph((rsc_op(1, "monitor", "vm", 2, op_target_rc=7), ()))))
     world.finish(world.nodes[2], world.nodes[2].run("vm_monitor_0"))
     assert status.lrm_resource(world.nodes[1].replica.document, "2", "vm") is not None
@@ -62,7 +64,9 @@ def _finish_migration(world: World) -> None:
 
 
 def test_a_promotion_waits_for_every_probe_of_the_clone() -> None:
-    """Seed 161746718: the crm of a node with a promoted instance had been restarted, and another one was promoted before the first was found again."""
+    """Seed 161746718: the crm of a node with a promoted instance had been restarted, and another one was promoted
+    before the first was found again.
+    """
     probe = rsc_op(1, "monitor", "db", 2, op_target_rc=7)
     made = parse(graph((probe, ()), (rsc_op(2, "promote", "db", 1), ()), (rsc_op(3, "promote", "other", 1), ())))
     assert [synapse.inputs for synapse in made.synapses] == [(), (1,), ()]

@@ -1,4 +1,6 @@
-"""The interlock among controllers: which orders are refused, what the DC makes of it, and what must never be refused."""
+"""The interlock among controllers: which orders are refused, what the DC makes of it, and what must never
+be refused.
+"""
 
 from __future__ import annotations
 
@@ -88,7 +90,9 @@ def test_a_stop_whose_failure_is_ignored_counts_as_done() -> None:
 
 @pytest.mark.parametrize(("rc", "op_status"), [(7, 0), (7, 4), (5, 0), (5, 4), (5, 5), (5, 7), (2, 0), (2, 4)])
 def test_a_node_without_the_resource_or_its_agent_is_in_nobodys_way(rc: int, op_status: int) -> None:
-    """A missing init script is told as rc 5 with a status of its own, a missing file often as rc 2; the resource runs where they are there."""
+    """A missing init script is told as rc 5 with a status of its own, a missing file often as rc 2; the resource runs
+    where they are there.
+    """
     world = two(Whims())
     order(world, rsc_op(1, "monitor", "db", 1, op_target_rc=7))
     world.finish(world.nodes[1], world.nodes[1].run("db_monitor_0"), rc=rc, op_status=op_status)
@@ -167,7 +171,9 @@ def test_a_crm_that_is_restarted_knows_what_it_had_stopped_while_nobody_heard_it
 def test_a_crm_that_is_restarted_believes_its_executor_what_it_has_stopped_not_what_it_once_did_not_find(
     last: str, believed: bool
 ) -> None:
-    """Seed 587800023: a live migration had brought it while the crm was away, and the executor remembered the probe before."""
+    """Seed 587800023: a live migration had brought it while the crm was away, and the executor remembered the probe
+    before.
+    """
     world = running_on_n1()
     entry = f'<lrm_rsc_op id="db_last_0" operation="{last}" rc-code="{0 if believed else 7}" call-id="3" interval="0"/>'
     resource = f'<lrm_resource id="db" class="ocf" provider="vigil" type="Dummy">{entry}</lrm_resource>'
@@ -251,7 +257,9 @@ def test_a_probe_that_began_before_a_live_migration_does_not_deny_the_arrival() 
 
 @pytest.mark.parametrize("stopped", [True, False])
 def test_a_guest_holds_its_places_as_long_as_the_resource_around_it_may_be_active(stopped: bool) -> None:
-    """Seed 777321175: the virtual machine had died, and the guest's connection was forgotten with all else; what ran inside was never started again."""
+    """Seed 777321175: the virtual machine had died, and the guest's connection was forgotten with all else; what ran
+    inside was never started again.
+    """
     world = two(Whims())
     for node in world.nodes.values():
         resources = xml.ensure_section(node.replica.document, "resources")

@@ -1,4 +1,6 @@
-"""Any member, the DC too, dies after any message of a join and of what follows it: those who are left join anew, agree, and repeat nothing."""
+"""Any member, the DC too, dies after any message of a join and of what follows it: those who are left join anew, agree,
+and repeat nothing.
+"""
 
 from __future__ import annotations
 
@@ -76,7 +78,8 @@ def test_whoever_dies_after_whichever_message_the_rest_joins_anew(victim: int, a
         assert status.lrm_resource(world.nodes[left[0]].replica.document, "3", "old") is not None, (
             "n3's history is known"
         )
-    # The dead one is back without anything but its old disk; then the join of its new life is cut short likewise, by the next in turn.
+    # The dead one is back without anything but its old disk; then the join of its new life is cut short likewise, by
+    # the next in turn.
     world.add(victim, _document(OTHER), life=2)
     world.install(1, 2, 3, deliver=False)
     world.deliver(after)

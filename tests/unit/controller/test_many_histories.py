@@ -1,4 +1,6 @@
-"""With thousands of resources, joining and forgetting cost one look at each; the result is that of one update after the other."""
+"""With thousands of resources, joining and forgetting cost one look at each; the result is that of one update after the
+other.
+"""
 
 from __future__ import annotations
 

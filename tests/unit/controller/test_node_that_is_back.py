@@ -1,4 +1,6 @@
-"""What was said of a node before it came back, and what a node says again: being off, the wish to leave, cleared failures, migrations on their way."""
+"""What was said of a node before it came back, and what a node says again: being off, the wish to leave, cleared
+failures, migrations on their way.
+"""
 
 from __future__ import annotations
 
@@ -82,7 +84,9 @@ def test_a_fail_count_that_was_cleared_while_the_node_was_away_takes_its_failure
 
 
 def test_a_node_is_not_let_go_while_something_is_on_its_way_to_it() -> None:
-    """The policy engine leaves such a resource with its source, as Pacemaker's does, and has nothing to stop at the target."""
+    """The policy engine leaves such a resource with its source, as Pacemaker's does, and has nothing to stop at the
+    target.
+    """
 
     def let_go(document: etree._Element) -> str:
         wanted = "shutdown" in status.transient_attributes(document, "2")
@@ -125,7 +129,9 @@ def test_a_failure_whose_count_was_cleared_just_before_the_crm_was_killed_is_not
 
 
 def test_a_failure_whose_count_is_still_to_be_told_was_not_cleared() -> None:
-    """Seed 692400358: the executor forgot it, the cluster did not, and in maintenance its monitor was cancelled at every decision."""
+    """Seed 692400358: the executor forgot it, the cluster did not, and in maintenance its monitor was cancelled at
+    every decision.
+    """
     world = two()
     node = world.nodes[2]
     entry = {"id": "web_last_failure_0", "operation": "monitor", "interval": "1000", "rc-code": "1", "op-status": "0"}

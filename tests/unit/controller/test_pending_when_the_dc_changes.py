@@ -1,4 +1,6 @@
-"""What was ordered by a DC that is gone and is still under way: the next one decides on it as on what it is, not as on something foreign."""
+"""What was ordered by a DC that is gone and is still under way: the next one decides on it as on what it is, not as on
+something foreign.
+"""
 
 from __future__ import annotations
 

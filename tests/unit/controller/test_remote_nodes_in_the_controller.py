@@ -1,4 +1,6 @@
-"""Remote nodes among controllers: what the interlock keeps apart there, and what is known of them whoever holds the connection."""
+"""Remote nodes among controllers: what the interlock keeps apart there, and what is known of them whoever holds the
+connection.
+"""
 
 from __future__ import annotations
 
@@ -140,7 +142,9 @@ def test_a_machine_that_was_started_again_is_looked_at_although_it_was_never_wri
 
 
 def test_what_was_sent_to_a_machine_while_nobody_was_connected_is_looked_for_there() -> None:
-    """Seed 460820714: the machine had been asked before it arrived, said that it was not there, and it was started once more."""
+    """Seed 460820714: the machine had been asked before it arrived, said that it was not there, and it was started once
+    more.
+    """
     world = connected(history("monitor", rc=7))
     order(world, rsc_op(1, "start", "db", 1))
     world.finish(world.nodes[1], world.nodes[1].run("db_start_0"))
@@ -157,7 +161,9 @@ def test_what_was_sent_to_a_machine_while_nobody_was_connected_is_looked_for_the
 
 
 def test_a_machine_that_is_connected_while_something_is_sent_to_it_does_not_deny_the_arrival() -> None:
-    """Seed 5577001063: the connection came back during the migration, and the machine repeated what it had found before."""
+    """Seed 5577001063: the connection came back during the migration, and the machine repeated what it had found
+    before.
+    """
     world = connected(history("monitor", rc=7))
     order(world, rsc_op(1, "start", "db", 1))
     world.finish(world.nodes[1], world.nodes[1].run("db_start_0"))
@@ -229,7 +235,9 @@ def test_a_remote_node_that_is_lost_when_it_is_taken_out_stays_to_be_fenced() ->
 
 
 def test_a_fencing_that_is_confirmed_late_says_nothing_of_a_machine_that_is_back() -> None:
-    """Seed 4 of the whole clusters: the device answered when the machine had started again and somebody was connected to it."""
+    """Seed 4 of the whole clusters: the device answered when the machine had started again and somebody was connected
+    to it.
+    """
     world = running_on_r1()
     node = world.nodes[1]
     world.perform(node, node.controller.fence_on_request("r1", "reboot"))

@@ -1,4 +1,6 @@
-"""A node that is cut off while something is sent to it by a live migration: it does not know of the arrival, and the others do not see it."""
+"""A node that is cut off while something is sent to it by a live migration: it does not know of the arrival, and the
+others do not see it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""A live migration occupies its target until the target has reported, whatever becomes of the source (`crm.cib.live_migrations`)."""
+"""A live migration occupies its target until the target has reported, whatever becomes of the source
+(`crm.cib.live_migrations`).
+"""
 
 from __future__ import annotations
 

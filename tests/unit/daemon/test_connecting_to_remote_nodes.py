@@ -80,7 +80,9 @@ def member(reach: Reach, document: etree._Element) -> Remotes:
 
 @pytest.mark.parametrize("removed", [False, True])
 def test_a_start_that_tries_in_vain_ends_when_the_connection_is_not_wanted_any_more(removed: bool) -> None:
-    """The administrator has mistyped the address, and takes the connection out again: nobody need wait for the time-out of its start."""
+    """The administrator has mistyped the address, and takes the connection out again: nobody need wait for the time-out
+    of its start.
+    """
     attempts: list[str] = []
     document = cib()
 
@@ -120,7 +122,9 @@ def test_who_has_to_stop_something_on_a_machine_goes_on_trying_to_connect() -> N
 
 
 def test_what_a_lost_machine_may_have_started_is_not_reported_as_not_started() -> None:
-    """Seed 906172363: the order had reached the machine, and the resource was to start elsewhere before the machine was fenced."""
+    """Seed 906172363: the order had reached the machine, and the resource was to start elsewhere before the machine was
+    fenced.
+    """
     reports: list[OperationReport] = []
     machine = Machine()
 

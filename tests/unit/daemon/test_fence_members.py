@@ -97,7 +97,10 @@ class Host:
 
 
 class Cluster:
-    """Three members with a perfect network. `ran`: the agents' actions with their node; a held agent ends when `go` is set."""
+    """Three members with a perfect network.
+
+    `ran`: the agents' actions with their node; a held agent ends when `go` is set.
+    """
 
     def __init__(self, document: etree._Element) -> None:
         self.document = document
@@ -388,7 +391,9 @@ def test_a_node_that_was_cut_off_by_a_member_that_could_not_tell_finds_out_and_i
 
 
 def test_a_node_that_is_cut_off_only_after_it_is_back_finds_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Seed 121606403: it had asked its storage a moment before, and all that was to start there failed until the next view."""
+    """Seed 121606403: it had asked its storage a moment before, and all that was to start there failed until the next
+    view.
+    """
     monkeypatch.setattr(requests, "CURIOSITY_S", 0.0)
 
     async def scene(cluster: Cluster) -> None:

@@ -1,4 +1,6 @@
-"""A graph that went from the policy worker to the daemon in pieces is the same graph, and the loop had its turn meanwhile."""
+"""A graph that went from the policy worker to the daemon in pieces is the same graph, and the loop had its turn
+meanwhile.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Editing a configuration as statements: what is created, updated, replaced, deleted and renamed, and what stays as it was."""
+"""Editing a configuration as statements: what is created, updated, replaced, deleted and renamed, and what stays as it
+was.
+"""
 
 from __future__ import annotations
 

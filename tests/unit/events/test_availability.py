@@ -187,7 +187,9 @@ def _random_records(dice: random.Random) -> Iterator[dict[str, Any]]:
 
 
 def test_the_logs_of_a_lab_tell_its_faults() -> None:
-    """Two nodes of `crm lab`: web failed, its node lost power, somebody stopped web, and at last both nodes lost power."""
+    """Two nodes of `crm lab`: web failed, its node lost power, somebody stopped web, and at last both nodes
+    lost power.
+    """
     folder = Path(__file__).parent / "availability"
     records = files.query([str(folder / "n1.jsonl"), str(folder / "n2.jsonl")], {"limit": 10_000})
     ends = [int(record["time_ms"]) for record in records]

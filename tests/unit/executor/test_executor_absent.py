@@ -1,4 +1,6 @@
-"""Agents and services that are not installed: no node may be fenced for what was never there, and none may be forgotten that may still run."""
+"""Agents and services that are not installed: no node may be fenced for what was never there, and none may be forgotten
+that may still run.
+"""
 
 from __future__ import annotations
 
@@ -50,7 +52,9 @@ def test_what_runs_cannot_be_stopped_by_an_agent_that_has_gone(absent: Operation
 
 @ABSENT
 def test_a_promoted_instance_that_cannot_be_stopped_is_still_promoted(absent: OperationResult) -> None:
-    """Seed 1770001311: the policy engine promoted another instance again and again, and only the interlock prevented it."""
+    """Seed 1770001311: the policy engine promoted another instance again and again, and only the interlock prevented
+    it.
+    """
     world = World()
     for action in ("start", "promote"):
         world.order(action)
@@ -63,7 +67,10 @@ def test_a_promoted_instance_that_cannot_be_stopped_is_still_promoted(absent: Op
 
 @ABSENT
 def test_a_probe_does_not_forget_what_was_started_and_never_stopped(absent: OperationResult) -> None:
-    """The history was cleaned up after the agent's package had been removed. Taken for stopped, it would be started elsewhere."""
+    """The history was cleaned up after the agent's package had been removed.
+
+    Taken for stopped, it would be started elsewhere.
+    """
     world = World()
     world.order("start")
     world.done(OK)
@@ -77,7 +84,10 @@ def test_a_probe_does_not_forget_what_was_started_and_never_stopped(absent: Oper
 
 @ABSENT
 def test_a_probe_without_its_agent_does_not_deny_a_promoted_instance(absent: OperationResult) -> None:
-    """Two databases would be written to if another node were promoted. The recurring monitor that found the agent missing says nothing of the role."""
+    """Two databases would be written to if another node were promoted.
+
+    The recurring monitor that found the agent missing says nothing of the role.
+    """
     world = World()
     for action in ("start", "promote"):
         world.order(action)
@@ -97,7 +107,9 @@ def test_a_probe_without_its_agent_does_not_deny_a_promoted_instance(absent: Ope
 
 @pytest.mark.parametrize("answer", [MISSING, NO_BINARY, NOT_EXECUTABLE, REFUSED], ids=lambda each: each.exit_reason)
 def test_a_reload_that_did_not_take_place_does_not_deny_what_runs(answer: OperationResult) -> None:
-    """Seed 910008: the history has a failed reload as a monitor, and one that finds no agent means that nothing runs."""
+    """Seed 910008: the history has a failed reload as a monitor, and one that finds no agent means that
+    nothing runs.
+    """
     world = World()
     world.order("start")
     world.done(OK)
@@ -109,7 +121,10 @@ def test_a_reload_that_did_not_take_place_does_not_deny_what_runs(answer: Operat
 
 
 def test_an_agent_whose_program_is_missing_gets_no_node_fenced_and_denies_nothing() -> None:
-    """The shell answers 127 for the missing command. The service may run all the same, so a probe must not say that it does not."""
+    """The shell answers 127 for the missing command.
+
+    The service may run all the same, so a probe must not say that it does not.
+    """
     missing = OperationResult(127, ExecStatus.DONE, "/usr/lib/ocf/resource.d/own/web: 12: webctl: not found")
     world = World()
     world.order("monitor")

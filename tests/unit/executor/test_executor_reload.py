@@ -20,7 +20,10 @@ def executor() -> Executor:
 def run(
     executor: Executor, action: str, result: OperationResult, number: int = 1, **traits_meanwhile: object
 ) -> Report:
-    """Orders the action, hands in its result, and gives the report. `traits_meanwhile`: learnt while the agent is at work."""
+    """Orders the action, hands in its result, and gives the report.
+
+    `traits_meanwhile`: learnt while the agent is at work.
+    """
     order = Order("thing", AGENT, action, f"{number}:{KEY}", parameters={"a": "1", "b": "2"})
     call_id = started(executor.on_order(order, 0, 100)).call_id
     if traits_meanwhile:

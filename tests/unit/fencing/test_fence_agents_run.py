@@ -1,4 +1,6 @@
-"""Fence agents as real processes: the laboratory's plugin against a real power switch, and an agent in the common style."""
+"""Fence agents as real processes: the laboratory's plugin against a real power switch, and an agent in the common
+style.
+"""
 
 from __future__ import annotations
 

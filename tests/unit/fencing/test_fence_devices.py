@@ -124,7 +124,7 @@ def test_levels_that_cannot_be_used_are_named() -> None:
     assert [problem.element for problem in problems] == ["high", "empty", "whom", "pattern"]
 
 
-# --- all spellings --------------------------------------------------------------------------------------------------------
+# --- all spellings ----------------------------------------------------------------------------------------------------
 
 
 def test_names_of_nodes_and_of_checks_have_no_case() -> None:

@@ -446,7 +446,7 @@ def test_a_result_for_what_is_not_running_is_our_own_fault() -> None:
         Fencer("n1").on_result(7, OK, 0, 0)
 
 
-# --- who does it, and what "on" means -------------------------------------------------------------------------------------
+# --- who does it, and what "on" means ---------------------------------------------------------------------------------
 
 SCSI = AgentAbilities(
     frozenset(("on", "off", "status", "monitor")), "plug", on_target=frozenset(("on",)), automatic=True
@@ -527,7 +527,7 @@ def test_the_agents_library_is_told_that_the_fencer_keeps_the_time() -> None:
     assert room.runs[1].operation.environment == {"PCMK_service": "pacemaker-fenced"}
 
 
-# --- proof of death -------------------------------------------------------------------------------------------------------
+# --- proof of death ---------------------------------------------------------------------------------------------------
 
 
 def doubting(*devices: Device) -> Room:

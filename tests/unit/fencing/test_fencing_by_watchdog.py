@@ -1,4 +1,6 @@
-"""A node that no device can fence resets itself, where it is known to be watched; it counts as fenced only when the time has passed."""
+"""A node that no device can fence resets itself, where it is known to be watched; it counts as fenced only when the
+time has passed.
+"""
 
 from __future__ import annotations
 

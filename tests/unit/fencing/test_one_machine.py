@@ -1,4 +1,6 @@
-"""Devices that act on one machine, whichever node is to be fenced: only the node that they belong to is fenced by them."""
+"""Devices that act on one machine, whichever node is to be fenced: only the node that they belong to is fenced
+by them.
+"""
 
 from __future__ import annotations
 

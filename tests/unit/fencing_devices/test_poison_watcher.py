@@ -84,7 +84,9 @@ def test_a_disk_that_is_lost_and_found_is_told_once_each() -> None:
 
 @pytest.mark.parametrize("seed", range(300))
 def test_a_node_is_gone_within_two_watchdogs_of_its_pill_whatever_hangs(seed: int) -> None:
-    """The promise of `fencing.poison.times`: disks fail, readings take long, and the process is stopped at any point."""
+    """The promise of `fencing.poison.times`: disks fail, readings take long, and the process is stopped at
+    any point.
+    """
     chance = random.Random(seed)
     disks = ["a", "b", "c"][: chance.choice((1, 2, 3))]
     watchdog_ms = 1000
@@ -144,7 +146,10 @@ def test_a_disk_that_is_slow_to_write_does_not_reset_the_node(tmp_path: Path, mo
 def test_two_nodes_that_took_the_same_slot_part_before_a_pill_ends_both(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Both start for the first time, at one moment, and see slot 0 free. The disk takes longer than `allocate_s` to show it."""
+    """Both start for the first time, at one moment, and see slot 0 free.
+
+    The disk takes longer than `allocate_s` to show it.
+    """
     path, allocate, seen = str(tmp_path / "disk"), Disk.allocate, set[str]()
 
     def at_once(disk: Disk, name: str) -> int:

@@ -1,4 +1,6 @@
-"""A node's local API (the real server, its access control, a document for the cluster), and a real vigil-gateway in front of it."""
+"""A node's local API (the real server, its access control, a document for the cluster), and a real vigil-gateway in
+front of it.
+"""
 
 from __future__ import annotations
 

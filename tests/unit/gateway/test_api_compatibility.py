@@ -1,7 +1,8 @@
 """A client of any release works with the server of today.
 
-`released/VERSION.json` has cluster.proto as that release had it, and a conversation that its client had with a server. The proto of today must have all of it; and the
-server of today answers the old client's bytes with what that client, which reads them by its own proto, relies on. Words for people may change.
+`released/VERSION.json` has cluster.proto as that release had it, and a conversation that its client had with a server.
+The proto of today must have all of it; and the server of today answers the old client's bytes with what that client,
+which reads them by its own proto, relies on. Words for people may change.
 
 For a new release:  python tests/unit/gateway/test_api_compatibility.py VERSION
 """

@@ -1,4 +1,7 @@
-"""Files as people have them, in `written/`: old keywords, includes, whole blocks on one line, several files at once. What must come out, and what must be said."""
+"""Files as people have them, in `written/`: old keywords, includes, whole blocks on one line, several files at once.
+
+What must come out, and what must be said.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Configurations of other cluster managers: what becomes of them, and that files as people save them are read like clean ones."""
+"""Configurations of other cluster managers: what becomes of them, and that files as people save them are read like
+clean ones.
+"""
 
 from __future__ import annotations
 

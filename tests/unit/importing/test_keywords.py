@@ -1,4 +1,6 @@
-"""Every keyword of the old systems' manuals is in the tables, and no setting is lost: it changes the result, or a note names it."""
+"""Every keyword of the old systems' manuals is in the tables, and no setting is lost: it changes the result, or a note
+names it.
+"""
 
 from __future__ import annotations
 

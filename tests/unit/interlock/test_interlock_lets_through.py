@@ -1,6 +1,7 @@
 """What Pacemaker decides is right: the interlock must let all of it through.
 
-The situations and Pacemaker's transition graphs lie beside the checkout (../shared/conformance) and are not part of it; without them this test says so.
+The situations and Pacemaker's transition graphs lie beside the checkout (../shared/conformance) and are not part of it;
+without them this test says so.
 """
 
 from __future__ import annotations

@@ -1,7 +1,9 @@
-"""A world for the network arbiter: the cores of arbiter and nodes, with uneven clocks, slow and breaking connections, pauses, an arbiter
-that is killed or loses its disk, and a network that splits. One seed decides everything.
+"""A world for the network arbiter: the cores of arbiter and nodes, with uneven clocks, slow and breaking connections,
+pauses, an arbiter that is killed or loses its disk, and a network that splits. One seed decides everything.
 
-The check uses true time. A node *counts* on a grant from its arrival until it expires by the node's own clock, as long as all nodes of the grant are in the node's part. If two nodes count on grants at the same time, their parts must have a node in common.
+The check uses true time. A node *counts* on a grant from its arrival until it expires by the node's own clock, as long
+as all nodes of the grant are in the node's part. If two nodes count on grants at the same time, their parts must have a
+node in common.
 """
 
 from __future__ import annotations
@@ -80,7 +82,10 @@ class Machine:
 
 @dataclass
 class World(Timeline):
-    """`reach` are the sides of the network from which the arbiter is reached. `last`: every part asks, not only halves."""
+    """`reach` are the sides of the network from which the arbiter is reached.
+
+    `last`: every part asks, not only halves.
+    """
 
     seed: int
     count: int

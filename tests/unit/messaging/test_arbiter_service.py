@@ -1,4 +1,6 @@
-"""`vigil-arbiter` and the node's side of it, over real TLS on loopback: who may speak, what is answered, what survives."""
+"""`vigil-arbiter` and the node's side of it, over real TLS on loopback: who may speak, what is answered,
+what survives.
+"""
 
 from __future__ import annotations
 
@@ -80,7 +82,9 @@ class Running:
 
 @pytest.fixture
 def arbiter(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Running]:
-    """An arbiter that serves cluster c, and has done so before; else, with the parameter "new", it gives nothing at first."""
+    """An arbiter that serves cluster c, and has done so before; else, with the parameter "new", it gives nothing at
+    first.
+    """
     if getattr(request, "param", "") != "new":
         (tmp_path / "records").mkdir()
         Records(tmp_path / "records").save("c", Record())
@@ -198,7 +202,7 @@ def test_a_node_that_leaves_waits_until_the_other_has_the_vote_also_when_the_arb
     asyncio.run(run())
 
 
-# --- who may speak ------------------------------------------------------------------------------------------------------
+# --- who may speak ----------------------------------------------------------------------------------------------------
 
 
 def talk(arbiter: Running, certificate: Path, *messages: Message, raw: bytes = b"") -> list[Message]:
@@ -287,7 +291,7 @@ def test_nonsense_ends_the_connection_and_nothing_else(arbiter: Running) -> None
     talk(arbiter, certificate, hello(incarnation=9), Report(1, (1, 2), False, ()))
 
 
-# --- small parts --------------------------------------------------------------------------------------------------------
+# --- small parts ------------------------------------------------------------------------------------------------------
 
 
 def test_a_node_does_not_wait_for_an_arbiter_that_is_not_there(arbiter: Running) -> None:

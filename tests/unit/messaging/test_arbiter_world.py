@@ -1,4 +1,5 @@
-"""Never two winners by a network arbiter, whatever connections, clocks, nodes and the arbiter do; and a winner when it is quiet.
+"""Never two winners by a network arbiter, whatever connections, clocks, nodes and the arbiter do; and a winner when it
+is quiet.
 
 Each rule is then broken on purpose, to show that the world would notice.
 """
@@ -202,7 +203,10 @@ MUTANTS: dict[str, tuple[int, dict[str, object]]] = {
     "counts from the answer": (28, {"client_kind": CountsFromTheAnswer}),
     "not bound to parts": (1, {"bound_to_parts": False}),
 }
-"""With the first seed that finds each. Where a change of the core or of the world makes it another, the search goes on."""
+"""With the first seed that finds each.
+
+Where a change of the core or of the world makes it another, the search goes on.
+"""
 
 
 @pytest.mark.parametrize("mutant", MUTANTS)

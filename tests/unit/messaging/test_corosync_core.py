@@ -1,7 +1,8 @@
 """The views and messages that are made out of corosync's process groups keep the promises of `messaging.types`.
 
-`World` stands for corosync: members of a ring get the same messages and changes in the same order, each at its own pace; the verdict on quorum comes by another way, later.
-Partitions, merges, deaths and restarts come at random; a failing seed is in the test's name.
+`World` stands for corosync: members of a ring get the same messages and changes in the same order, each at its own
+pace; the verdict on quorum comes by another way, later. Partitions, merges, deaths and restarts come at random; a
+failing seed is in the test's name.
 """
 
 from __future__ import annotations
@@ -130,7 +131,9 @@ class World:
                 node.verdicts.append(QuorumChanged(ring, 2 * len(part) > NODES, frozenset(part)))
 
     def lose_the_last(self, before: list[set[int]], parts: list[set[int]]) -> None:
-        """Who is parted from others may miss the last messages that reached them; those who stay together miss the same."""
+        """Who is parted from others may miss the last messages that reached them; those who stay together miss the
+        same.
+        """
         for old in before:
             for together in (old & part for part in parts if old & part and not old <= part):
                 inboxes = [self.nodes[each].inbox for each in together]

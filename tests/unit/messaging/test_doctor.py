@@ -1,4 +1,6 @@
-"""What those who try the network tell each other: directions are kept apart, and what makes no sense changes nothing."""
+"""What those who try the network tell each other: directions are kept apart, and what makes no sense
+changes nothing.
+"""
 
 from __future__ import annotations
 

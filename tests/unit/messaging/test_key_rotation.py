@@ -1,4 +1,6 @@
-"""A key is replaced step by step; wherever that is interrupted, all accept what all send with, and the next run ends it."""
+"""A key is replaced step by step; wherever that is interrupted, all accept what all send with, and the next run ends
+it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""What a link is worth: two monitors exchange heartbeats over a line with a delay, a loss, and a group that may be blocked."""
+"""What a link is worth: two monitors exchange heartbeats over a line with a delay, a loss, and a group that may be
+blocked.
+"""
 
 from __future__ import annotations
 

@@ -15,7 +15,10 @@ from messaging.links.tcp import SEGMENT_BYTES, Streams
 
 
 def test_a_stream_comes_from_the_nodes_own_address() -> None:
-    """The kernel alone would choose 127.0.0.1 here. On a real interface it may choose an address that the cluster moves."""
+    """The kernel alone would choose 127.0.0.1 here.
+
+    On a real interface it may choose an address that the cluster moves.
+    """
     network, (port,) = own_network(), free_ports(1)
     nodes = [(name, [f"{network}.{number}:{port}"]) for number, name in ((1, "alpha"), (2, "beta"))]
     config = from_document(vigil_toml.example("c", nodes, this_node="alpha").to_document())

@@ -1,8 +1,8 @@
 """Never two masters on a quorum disk: the core in a world of slow, torn, failing disks, paused nodes and uneven clocks.
 
-One seed decides everything. A node *has evidence* from the moment the core says so until its end by the node's own clock, or until
-it says otherwise; the world compares all nodes at every moment, in true time. Each rule is then broken on purpose, to
-show that the world would notice.
+One seed decides everything. A node *has evidence* from the moment the core says so until its end by the node's own
+clock, or until it says otherwise; the world compares all nodes at every moment, in true time. Each rule is then broken
+on purpose, to show that the world would notice.
 """
 
 from __future__ import annotations

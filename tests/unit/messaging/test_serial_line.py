@@ -1,4 +1,6 @@
-"""Serial lines: frames in noise, streams over lost pieces, and two real daemons whose cable is a pair of pseudo-terminals."""
+"""Serial lines: frames in noise, streams over lost pieces, and two real daemons whose cable is a pair of
+pseudo-terminals.
+"""
 
 from __future__ import annotations
 

@@ -105,7 +105,7 @@ def test_a_time_may_be_presumed_only_where_two_sides_are_never_both_quorate() ->
     assert presumed_ms(replace(config, watchdog=WatchdogConfig())) == 0
 
 
-# --- a pipe as device ---------------------------------------------------------------------------------------------------
+# --- a pipe as device -------------------------------------------------------------------------------------------------
 
 
 def test_the_device_is_fed_while_all_is_well_and_stopped_by_a_clean_end_only(tmp_path: Path) -> None:
@@ -176,7 +176,10 @@ def test_a_daemon_that_ends_without_a_goodbye_stops_the_device_only_where_nothin
 
 
 class Driver:
-    """What a kernel driver answers; the device itself is a file. `pretimeout` None: it knows none; `fixed`: it cannot be changed."""
+    """What a kernel driver answers; the device itself is a file.
+
+    `pretimeout` None: it knows none; `fixed`: it cannot be changed.
+    """
 
     def __init__(self, seconds: int, options: int, pretimeout: int | None = None, fixed: bool = False) -> None:
         self.seconds = seconds

@@ -16,7 +16,9 @@ from crm.metrics import exposition
 
 
 class Cluster:
-    """A node with a clock and a policy worker, which numbers its descriptions; `busy`: it decides and does not describe."""
+    """A node with a clock and a policy worker, which numbers its descriptions; `busy`: it decides and does not
+    describe.
+    """
 
     def __init__(self, takes_s: float = 0.0) -> None:
         self.now_s = 1000.0

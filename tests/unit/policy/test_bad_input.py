@@ -1,5 +1,6 @@
-"""Whatever a CIB says, reading it ends with a state, deciding with a transition, asking with an answer: nothing is raised, the input is not
-changed, and twice gives the same."""
+"""Whatever a CIB says, reading it ends with a state, deciding with a transition, asking with an answer: nothing is
+raised, the input is not changed, and twice gives the same.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Shares of scores are computed in single precision; a slow second version in exact fractions says what that must give."""
+"""Shares of scores are computed in single precision; a slow second version in exact fractions says what that
+must give.
+"""
 
 from __future__ import annotations
 

@@ -13,7 +13,10 @@ STOPPED_S = 100
 
 
 def planned(status: int, asked_s: int | None = None, fencing: bool = True) -> list[str]:
-    """Return what is planned after web's stop on n1 ended with this `op-status`. `asked_s`: when n1 asked to shut down."""
+    """Return what is planned after web's stop on n1 ended with this `op-status`.
+
+    `asked_s`: when n1 asked to shut down.
+    """
     device = '<primitive id="power" class="stonith" type="fence_sim"/>' if fencing else ""
     asked = "" if asked_s is None else f'<nvpair id="s" name="shutdown" value="{asked_s}"/>'
     nodes = "".join(f'<node id="{number}" uname="n{number}"/>' for number in (1, 2))
@@ -77,7 +80,10 @@ def test_a_stop_that_was_tried_and_failed_gets_the_node_fenced() -> None:
 
 
 def test_the_stop_is_tried_again_once_the_node_asks_to_shut_down() -> None:
-    """Seed 1009838316: the agent was missing for a moment only. Then systemd restarted the unit, and the node was fenced."""
+    """Seed 1009838316: the agent was missing for a moment only.
+
+    Then systemd restarted the unit, and the node was fenced.
+    """
     plan = planned(status=7, asked_s=STOPPED_S + 5)
     assert "web_stop_0 n1" in plan
     assert not [each for each in plan if each.startswith("stonith")]

@@ -1,4 +1,6 @@
-"""What the guides and references tell people to type is what the programs take: commands, options, configuration, links."""
+"""What the guides and references tell people to type is what the programs take: commands, options, configuration,
+links.
+"""
 
 from __future__ import annotations
 
@@ -58,7 +60,9 @@ def test_commands_that_are_named_exist_with_their_options(page: str) -> None:
 
 
 def unknown(command: Any, line: str) -> Iterator[str]:
-    """Words of a command line that are neither a command where a command is due, nor an option of the command, nor for the reader to fill in."""
+    """Words of a command line that are neither a command where a command is due, nor an option of the command, nor for
+    the reader to fill in.
+    """
     known = {"-h", "--help"} | options_of(command)
     value_due = False
     quoted = re.sub(r"'[^']*'", "TEXT", line)

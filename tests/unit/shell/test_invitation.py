@@ -1,4 +1,6 @@
-"""A machine gets the cluster's files with a token, from the member that made it and from nobody else; and only with that token."""
+"""A machine gets the cluster's files with a token, from the member that made it and from nobody else; and only with
+that token.
+"""
 
 from __future__ import annotations
 

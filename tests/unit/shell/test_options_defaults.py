@@ -61,7 +61,9 @@ def cib(
     group: tuple[str, str] | None = None,
     operation: tuple[str, str] | None = None,
 ) -> etree._Element:
-    """Two nodes; a primitive that runs, one that failed on both, a group, a clone with a colocation and an order; fencing."""
+    """Two nodes; a primitive that runs, one that failed on both, a group, a clone with a colocation and an order;
+    fencing.
+    """
     written = "" if prop is None else f'<nvpair id="p1" name="{prop[0]}" value="{prop[1]}"/>'
     op = "" if operation is None else f'{operation[0]}="{operation[1]}"'
     resources = (

@@ -1,4 +1,6 @@
-"""Shadows committed to a real node whose configuration others have changed meanwhile: nobody's change is lost without a word."""
+"""Shadows committed to a real node whose configuration others have changed meanwhile: nobody's change is lost without a
+word.
+"""
 
 from __future__ import annotations
 

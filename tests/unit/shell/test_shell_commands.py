@@ -493,7 +493,10 @@ _WHAT = "start(['status']); print([name for name in ('typer', 'pydantic', 'async
 
 
 def test_status_starts_quickly(cib: Path) -> None:
-    """0.2 s on a free core. Here a loose bound on processor time: other work on the machine must not fail it, an import of typer must."""
+    """0.2 s on a free core.
+
+    Here a loose bound on processor time: other work on the machine must not fail it, an import of typer must.
+    """
     command = [sys.executable, "-c", "import sys; from crm.shell.main import start; sys.exit(start(['status']))"]
     spent = []
     for _ in range(3):

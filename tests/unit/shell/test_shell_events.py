@@ -1,4 +1,6 @@
-"""`crm events` without a cluster: times as people write them, files of several nodes as one story, lines for people and for programs."""
+"""`crm events` without a cluster: times as people write them, files of several nodes as one story, lines for people and
+for programs.
+"""
 
 from __future__ import annotations
 

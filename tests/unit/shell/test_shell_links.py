@@ -1,4 +1,6 @@
-"""What `crm cluster links` and `crm cluster doctor` say of findings; the findings themselves are tested in real networks."""
+"""What `crm cluster links` and `crm cluster doctor` say of findings; the findings themselves are tested in real
+networks.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""`crm cluster quorum what-if` in words, from a configuration file; the arithmetic itself is compared with the cluster elsewhere."""
+"""`crm cluster quorum what-if` in words, from a configuration file; the arithmetic itself is compared with the cluster
+elsewhere.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""`cibadmin --user` and `--show-access`: what the access control lists of a CIB let a user see and do, without being that user."""
+"""`cibadmin --user` and `--show-access`: what the access control lists of a CIB let a user see and do, without being
+that user.
+"""
 
 from __future__ import annotations
 

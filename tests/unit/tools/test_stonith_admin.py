@@ -1,4 +1,6 @@
-"""`stonith_admin` against a daemon that says what the test wants; its XML fits the schema that comes with Pacemaker's commands."""
+"""`stonith_admin` against a daemon that says what the test wants; its XML fits the schema that comes with Pacemaker's
+commands.
+"""
 
 from __future__ import annotations
 

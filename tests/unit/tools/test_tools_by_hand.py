@@ -1,4 +1,6 @@
-"""crm_resource past the cluster: agents run by hand, with what the cluster would give them; and attributes of a resource's element."""
+"""crm_resource past the cluster: agents run by hand, with what the cluster would give them; and attributes of a
+resource's element.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
-"""Ours and Pacemaker's own commands, side by side on the same file: the same exit code, the same configuration afterwards, the same answer.
+"""Ours and Pacemaker's own commands, side by side on the same file: the same exit code, the same configuration
+afterwards, the same answer.
 
-Where ours deliberately differ (messages for people, a value added to the set that is there instead of to a new one) a command is not in this list.
+Where ours deliberately differ (messages for people, a value added to the set that is there instead of to a new one) a
+command is not in this list.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""crm_diff, crm_ticket, crm_rule, crm_error, iso8601, pacemakerd, crm_report: beside Pacemaker's where that has them, and what they are there for."""
+"""crm_diff, crm_ticket, crm_rule, crm_error, iso8601, pacemakerd, crm_report: beside Pacemaker's where that has them,
+and what they are there for.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Commands that agents and scripts call again and again start quickly: what would cost more is not loaded on their way."""
+"""Commands that agents and scripts call again and again start quickly: what would cost more is not loaded on
+their way.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""`--output-as=xml`: valid by Pacemaker's own schema, and the same elements as Pacemaker's commands give for the same file."""
+"""`--output-as=xml`: valid by Pacemaker's own schema, and the same elements as Pacemaker's commands give for the same
+file.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""What `crm why` says in situations that administrators meet within a year: the fact behind them, and what ends them."""
+"""What `crm why` says in situations that administrators meet within a year: the fact behind them, and what
+ends them.
+"""
 
 from __future__ import annotations
 
