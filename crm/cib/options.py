@@ -312,7 +312,12 @@ RESOURCE_META: Final = _table(
 )
 
 CLONE_META: Final = _table(
-    Option("clone-max", COUNT, "", "Instances in the cluster; without it one for each node."),
+    Option(
+        "clone-max",
+        COUNT,
+        "",
+        "Instances in the cluster; without it one for each node. Above 4096, a node gets 128 instances at most.",
+    ),
     Option("clone-node-max", COUNT, "1", "Instances on one node."),
     Option(
         "clone-min", COUNT, "0", "Instances that must run before resources that are ordered after the clone may start."
