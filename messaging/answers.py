@@ -12,21 +12,10 @@ from messaging.node import Node
 
 def status(node: Node) -> dict[str, Any]:
     """Return the state of this node and its view, for `query("status")`."""
-    view = node.view
     return {
         "node": {"id": node.me.node_id, "name": node.me.name, "incarnation": node.me.incarnation},
         "phase": node.membership.phase.value,
-        "view": None
-        if view is None
-        else {
-            "id": str(view.view_id),
-            "members": [
-                {"id": each.node_id, "name": each.name, "incarnation": each.incarnation} for each in view.members
-            ],
-            "group": sorted(view.group),
-            "quorate": view.quorate,
-            "reason": view.reason,
-        },
+        "view": None if node.view is None else node.view.summary(),
         "view_changes": node.membership.view_changes,
         "crm_attached": node.crm.attached,
         "received": node.ordering.received,

@@ -55,6 +55,18 @@ class View:
     fences_later: bool = False
     """True if another part of the cluster may also have quorum. That part may fence first."""
 
+    def summary(self) -> dict[str, object]:
+        """Return the view as JSON, for `query("status")`."""
+        return {
+            "id": str(self.view_id),
+            "members": [
+                {"id": each.node_id, "name": each.name, "incarnation": each.incarnation} for each in self.members
+            ],
+            "group": sorted(self.group),
+            "quorate": self.quorate,
+            "reason": self.reason,
+        }
+
     def member(self, node_id: int) -> Member | None:
         """Return the member with this id, or None."""
         for member in self.members:

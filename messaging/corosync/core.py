@@ -145,22 +145,11 @@ class Core:
 
     def status(self) -> dict[str, Any]:
         """Return the state of this node and its view, for `query("status")`."""
-        view = self.view
         return {
             "backend": "corosync",
             "node": {"id": self.me, "name": self._names[self.me], "incarnation": self._incarnation},
             "phase": "settled" if self._open else "gathering",
-            "view": None
-            if view is None
-            else {
-                "id": str(view.view_id),
-                "members": [
-                    {"id": each.node_id, "name": each.name, "incarnation": each.incarnation} for each in view.members
-                ],
-                "group": sorted(view.group),
-                "quorate": view.quorate,
-                "reason": view.reason,
-            },
+            "view": None if self.view is None else self.view.summary(),
             "view_changes": self._views,
             "crm_attached": self.attached,
             "received": self._place,

@@ -14,7 +14,7 @@ from lxml import etree
 from lxml.etree import _Element
 
 from crm.policy import inject
-from crm.policy.inject import NO_UUID, OperationSpec
+from crm.policy.inject import NO_UUID
 
 _META = (
     ("target-role", "Stopped"),
@@ -313,11 +313,3 @@ def _is_inactive(history: _Element) -> bool:
         entry.get("operation") == "stop" or (entry.get("operation") == "monitor" and entry.get("rc-code") == "7")
         for entry in history
     )
-
-
-def a_failure(source: random.Random, operations: list[tuple[str, str, int, str]]) -> tuple[OperationSpec, ...]:
-    """Choose one of the planned operations to fail: (resource, task, interval in ms, node)."""
-    if not operations:
-        return ()
-    resource, task, interval_ms, node = source.choice(operations)
-    return (OperationSpec(resource, task, interval_ms, node, 1),)

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, TypeAlias
 from crm.policy.actions.model import ANTI, ASYM, BLOCK, FIRSTREQ, MIN, ORD, SERIAL, TGRAPH, THENREQ, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.constraints.model import Colocation
-from crm.policy.constraints.sets import References
+from crm.policy.constraints.sets import References, referenced_ids, resolve_set
 from crm.policy.model import INFINITY, Clone, ReportItem, Resource, Role
 from crm.policy.values import parse_boolean, parse_score
 
@@ -253,11 +253,11 @@ class _Reader:
     # --- sets (spec: Ordered sets) ------------------------------------------------------------------------------------
 
     def _sets(self) -> list[OrderSet] | None:
-        elements = [_resolve(child) for child in self.xml.iterchildren("resource_set")]
+        elements = [resolve_set(child) for child in self.xml.iterchildren("resource_set")]
         if not elements:
             return None
         known = [element for element in elements if element is not None]
-        expand = all(self._is_known(wanted) for element in known for wanted in _refs(element))
+        expand = all(self._is_known(wanted) for element in known for wanted in referenced_ids(element))
         return [self._read_set(element, expand) for element in known]
 
     def _is_known(self, wanted: str) -> bool:
@@ -277,7 +277,7 @@ class _Reader:
             kind=kind,
             symmetric=self._symmetric(symmetrical, kind),
         )
-        for wanted in _refs(element):
+        for wanted in referenced_ids(element):
             rsc = self.references.resource(wanted)
             members = self.references.members(wanted) if rsc is None and expand else None
             found = [rsc] if rsc is not None else [self.references.resource(member) for member in members or ()]
@@ -341,16 +341,3 @@ class _Reader:
         for first in after.resources[:1] if after.single else after.resources:
             for then in before.resources[-1:] if before.single else before.resources:
                 self._declare(first, undo_first, then, undo_then, _inverse_bits(self.kind))
-
-
-def _refs(element: _Element) -> list[str]:
-    return [ref.get("id", "") for ref in element.iterchildren("resource_ref")]
-
-
-def _resolve(element: _Element) -> _Element | None:
-    """Return a set itself, or the one that its `id-ref` names anywhere in the CIB."""
-    wanted = element.get("id-ref")
-    if wanted is None:
-        return element
-    found = [each for each in element.getroottree().iter("resource_set") if each.get("id") == wanted]
-    return found[0] if len(found) == 1 else None

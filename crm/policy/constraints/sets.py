@@ -54,12 +54,12 @@ def read_role(text: str | None) -> Role | None:
 
 def read_sets(xml: _Element, references: References, problems: list[ReportItem]) -> list[ResourceSet]:
     """Return the sets of a constraint, in document order, without those that have an invalid role."""
-    elements = [_resolve(child) for child in xml.iterchildren("resource_set")]
+    elements = [resolve_set(child) for child in xml.iterchildren("resource_set")]
     known = [element for element in elements if element is not None]
     expand = all(
         references.resource(wanted) is not None or references.members(wanted) is not None
         for element in known
-        for wanted in _refs(element)
+        for wanted in referenced_ids(element)
     )
     found = []
     for element in known:
@@ -97,7 +97,7 @@ def _score(element: _Element, problems: list[ReportItem]) -> int | None:
 
 def _resources(element: _Element, references: References, expand: bool, problems: list[ReportItem]) -> list[Resource]:
     found: list[Resource] = []
-    for wanted in _refs(element):
+    for wanted in referenced_ids(element):
         rsc = references.resource(wanted)
         members = references.members(wanted) if rsc is None and expand else None
         listed = [rsc] if rsc is not None else [references.resource(member) for member in members or ()]
@@ -111,11 +111,11 @@ def _resources(element: _Element, references: References, expand: bool, problems
     return found
 
 
-def _refs(element: _Element) -> list[str]:
+def referenced_ids(element: _Element) -> list[str]:
     return [ref.get("id", "") for ref in element.iterchildren("resource_ref")]
 
 
-def _resolve(element: _Element) -> _Element | None:
+def resolve_set(element: _Element) -> _Element | None:
     """Return a set itself, or the one that its `id-ref` names anywhere in the CIB."""
     wanted = element.get("id-ref")
     if wanted is None:

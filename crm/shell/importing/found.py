@@ -162,3 +162,17 @@ def primitive(
     lines += [f"op {action} timeout={seconds}s" for action, seconds in times if seconds > 20]
     lines += [f"op {operation}" for operation in operations]
     return " \\\n    ".join(lines)
+
+
+def link_monitor(name: str, interface: str, interval_s: int) -> str:
+    """Return the statement of a resource that keeps the state of an interface's link in the node attribute `name`."""
+    values = {
+        "interface": interface,
+        "name": name,
+        "link_status_only": "true",
+        "repeat_count": "1",
+        "repeat_interval": "1",
+    }
+    return primitive(
+        name, "ocf:heartbeat:ethmonitor", values, operations=(f"monitor interval={interval_s}s timeout=60s",)
+    )

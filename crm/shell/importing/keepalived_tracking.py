@@ -14,6 +14,7 @@ from typing import Final
 from crm.shell.importing.blocks import Block
 from crm.shell.importing.found import (
     Place,
+    link_monitor,
     primitive,
 )
 from crm.shell.importing.keepalived_conf import INTERFACE, Conf, Instance, per_node
@@ -201,18 +202,7 @@ class Tracking:
         if interface not in self.tracked:
             name = self.conf.names.new(f"link-{interface}")
             self.tracked[interface] = name
-            values = {
-                "interface": interface,
-                "name": name,
-                "link_status_only": "true",
-                "repeat_count": "1",
-                "repeat_interval": "1",
-            }
-            self.conf.say(
-                name,
-                place,
-                primitive(name, "ocf:heartbeat:ethmonitor", values, operations=("monitor interval=2s timeout=60s",)),
-            )
+            self.conf.say(name, place, link_monitor(name, interface, 2))
             self.conf.say(f"{name}-everywhere", place, f"clone {name}-everywhere {name}")
         return self.tracked[interface]
 

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, MutableMapping, Sequence
 from typing import Final
 
 from crm.shell.importing.elements import Element
-from crm.shell.importing.found import Names, Place, is_address, pairs, primitive
+from crm.shell.importing.found import Names, Place, is_address, link_monitor, pairs, primitive
 
 START_ORDER: Final = {
     "lvm": 1,
@@ -224,14 +224,7 @@ class Services:
             name = self.names.new(f"link-{interface}")
             self.watched[interface] = name
             self.places[name] = place
-            values = {
-                "interface": interface,
-                "name": name,
-                "link_status_only": "true",
-                "repeat_count": "1",
-                "repeat_interval": "1",
-            }
-            yield primitive(name, "ocf:heartbeat:ethmonitor", values, operations=("monitor interval=10s timeout=60s",))
+            yield link_monitor(name, interface, 10)
             yield f"clone {name}-everywhere {name}"
         attribute = self.watched[interface]
         yield f"location {self.names.new(f'{whole}-{attribute}')} {whole} rule {LINK_DOWN}: {attribute} eq 0"
