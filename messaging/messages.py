@@ -44,7 +44,7 @@ class RowFlag:
     SEEN_ALL: Final = 8
     """`wait_for_all` is satisfied for it."""
     READY: Final = 16
-    """It may form a view without waiting longer for absent nodes: it has one, or `initdead` has passed."""
+    """The node may form a view without waiting for absent nodes. It has a view already, or `initdead` has passed."""
     DISTRUSTED: Final = 32
     """It stood still for longer than deadtime a moment ago. The others should not rely on its verdict alone."""
     GROUP_LEAVING: Final = 64

@@ -86,7 +86,10 @@ NEVER_MS = 1 << 62
 GOODBYE_MS = 1000
 MAX_EVALUATIONS = 16
 MAX_SPINS = 1000
-"""Limit of consecutive events after which a timer is due at once. It ends an endless loop with real-time priority."""
+"""Limit of consecutive events after which a timer is due at once.
+
+Without it, an endless loop would run with real-time priority.
+"""
 
 
 def _look_limit_ms(config: MessagingConfig) -> int:

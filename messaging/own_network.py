@@ -44,7 +44,7 @@ class OwnNetwork:
         self._state = state
         self._out = out
         self._rests: tuple[tuple[object, ...], bool] | None = None
-        """The last result of `_rests_on_network` for `must_look`, after the data from which it was computed."""
+        """The inputs and the result of the last call of `_rests_on_network` by `must_look`."""
 
     def relist(self, config: MessagingConfig) -> None:
         """Use another list of the cluster's nodes."""

@@ -351,7 +351,7 @@ def missing_votes(reason: str) -> int | None:
 def _with_votes_of_the_tie_breaker(ballots: Ballots, rules: Rules) -> tuple[bool, str]:
     """Return whether this side has more than half of all votes, with those of the tie-breaker, and why.
 
-    At most one side has its evidence.
+    Only one side can have the tie-breaker's evidence.
     """
     theirs = rules.tie_breaker_votes
     needed = majority(ballots.expected_votes + theirs)

@@ -14,7 +14,7 @@ _OTHERS: Final = (
     (b"PK\x03\x04", "a zip archive; unpack it first: unzip FILE"),
     (b"7z\xbc\xaf\x27\x1c", "a 7z archive; unpack it first"),
 )
-"""Beginnings of packed files that are not read, and how to unpack each."""
+"""The first bytes of compression formats that are not supported, each with the way to unpack it."""
 _TAR: Final = (257, b"ustar")
 """Mark of a tar archive, and its place."""
 MAGIC_BYTES: Final = 6

@@ -148,7 +148,7 @@ class Machine:
     paused_until: int = 0
     writing: bool = False
     refused: Durable | None = None
-    """The state that its disk has refused."""
+    """The state that could not be written to the machine's disk."""
     timer_due: int | None = None
     link_check_ms: int = 0
     inbox: deque[Event] = field(default_factory=deque)

@@ -256,7 +256,7 @@ def _keep_from_emptying(cluster: Cluster, text: str, given: Given) -> None:
     if root.tag not in ("cib", "configuration") or root.find(".//resources") is None:
         return
     if elements(query(cluster, scope="resources"), "primitive"):
-        problem = "The XML has no resources, and would take away all that there are: --force does that"
+        problem = "The XML has no resources, so it would remove all existing ones: --force does that"
         raise Failure(problem, exits.UNSAFE)
 
 

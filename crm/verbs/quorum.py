@@ -90,7 +90,7 @@ def standing(answer: Mapping[str, Any]) -> tuple[Standing, dict[int, str]]:
         found = forecast.read_standing(answer["standing"])
         names = {int(node_id): str(name) for node_id, name in answer["names"].items()}
     except (KeyError, TypeError, ValueError):
-        text = "the daemon of this node is of another version: it does not tell how votes stand"
+        text = "the daemon of this node is of another version: it does not report the votes"
         raise VerbError(errors.UNKNOWN_METHOD, text, subject="quorum") from None
     detail = answer.get("evidence_detail") or {}
     holders = [node_id for node_id, name in names.items() if name == detail.get("master")]

@@ -253,7 +253,7 @@ class LinkMonitor:
     def _fallback_report(self, link: int, peer: int, by_unicast: bool) -> Report:
         name = self._names[peer]
         if by_unicast:
-            text = f"link {link}: the group does not reach node {name} or not back; packets of their own go to it"
+            text = f"link {link}: the group does not work both ways with node {name}; it gets unicast packets instead"
             return Report(Level.WARNING, text)
         return Report(Level.INFO, f"link {link}: the group reaches node {name} again")
 

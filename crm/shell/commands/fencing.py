@@ -60,9 +60,7 @@ def _say_findings(shell: Shell, found: Review) -> None:
     for finding in found.findings:
         shell.say(f"{finding.severity}: {finding.text}", COLOURS)
     if not found.findings:
-        shell.say(
-            "ok: nothing is wrong that can be seen from here; crm fencing test NODE shows whether it works", COLOURS
-        )
+        shell.say("ok: the checks have found no problem; crm fencing test NODE shows whether it works", COLOURS)
 
 
 @app.command()

@@ -325,7 +325,7 @@ class _Translator:
                 self.conf.note(
                     block.place_of("nopreempt"),
                     f"nopreempt of {instance.name}: has no effect with state MASTER (keepalived.conf(5)); "
-                    f"for it here set resource-stickiness={STAYS}",
+                    f"to get that effect here, set resource-stickiness={STAYS}",
                 )
 
 

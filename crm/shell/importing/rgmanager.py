@@ -176,7 +176,7 @@ class Services:
                 self.note(
                     service.place,
                     f"recovery=disable of {service.values.get('name')}: "
-                    f"set on-fail=stop on the monitors that it is for",
+                    f"set on-fail=stop on the monitors of its resources",
                 )
         return meta
 

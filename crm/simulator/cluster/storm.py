@@ -273,7 +273,7 @@ class Storm:
                 self._world.clock.after(self._rng.choice([0, 1, 3, 15, 40]), self._strike, fault, box)
 
     def _strike(self, fault: Fault, box: Box) -> None:
-        """Carry out an ambush at this machine."""
+        """Make the fault that was waiting for an event at this machine."""
         world, rng = self._world, self._rng
         if not self._raging:
             return

@@ -22,7 +22,7 @@ _SUMMARY: Final = {
     "cluster_options": "options",
 }
 _SECTIONS: Final = {"node_attributes": "attributes"}
-"""Elements whose names differ from those of their sections."""
+"""Names of the XML elements that differ from the names of their sections."""
 
 
 @dataclass(frozen=True, slots=True)

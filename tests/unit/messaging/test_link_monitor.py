@@ -123,7 +123,7 @@ def test_whom_the_group_does_not_reach_gets_packets_of_its_own_until_it_does(blo
         silent = max(int(str(line.state(node)["silent_ms"])) for node in NAMES)
         assert silent < DEAD_MS
     assert all(line.state(node)["by_unicast"] for node in NAMES)
-    assert sum("does not reach" in text for text in line.told) == 2
+    assert sum("does not work both ways" in text for text in line.told) == 2
     line.group = {1: True, 2: True}
     for _ in range(10):
         line.beat(0)
