@@ -91,6 +91,26 @@ def _targets(state: ClusterState, lookup: Lookup, element: _Element) -> list[tup
     return [(rsc, role) for rsc in resources if rsc is not None]
 
 
+def active_without(state: ClusterState) -> dict[str, list[Primitive]]:
+    """Return the primitives that are active although they lack a ticket for it, by the name of the ticket.
+
+    They may be stopping, frozen, in maintenance or on a lost node. Meanwhile no other site may get the ticket.
+    """
+    section = state.config.section("constraints")
+    found: dict[str, list[Primitive]] = {}
+    lookup = None
+    for element in () if section is None else section.iterchildren("rsc_ticket"):
+        ticket = state.tickets.get(element.get("ticket", ""))
+        if ticket is None or (ticket.granted and not ticket.standby):
+            continue
+        lookup = lookup or Lookup(state)
+        for rsc, role in _targets(state, lookup, element):
+            for leaf in rsc.leaves():
+                if leaf.active_nodes and (role is not Role.PROMOTED or leaf.role is Role.PROMOTED):
+                    found.setdefault(ticket.id, []).append(leaf)
+    return found
+
+
 def _what(ticket: Ticket) -> str:
     return f"ticket {ticket.id} is {'in standby' if ticket.granted else 'not granted'}"
 

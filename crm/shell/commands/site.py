@@ -40,9 +40,9 @@ def _question(shell: Shell, action: str, name: str) -> str:
         return f"{action.capitalize()} {name}? booth would undo it."
     if action == "grant":
         return (
-            f"Grant {name}? A ticket allows a service to run at one site only: with two holders, "
-            f"both sites write the same "
-            f"data. Type `crm site ticket show {name}` on a node of each other site first: it must say revoked."
+            f"Grant {name}? A ticket allows a service to run at one site only: with two holders, both sites write "
+            f"the same data. Type `crm site ticket show {name}` on a node of each other site first: "
+            "it must say revoked, without a warning."
         )
     return f"Revoke {name}? What needs it stops at this site."
 
@@ -58,6 +58,15 @@ def _about(cib: _Element, ticket: tickets.Ticket) -> list[str]:
             what = ", ".join(filter(None, names))
             lines.append(f"Because of the constraint {each.get('id')}, {what} may run here only with this ticket.")
     return [*lines, "This is the state at this site only. Type the same command on a node of each other site."]
+
+
+def _warn_of_users(shell: Shell, name: str) -> None:
+    """Warn if services still run that need a ticket which this site no longer holds."""
+    from crm.verbs import ticket_users
+    from crm.verbs.resources import state_in
+
+    if warning := ticket_users.warnings(state_in(shell.session.query_cib())).get(name):
+        shell.warn(f"warning: {warning}")
 
 
 @app.command()
@@ -85,6 +94,7 @@ def ticket(
         change(shell.session.target, name)
         shell.settle()  # Another site may get the ticket only after everything that needs it has stopped here.
         shell.say(f"{name} is {state}")
+        _warn_of_users(shell, name)
     elif action == "delete":
         held = any(each.granted for each in tickets.every(shell.session.target) if each.id == name)
         if held and not shell.sure(f"Delete {name}? It is granted here, and what depends on it would stop."):
@@ -92,12 +102,14 @@ def ticket(
         if not tickets.forget(shell.session.target, name):
             raise ShellError(f"there is no ticket {name!r}")
         shell.say(f"{name} is forgotten")
+        _warn_of_users(shell, name)
     elif action in ("show", "time"):
         found = tickets.get(shell.session.target, name)
         if action == "show":
             state = "granted" if found.granted else "revoked"
             shell.say(f"ticket {name} is {state}{' (on standby)' if found.standby else ''}")
             # Scripts read the line above, so the explanation is not part of the output.
+            _warn_of_users(shell, name)
             shell.warn("\n".join(_about(shell.session.query_cib(), found)))
         else:
             when = found.last_granted_s

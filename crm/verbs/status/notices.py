@@ -11,7 +11,7 @@ from crm.cib.windows import Scope, windows
 from crm.policy.model import ClusterState, Kind, Primitive
 from crm.policy.reasons.facts import last_words
 from crm.policy.reasons.words import listed
-from crm.verbs import fence_reach, replication
+from crm.verbs import fence_reach, replication, ticket_users
 from crm.verbs.safeguards import misnamed
 from crm.verbs.status import spare, waiting
 from crm.verbs.status.given_reason import given_reason
@@ -40,6 +40,7 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
         found.extend(_nodes(state, waits, quorate=quorate))
     found.extend(_fence_devices(state))
     found.extend(_not_fenceable(state))
+    found.extend(Notice(Level.WARNING, text) for text in ticket_users.warnings(state).values())
     found.extend(_standbys(state))
     found.extend(_slow_stops(state))
     found.extend(spare.read(state))
