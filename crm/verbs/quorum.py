@@ -112,12 +112,13 @@ def without_quorum(policy: str) -> str:
 def lost_without(answer: Mapping[str, Any], cib: _Element, leaving: Collection[str]) -> str:
     """Return a sentence if the members would have no quorum without these nodes, else an empty text.
 
-    `answer`: from `messaging.query quorum`.
+    `answer`: from `messaging.query quorum`. Members that are shutting down already count as gone, too.
     """
     votes, names = standing(answer)
+    going = {*leaving, *_shutting_down(cib)}
     members = frozenset(int(node_id) for node_id in answer.get("members") or ())
-    staying = frozenset(node_id for node_id in members if names[node_id] not in leaving)
-    if not answer.get("quorate") or not staying or staying == members:
+    staying = frozenset(node_id for node_id in members if names[node_id] not in going)
+    if not answer.get("quorate") or not staying or not any(names[node_id] in leaving for node_id in members):
         return ""
     seeing = frozenset(node_id for node_id, name in names.items() if name in (answer.get("evidence_at") or ()))
     (side,) = forecast.forecast(votes, [staying], seeing)
@@ -125,4 +126,14 @@ def lost_without(answer: Mapping[str, Any], cib: _Element, leaving: Collection[s
         return ""
     who = ", ".join(names[node_id] for node_id in sorted(staying))
     effect = without_quorum(policy_of(cib))
-    return f"Without {', '.join(sorted(leaving))} the rest ({who}) has no quorum ({side.reason}): it {effect}."
+    return f"Without {', '.join(sorted(going))} the rest ({who}) has no quorum ({side.reason}): it {effect}."
+
+
+def _shutting_down(cib: _Element) -> list[str]:
+    """Return the members that wait for their resources to move, and leave then."""
+    asked = "transient_attributes/instance_attributes/nvpair[@name='shutdown']"
+    return [
+        str(state.get("uname"))
+        for state in cib.iterfind("status/node_state[@crmd='online']")
+        if any(pair.get("value") != "0" for pair in state.iterfind(asked))
+    ]

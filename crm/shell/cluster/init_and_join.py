@@ -44,7 +44,8 @@ def keygen(
 
     shell = shell_of(context)
     path = setup.key_file(key_file, config)
-    if path.exists() and running_processes(_run_dir_of(config)) and _is_key_of(config, path):
+    # A further key changes nothing for the others, because the first one signs.
+    if not add and path.exists() and running_processes(_run_dir_of(config)) and _is_key_of(config, path):
         raise ShellError(
             f"the daemons of this node use {path}: with another key they would lose the other nodes at the next start. "
             "To change the key of all nodes while they run: crm cluster rotate-key"

@@ -181,13 +181,3 @@ def doctor(
         shell.say(line)
     if risks or not good:
         raise typer.Exit(1)
-
-
-@app.command("rotate-key")
-def rotate_key(context: typer.Context) -> None:
-    """Replace the cluster's key on all nodes, without an outage. If it was interrupted, run it again to continue."""
-    from crm.shell.cluster import links as words
-
-    shell = shell_of(context)
-    for line in words.follow_rotation(shell.live):
-        shell.say(line)

@@ -17,6 +17,7 @@ from crm.shell.cluster import (
     nodes,
     reloading,
     rolling,
+    rotating,
     upgrading,
     votes,
 )
@@ -33,6 +34,7 @@ __all__ = [
     "nodes",
     "reloading",
     "rolling",
+    "rotating",
     "running",
     "upgrading",
     "votes",

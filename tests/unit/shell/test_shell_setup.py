@@ -355,3 +355,14 @@ def test_a_node_that_could_not_start_again_does_not_leave_for_a_restart(
     assert start(["--run-dir", str(tmp_path), "cluster", "restart", "--config", str(missing)]) == 1
     assert f"{missing} cannot be used" in capsys.readouterr().err
     assert left == []
+
+
+def test_a_key_can_be_added_but_not_replaced_while_the_daemons_run(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    assert init(tmp_path) == 0
+    monkeypatch.setattr("crm.shell.cluster.init_and_join.running_processes", lambda run_dir: [1])
+    words = ["cluster", "keygen", "--config", str(tmp_path / "vigil.toml")]
+    assert start([*words, "--force"]) == 1
+    assert start([*words, "--add"]) == 0
+    assert sorted(keyring.load(tmp_path / "keys").keys) == [1, 2]
