@@ -45,7 +45,7 @@ from fencing.poison.layout import (
     unpack_slot,
 )
 from fencing.poison.times import Times
-from messaging.devices import leads_elsewhere
+from messaging.devices import leads_elsewhere, why_unfit
 
 QUORUM_MAGIC: Final = b"VIGILQD1"
 BEHIND_QUORUM: Final = 2 << 20
@@ -194,11 +194,13 @@ def create(path: str, times: Times, *, force: bool = False) -> Disk:
     """Create a disk for pills on a device or in a file. This overwrites the previous content.
 
     A missing file is created. Raise DiskError if this fails, if the times contradict each other, or if the disk is not
-    empty (unless `force` is set).
+    empty (unless `force` is set). A device that this machine uses is refused in any case.
     """
     wrong = timing.problems(times)
     if wrong:
         raise DiskError("; ".join(wrong))
+    if problem := why_unfit(path):
+        raise DiskError(problem)
     device = _Device(path, create=True)
     try:
         offset, found = BEHIND_QUORUM, device.read(0, SECTOR)
@@ -206,7 +208,8 @@ def create(path: str, times: Times, *, force: bool = False) -> Disk:
             offset = 0
         header = Header(times, device.sector)
         device.make_room(offset + size(header.sector))
-        if not force and any(device.read(offset, header.sector)):
+        # The first sector proves nothing: ext4, Btrfs, LVM, RAID and swap leave it empty (wipefs(8) shows offsets).
+        if not force and any(device.read_long(offset, size(header.sector))):
             what = "carries poison pills already" if device.read(offset, SECTOR).startswith(MAGIC) else "is not empty"
             raise DiskError(f"{path} {what}: --force overwrites what is on it")
         # The header is written last, so an interrupted disk is not valid.

@@ -7,7 +7,6 @@ complete new configuration or its old one.
 from __future__ import annotations
 
 import contextlib
-import errno
 import os
 import socket
 import tempfile
@@ -22,6 +21,7 @@ from crm.config import hosts
 from crm.shell.session import ShellError
 from messaging import keyring
 from messaging.config import from_document
+from messaging.devices import why_unfit
 from messaging.errors import SetupError
 from messaging.persist import STATE_FILE, newcomers_state
 from messaging.tiebreak import qdisk
@@ -241,7 +241,8 @@ def make_quorum_disk(device: str, label: str, cluster: str, config: str, *, forc
     Raise ShellError if the device has other content, or the cluster's name is unknown. `force`: overwrite the content.
     A device that this machine uses is refused in any case.
     """
-    _refuse_used(device)
+    if problem := why_unfit(device):
+        raise ShellError(problem)
     if not cluster:
         try:
             cluster = configuration.load(config).cluster_name
@@ -253,20 +254,6 @@ def make_quorum_disk(device: str, label: str, cluster: str, config: str, *, forc
         return qdisk.make(device, cluster, label or cluster, force=force)
     except SetupError as error:
         raise ShellError(str(error)) from None
-
-
-def _refuse_used(device: str) -> None:
-    """Raise ShellError if a device is mounted here, or is part of a volume group or RAID."""
-    try:
-        # Linux lets nobody open a used block device exclusively (open(2), O_EXCL without O_CREAT).
-        os.close(os.open(device, os.O_RDONLY | os.O_EXCL))
-    except OSError as error:
-        if error.errno == errno.EBUSY:
-            text = (
-                f"{device} is in use on this machine: mounted, or part of a volume group or RAID. "
-                f"Is it the right device?"
-            )
-            raise ShellError(text) from None
 
 
 def own_name(names: Sequence[str]) -> str:

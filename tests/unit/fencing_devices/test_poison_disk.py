@@ -127,6 +127,20 @@ def test_a_disk_without_pills_says_how_to_make_one(tmp_path: Path) -> None:
         create(str(path), QUICK)
 
 
+@pytest.mark.parametrize("offset", [512, 1024, 4096, 65_536])  # LVM, ext4, RAID, Btrfs
+def test_data_behind_an_empty_first_sector_are_not_overwritten(tmp_path: Path, offset: int) -> None:
+    path = tmp_path / "disk"
+    path.write_bytes(bytes(offset) + b"superblock")
+    with pytest.raises(DiskError, match="is not empty"):
+        create(str(path), QUICK)
+    assert path.read_bytes()[offset:].startswith(b"superblock")
+
+
+def test_a_mistyped_device_does_not_become_a_file() -> None:
+    with pytest.raises(DiskError, match="there is no device"):
+        create("/dev/no-such-folder/wwn-0x5000", QUICK, force=True)
+
+
 def test_a_quorum_disk_carries_pills_behind_its_own_blocks(tmp_path: Path) -> None:
     path = tmp_path / "disk"
     label = pack(Label("web", "uuid", "label"))

@@ -182,7 +182,7 @@ def test_force_makes_no_quorum_disk_of_a_device_that_is_mounted(
         assert flags & os.O_EXCL, "only an exclusive open tells whether the device is used"
         raise OSError(errno.EBUSY, "busy", path)
 
-    monkeypatch.setattr("crm.shell.cluster.setup.os.open", refuse)
+    monkeypatch.setattr("messaging.devices.os.open", refuse)
     with pytest.raises(ShellError, match="in use on this machine"):
         make_quorum_disk(str(disk), "", "one", "", force=True)
     monkeypatch.undo()
