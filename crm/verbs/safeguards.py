@@ -94,9 +94,12 @@ def refuse(base: etree._Element, root: etree._Element, otherwise: str) -> None:
 def misnamed(cib: etree._Element, members: Mapping[str, str]) -> list[tuple[str, tuple[str, str]]]:
     """Return the members whose entry in the configuration contradicts them, each with the id and name of that entry.
 
-    `members`: names by id, as in vigil.toml. Orders go to a node by its name, and results come back with its id.
+    `cib`: a whole CIB, or a part of its configuration. `members`: names by id, as in vigil.toml.
+    Orders go to a node by its name, and results come back with its id.
     """
-    entries = [(str(node.get("id")), str(node.get("uname"))) for node in cib.iterfind("configuration/nodes/node")]
+    section = cib.find("configuration/nodes") if cib.tag == "cib" else cib
+    nodes = () if section is None else section.iter("node")
+    entries = [(str(node.get("id")), str(node.get("uname"))) for node in nodes if node.get("uname")]
     return [
         (name, entry)
         for identity, name in members.items()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from copy import deepcopy
+from typing import Any
 
 import pytest
 from lxml import etree
@@ -10,6 +11,8 @@ from test_fence_reach import EACH_ITS_OWN, WEB, site
 from test_rehearsal import NOW
 
 from crm.editing.rollback import former_nodes, rolled_back
+from crm.tools.cibadmin import for_running_cluster
+from crm.tools.command import Failure
 from crm.verbs import safeguards
 from crm.verbs.status.read import read
 
@@ -44,3 +47,18 @@ def test_a_rollback_keeps_the_present_names() -> None:
     assert [node.get("uname") for node in rolled_back(cib, earlier).iterfind("configuration/nodes/node")] == ["a", "b"]
     assert "renamed since then: old." in former_nodes(cib, earlier)
     assert former_nodes(cib, cib) == ""
+
+
+class Running:
+    def call(self, method: str, **parameters: Any) -> dict[str, Any]:
+        return ABOUT["view"]
+
+
+def test_a_saved_cib_brings_neither_its_status_nor_other_ids_into_a_running_cluster() -> None:
+    cib = site("a b", EACH_ITS_OWN, WEB)
+    sent = etree.fromstring(for_running_cluster(Running(), etree.tostring(cib, encoding="unicode"), force=False))
+    assert ([each.tag for each in sent], sent.get("have-quorum")) == (["configuration"], None)
+    nodes = etree.tostring(with_entries(cib, "2:a 1:b").findall("configuration/nodes")[0], encoding="unicode")
+    with pytest.raises(Failure, match="contradicts"):
+        for_running_cluster(Running(), nodes, force=False)
+    assert for_running_cluster(Running(), nodes, force=True) == nodes
