@@ -18,7 +18,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from crm.cib import xml
-from crm.shell.cluster.init_and_join import RUNS, OnlyFiles, run_afterwards
+from crm.shell.cluster.init_and_join import RUNS, OnlyFiles, check_replaceable, run_afterwards
 from crm.shell.cluster.level import CONFIG, ConfigPath, Force, app, program
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
@@ -139,6 +139,7 @@ def restore(
         data = file.read_bytes()
     except OSError as error:
         raise ShellError(f"cannot read {file}: {error.strerror}") from None
+    check_replaceable(to, force=True, restarts=False)  # Otherwise the advice below would be for a node at work.
     document = backup_file.unpack(data, _password(password_file, new=False))
     made = _as_here(document, this, node or ())
     files = _files(document, made, Path(to).absolute())

@@ -131,7 +131,7 @@ def init(
         **{key: value for key, value in (("port", port), ("deadtime_ms", deadtime_ms)) if value is not None},
     )
     running = run_afterwards(shell, config, only_files)
-    _check_replaceable(config, force=force or shell.force, restarts=running is not None)
+    check_replaceable(config, force=force or shell.force, restarts=running is not None)
     with _service_kept():
         made = setup.init(wanted, force=force or shell.force, then=running, defaults=config == CONFIG)
     _say_made(shell, made, place, running=running is not None)
@@ -173,7 +173,7 @@ def join(
     place = Path(to).absolute()
     keys = Path(key_file).absolute() if key_file else None
     running = run_afterwards(shell, to, only_files)
-    _check_replaceable(to, force=force or shell.force, restarts=running is not None)
+    check_replaceable(to, force=force or shell.force, restarts=running is not None)
     if token:
         from crm.shell.cluster import handover, secret_files
 
@@ -227,7 +227,7 @@ def _service_kept() -> Iterator[None]:
         raise
 
 
-def _check_replaceable(config: str, *, force: bool, restarts: bool) -> None:
+def check_replaceable(config: str, *, force: bool, restarts: bool) -> None:
     """Raise ShellError if this node's daemons run, and their files must not be replaced.
 
     This is the case if the cluster has other nodes, if this one runs services, or if the daemons are not restarted

@@ -244,7 +244,9 @@ def problems(session: LiveSession) -> tuple[str, ...]:
     from crm.verbs.status.model import Level
 
     current = show.get(session)
-    found = [f"{node.name} is {node.state}" for node in current.nodes if node.state not in ("online", "standby")]
+    # A remote node or a guest is offline if somebody has stopped it. If it has failed, so has its connection.
+    nodes = [node for node in current.nodes if not (node.kind and node.state == "offline")]
+    found = [f"{node.name} is {node.state}" for node in nodes if node.state not in ("online", "standby")]
     found += [f"{failure.resource} has failed on {failure.node}" for failure in current.failures if not failure.ignored]
     found += [notice.text for notice in current.notices if notice.level is Level.ERROR]
     return tuple(dict.fromkeys(found))
