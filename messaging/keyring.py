@@ -11,14 +11,12 @@ A program that can read the file can send as any node. So the file must have mod
 
 from __future__ import annotations
 
+import hmac
 import os
 import stat
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
-
-from cryptography.exceptions import InvalidSignature
-from cryptography.hazmat.primitives import hashes, hmac
 
 from messaging.durable import write_atomically
 from messaging.errors import SetupError
@@ -40,14 +38,14 @@ class Key:
     def __init__(self, key_id: int, secret: bytes) -> None:
         self.key_id = key_id
         self._secret = secret
-        self._state = hmac.HMAC(secret, hashes.SHA256())
+        self._state = hmac.new(secret, digestmod="sha256")
 
     def mac(self, *parts: bytes | memoryview) -> bytes:
         """Return the HMAC-SHA256 over the parts, one after the other."""
         state = self._state.copy()
         for part in parts:
             state.update(part)
-        return state.finalize()
+        return state.digest()
 
     def derive(self, *purpose: bytes) -> bytes:
         """Return a key of 32 bytes for one purpose, derived from the secret. The secret itself only signs.
@@ -65,14 +63,7 @@ class Key:
 
     def verify(self, tag: bytes, *parts: bytes | memoryview) -> bool:
         """Return whether the tag belongs to these parts. Takes the same time for every wrong tag."""
-        state = self._state.copy()
-        for part in parts:
-            state.update(part)
-        try:
-            state.verify(tag)
-        except InvalidSignature:
-            return False
-        return True
+        return hmac.compare_digest(self.mac(*parts), tag)
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Encrypts frames and streams with AES-256-GCM, if it is configured. `cryptography`'s ciphers are loaded on first use.
+"""Encrypts frames and streams with AES-256-GCM, if it is configured. `cryptography` is loaded on first use.
 
 Nonces are never used twice under one key, because every key that encrypts is used by one sender for one thing only:
 
