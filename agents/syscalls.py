@@ -1,4 +1,4 @@
-"""Provides system calls that some builds of Python do not have.
+"""Provides system calls that Python, or some of its builds, do not have.
 
 conda-forge builds Python with the headers of an old Linux. Then `os.pidfd_open`, `os.memfd_create` and
 `signal.pidfd_send_signal` are missing, although the kernel has them. This module calls them through the C library.
@@ -7,6 +7,8 @@ Their numbers are the same on all processors.
 
 from __future__ import annotations
 
+import errno
+import functools
 import os
 import signal
 from typing import Any, Final
@@ -14,6 +16,8 @@ from typing import Any, Final
 _PIDFD_SEND_SIGNAL: Final = 424
 _PIDFD_OPEN: Final = 434
 _CLOSE_ON_EXEC: Final = 1
+_AT_FDCWD: Final = -100
+_RENAME_EXCHANGE: Final = 2
 
 
 def pidfd_open(pid: int) -> int:
@@ -36,12 +40,30 @@ def memory_file(name: str) -> int:
     return by_library("memfd_create", name.encode(), _CLOSE_ON_EXEC)
 
 
+def exchange(one: str, other: str) -> None:
+    """Let two files swap their names in one step (rename(2), RENAME_EXCHANGE).
+
+    Raise OSError if one is missing, or if the file system or the C library cannot do that.
+    """
+    by_library("renameat2", _AT_FDCWD, os.fsencode(one), _AT_FDCWD, os.fsencode(other), _RENAME_EXCHANGE)
+
+
 def by_library(function: str, *arguments: Any) -> int:
     """Call a function of the C library. Raise OSError with the kernel's reason if it fails."""
     import ctypes  # This import takes longer than the rest of the module, so it happens only if it is needed.
 
-    result = int(getattr(ctypes.CDLL(None, use_errno=True), function)(*arguments))
+    call = getattr(_library(), function, None)
+    if call is None:
+        raise OSError(errno.ENOSYS, f"the C library has no {function}")
+    result = int(call(*arguments))
     if result < 0:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number))
     return result
+
+
+@functools.cache
+def _library() -> Any:
+    import ctypes
+
+    return ctypes.CDLL(None, use_errno=True)

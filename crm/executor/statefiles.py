@@ -20,6 +20,8 @@ import re
 from pathlib import Path
 from typing import Final
 
+from agents.syscalls import exchange
+
 _log = logging.getLogger(__name__)
 _SAFE = re.compile(r"[A-Za-z0-9_.-]{1,100}\Z")
 _SUFFIX: Final = ".json"
@@ -36,6 +38,9 @@ def replace_file(path: str, temporary: str, text: str) -> None:
     """Replace a file that need not survive a crash of the machine. Raise OSError if it cannot be written.
 
     This calls the kernel directly, because a file object of Python is slower, and every operation writes such files.
+
+    ext4 writes a file to the disk when it is renamed over another one (ext4(5), auto_da_alloc), and the next
+    replacement waits for that. An exchange of the names is atomic, too, and leaves the data in memory.
     """
     descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
     try:
@@ -44,7 +49,12 @@ def replace_file(path: str, temporary: str, text: str) -> None:
             left = left[os.write(descriptor, left) :]
     finally:
         os.close(descriptor)
-    os.replace(temporary, path)  # noqa: PTH105
+    try:
+        exchange(temporary, path)
+    except OSError:  # the file is new, or its file system has no exchange
+        os.replace(temporary, path)  # noqa: PTH105
+    else:
+        os.unlink(temporary)  # noqa: PTH108
 
 
 class StateFiles:

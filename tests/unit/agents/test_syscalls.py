@@ -6,6 +6,7 @@ import os
 import select
 import signal
 import subprocess
+from pathlib import Path
 
 import pytest
 
@@ -45,3 +46,18 @@ def test_a_memory_file_holds_what_was_written_and_is_not_inherited() -> None:
         assert not os.get_inheritable(made)
     finally:
         os.close(made)
+
+
+def test_two_files_swap_their_names_and_a_missing_one_changes_nothing(tmp_path: Path) -> None:
+    one, other = tmp_path / "öne", tmp_path / "other"
+    one.write_text("1")
+    with pytest.raises(FileNotFoundError):
+        syscalls.exchange(str(one), str(other))
+    other.write_text("2")
+    syscalls.exchange(str(one), str(other))
+    assert (one.read_text(), other.read_text()) == ("2", "1")
+
+
+def test_a_function_that_the_library_lacks_is_an_error_of_the_system() -> None:
+    with pytest.raises(OSError, match="the C library has no rename_at_dawn"):
+        syscalls.by_library("rename_at_dawn")

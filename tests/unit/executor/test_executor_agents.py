@@ -155,7 +155,7 @@ def test_a_state_that_cannot_be_written_is_unknown_and_not_outdated(
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
 
     with monkeypatch.context() as patch:
-        patch.setattr(os, "replace", full)
+        patch.setattr(os, "write", full)
         files.keep("web", "active")
     assert files.load() == ["active"]
     files.keep("web", "stopped")
