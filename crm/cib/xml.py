@@ -248,9 +248,18 @@ def elements(parent: etree._Element | None, *tags: str) -> Iterator[etree._Eleme
 
 def section(document: etree._Element, name: str) -> etree._Element | None:
     """Return `configuration`, `status` or a child of `configuration`; None when the document has none."""
+    # The daemons call this for every message. `find` would first translate a path, which takes longer.
     if name in (CONFIGURATION, STATUS):
-        return document.find(name)
-    return document.find(f"{CONFIGURATION}/{name}")
+        return _first_child(document, name)
+    configuration = _first_child(document, CONFIGURATION)
+    return None if configuration is None else _first_child(configuration, name)
+
+
+def _first_child(parent: etree._Element, tag: str) -> etree._Element | None:
+    for child in parent:
+        if child.tag == tag:
+            return child
+    return None
 
 
 def ensure_section(document: etree._Element, name: str) -> etree._Element:
