@@ -139,8 +139,8 @@ CLUSTER_PROPERTIES: Final = _table(
         "node-action-limit",
         NUMBER,
         "0",
-        "Actions that a node is given at once; 0: twice its number of cores, at least 4, "
-        "and four times as many probes.",
+        "Actions that a member is given at once, with those for its remote nodes; 0: twice its number of cores, at "
+        "least 4, plus four times as many probes, and four times as many actions for remote machines.",
     ),
     Option("batch-limit", NUMBER, "0", "Actions that the cluster may run at once; 0: chosen from the load."),
     Option("migration-limit", NUMBER, "-1", "Live migrations that a node may take part in at once; -1: no limit."),

@@ -216,7 +216,7 @@ class Controller:
         return self._joining.without_cib(self.view)
 
     def next_wake_ms(self) -> int | None:
-        times = [self._shutdown.until_ms]
+        times = [self._shutdown.until_ms, self._outbox.gathers_until_ms]
         if self.coordinator is not None:
             times += [self.coordinator.next_wake_ms(), self.attributes.next_wake_ms()]
         return min((time for time in times if time is not None), default=None)
@@ -538,8 +538,9 @@ class Controller:
 
         `on` is the remote node whose executor ran the operation.
         """
+        until_ms = self._orders.may_wait_until_ms(report, now_ms)
         record, changes = self._orders.ended(report, epoch_s, self.view, on)
-        return [record, *self.publish(changes)]
+        return [record, *self.publish(changes, until_ms)]
 
     # --- remote nodes whose connection is here -----------------------------------------------------------------------
 
@@ -571,11 +572,14 @@ class Controller:
         changes = remote.changes_when_taken_over(self._cib.document, name, self.me.name) if taken_over else None
         return [] if changes is None else self.publish(changes)
 
-    def publish(self, changes: Changes) -> list[Effect]:
-        """Send changes to all members as soon as possible. They take effect when they are delivered."""
+    def publish(self, changes: Changes, until_ms: int | None = None) -> list[Effect]:
+        """Send changes to all members. They take effect when they are delivered.
+
+        They are sent as soon as possible. With `until_ms`, they may wait so long for further ones.
+        """
         if not changes.causes and not changes.expected:
             changes = replace(changes, causes=(self._memory.new_cause("change"),))
-        self._outbox.add(changes)
+        self._outbox.add(changes, until_ms)
         return self._flush()
 
     # --- what clients wait for ---------------------------------------------------------------------------------------
@@ -722,6 +726,7 @@ class Controller:
 
     def on_tick(self, now_ms: int) -> list[Effect]:
         effects: list[Effect] = []
+        self._outbox.on_tick(now_ms)
         if self._shutdown.escalates(now_ms):
             effects.append(Leave("shutdown-escalation is over"))
         if self.coordinator is not None:

@@ -27,26 +27,27 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from crm.cib import xml
+from crm.cib import connections, xml
 from crm.controller import failures, membership, properties, remote, status, surprises
 from crm.controller.dispatch import FENCING_PATIENCE_MS, FENCING_RETRY_MS, Dispatch, Hands
 from crm.controller.effects import AddNodes, CibPort, Decide, Effect, Record, UseFeatures
 from crm.controller.election import Facts, common_features
 from crm.controller.expected_members import ExpectedMembers
 from crm.controller.graph import INFINITY, ActionKind, Graph
+from crm.controller.limits import Limits
 from crm.controller.memory import Memory
 from crm.controller.messages import Changes, Orders, Refusal
 from crm.controller.pace import FREE, Plan, plan_of
 from crm.controller.plan import plan
 from crm.controller.status import Attributes, Quorum, Update
-from crm.controller.transition import Limits, Outcome, Run, State, Transition
+from crm.controller.transition import Outcome, Run, State, Transition
 from crm.events import causes as causal
 from crm.events.causes import Causes
 from messaging.types import View
 
 MAX_OVERTAKEN: Final = 3
-PROBE_FACTOR: Final = 4
-"""How many times as many probes as other operations a node gets at a time, unless `node-action-limit` is set."""
+LIGHT_FACTOR: Final = 4
+"""The value of `Limits.light_factor`, unless `node-action-limit` is set."""
 RECHECK_MARGIN_MS: Final = 50
 """Extra wait after the recheck time that the policy engine names. If a corrected clock had not reached this time yet,
 the same decision would follow."""
@@ -192,7 +193,7 @@ class Coordinator:
         if changes.load_percent and name and changes.load_percent != self.memory.loads.get(name):
             self.memory.loads[name] = changes.load_percent
             if self.transition is not None:
-                self.transition.node_limits = self._node_limits()
+                self.transition.pools.node_limits = self._node_limits()
         for result in changes.results:
             number = self._dispatch.ended(result.transition_key)
             if number is None or self.transition is None:
@@ -324,8 +325,7 @@ class Coordinator:
         if self._again_ms is not None:
             fields = {"number": number, "wait_ms": self._again_ms - now_ms, "plan": plan(graph)}
             return [Record("transition_held", fields, causal.name_of(causes)), *self.pump(now_ms)]
-        probe_factor = 1 if properties.node_action_limit(self.cib.document) else PROBE_FACTOR
-        limits = Limits(graph.batch_limit, graph.migration_limit, probe_factor=probe_factor)
+        limits = self._limits(graph)
         absent = frozenset(self._expected.restarting_names(self.cib.document))
         targets = status.migration_targets(self.cib.document)
         self.transition = Transition(
@@ -352,6 +352,13 @@ class Coordinator:
             at_ms = recheck_by * 1000 - self._epoch_ahead_ms + RECHECK_MARGIN_MS
             times.append(max(now_ms + RECHECK_PAUSE_MS, at_ms))
         return min(times, default=None)
+
+    def _limits(self, graph: Graph) -> Limits:
+        document = self.cib.document
+        if properties.node_action_limit(document):
+            return Limits(graph.batch_limit, graph.migration_limit)
+        machines = frozenset(connections.remote_nodes(document)).difference(connections.containers(document))
+        return Limits(graph.batch_limit, graph.migration_limit, light_factor=LIGHT_FACTOR, remote_machines=machines)
 
     def _node_limits(self) -> dict[str, int]:
         """Return how many operations each node may run at a time.

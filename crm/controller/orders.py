@@ -4,6 +4,9 @@ Theory of operation. An order begins when it is delivered, and is under way unti
 view, each member reports its orders that are under way, so that no DC gives them again. An order that the interlock
 refuses ends at once, with a result that says why. The result of an operation, its fail count and the end of its action
 are one message, so no member knows only a part of them.
+
+Each message wakes the daemons of all members. So in a large transition, expected results wait a moment for the next
+ones. The first results of a transition never wait, so a failover takes no longer.
 """
 
 from __future__ import annotations
@@ -25,6 +28,10 @@ from messaging.types import View
 
 CANCELLED: Final = 1
 """The `op-status` of an operation without a result."""
+LARGE: Final = 16
+"""Number of orders to one member above which a transition counts as large."""
+GATHER_MS: Final = 100
+"""The longest time for which an expected result of a large transition waits for further ones."""
 
 
 class LocalOrders:
@@ -37,6 +44,9 @@ class LocalOrders:
         self._guard = guard
         self._memory = memory
         self._under_way: dict[str, Order] = {}
+        self._transition = 0
+        self._begun = 0
+        """Number of this member's orders in the transition of its latest order."""
 
     @property
     def under_way(self) -> Collection[Order]:
@@ -46,6 +56,8 @@ class LocalOrders:
         """Execute an order of this transition."""
         order = self._with_arrival(order)
         self._under_way[order.transition_key] = order
+        self._begun = self._begun + 1 if transition == self._transition else 1
+        self._transition = transition
         fields = {
             "operation": order.action.task,
             "resource": order.action.resource.id if order.action.resource else "",
@@ -53,6 +65,11 @@ class LocalOrders:
             "number": transition,
         }
         return [Record("action", fields, order.cause), Execute(order)]
+
+    def may_wait_until_ms(self, report: OperationReport, now_ms: int) -> int | None:
+        """Return until when a result may wait for further ones. None if it is urgent. Call this before `ended`."""
+        expected = report.ok and report.transition_key in self._under_way
+        return now_ms + GATHER_MS if expected and self._begun > LARGE and len(self._under_way) > 1 else None
 
     def forget(self, transition_key: str) -> None:
         """Forget an order whose result has been delivered."""

@@ -2,7 +2,8 @@
 
 Theory of operation. Changes are sent when the view is synchronised, a few messages at a time. For changes that clients
 wait for, and for results of operations, only one message is on its way at a time. What collects meanwhile goes into the
-next one, so a busy node sends fewer messages. Each message has a tag until its result is known. If its view ended
+next one, so a busy node sends fewer messages. A change may also wait for further ones, until a time or until the next
+urgent change. Each message has a tag until its result is known. If its view ended
 before it was delivered, the parts that are still true wait for the next view: what this node reports about itself, a
 confirmed fencing, and changes that a client waits for. An undelivered order is dropped.
 """
@@ -32,6 +33,8 @@ class Outbox:
         self.speaks_for = {me}
         """Ids of this node and of the remote nodes that are connected to it. Its reports about them stay true when a
         view ends."""
+        self.gathers_until_ms: int | None = None
+        """Until when the waiting changes wait for further ones. None if one of them is urgent, or none waits."""
         self._waiting: list[Changes] = []
         self._in_air: dict[int, Message] = {}
         self._tags = 0
@@ -65,6 +68,7 @@ class Outbox:
 
     def on_view(self) -> None:
         self._tags_before_view = self._tags
+        self.gathers_until_ms = None
         waiting, self._waiting = self._waiting, []
         for changes in waiting:
             if changes.expected:  # by the DC of a view that is over, which may have been this node
@@ -79,8 +83,17 @@ class Outbox:
         """Forget the messages on their way: messaging is gone."""
         self._in_air.clear()
 
-    def add(self, changes: Changes) -> None:
+    def add(self, changes: Changes, until_ms: int | None = None) -> None:
+        """Add changes to send. With `until_ms` they may wait for further ones, unless urgent changes wait already."""
+        if until_ms is None:
+            self.gathers_until_ms = None
+        elif not self._waiting:
+            self.gathers_until_ms = until_ms
         self._waiting.append(changes)
+
+    def on_tick(self, now_ms: int) -> None:
+        if self.gathers_until_ms is not None and self.gathers_until_ms <= now_ms:
+            self.gathers_until_ms = None
 
     def landed(self, tag: int) -> Message | None:
         """Remove and return the message with this tag, because it was delivered or never will be."""
@@ -125,6 +138,9 @@ class Outbox:
 
         Messages of an earlier view come first, if they are `still_true`.
         """
+        if self.gathers_until_ms is not None and not self._overtaken:
+            return []
+        self.gathers_until_ms = None
         self._waiting[:0] = map(still_true, self._overtaken)
         self._overtaken.clear()
         effects: list[Effect] = []

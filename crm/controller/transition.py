@@ -3,8 +3,8 @@
 Theory of operation. A synapse may fire when all of its inputs are confirmed. A pseudo-action is confirmed as soon as it
 fires. Any other action is returned as a `Run`, and is in flight until its result, its deadline or the loss of its node.
 Ready synapses fire by priority; among equal ones fencing comes first, then probes, because their results may change the
-plan, then the order of the graph. There are three limits: for actions in flight (`batch-limit`), for actions on one
-node (`node-action-limit`; probes can have a limit of their own), and for migrations on one node (`migration-limit`).
+plan, then the order of the graph. `batch-limit` limits the actions in flight, and each node has limits of its own
+(`crm.controller.limits`).
 
 Some actions wait. If the crm of a node is expected to return soon (`absent`), its operations, its fencing and
 everything that depends on them wait, and the transition does not end before that. If a live migration to a node is in
@@ -29,12 +29,9 @@ from enum import StrEnum
 from typing import Final
 
 from crm.controller.graph import INFINITY, Action, ActionKind, Graph, Synapse
+from crm.controller.limits import Limits, Pools, Waiting
 from crm.events.causes import Causes
 
-MIGRATIONS: Final = frozenset(("migrate_to", "migrate_from"))
-PROBE: Final = "probe"
-MIGRATION: Final = "migration"
-OTHER: Final = "other"
 FAILURE_ABORT: Final = 1
 """Abort priority of a failed action: everything without a priority of its own is skipped."""
 
@@ -71,18 +68,6 @@ class Abort:
 
 
 @dataclass(frozen=True, slots=True)
-class Limits:
-    """Limits for parallel actions. 0 means no limit, except for `migration`, where -1 means no limit."""
-
-    batch: int = 0
-    migration: int = -1
-    node_actions: int = 0
-    probe_factor: int = 1
-    """How many times as many probes as other actions a node may run at a time. Above 1, probes are counted separately,
-    so no start waits for them."""
-
-
-@dataclass(frozen=True, slots=True)
 class Run:
     """An action to execute now. Its result is reported with this transition key."""
 
@@ -113,8 +98,7 @@ class Transition:
         self.uuid = uuid
         self.limits = limits or Limits(graph.batch_limit, graph.migration_limit)
         self.aborted: Abort | None = None
-        self.node_limits = dict(node_limits or {})
-        """By node: its limit, if it differs from `limits.node_actions`. It may change during the transition."""
+        self.pools = Pools(self.limits, node_limits or {})
         self._absent = absent
         self._targets = targets
         synapses = graph.synapses
@@ -125,13 +109,10 @@ class Transition:
         for i, synapse in enumerate(synapses):
             for trigger in synapse.inputs:
                 self._dependents.setdefault(trigger, []).append(i)
-        self._ready: list[tuple[int, int]] = []
-        self._parked: dict[tuple[str, str], list[tuple[int, int]]] = {}
-        """Node and kind of limit -> the synapses that wait for it."""
+        self._ready: list[Waiting] = []
+        self._held: list[Waiting] = []
+        """Synapses that wait for an absent crm, or for a live migration. Only an abort ends their wait."""
         self._deadlines: dict[int, int] = {}
-        self._on_node: dict[tuple[str, bool], int] = {}
-        """(node, whether this is the separate count of probes) -> number of actions in flight."""
-        self._migrating: dict[str, int] = {}
         self._counts = dict.fromkeys(State, 0)
         self._counts[State.WAITING] = len(synapses)
         for i, missing in enumerate(self._missing):
@@ -147,7 +128,7 @@ class Transition:
     @property
     def done(self) -> bool:
         """Whether no action is in flight and none can start. Only valid after a `step` that returned no actions."""
-        return not self._deadlines and not self._ready and not any(self._parked.values())
+        return not (self._deadlines or self._ready or self._held or self.pools.anything_waits)
 
     @property
     def fences(self) -> bool:
@@ -200,11 +181,14 @@ class Transition:
             if action.is_mark:
                 self._settle(i, State.CONFIRMED)
                 continue
-            if self._at_limit(action):
-                heapq.heappush(self._parked.setdefault(self._queue_of(action), []), (rank, i))
+            if self._is_held(action):
+                self._held.append((rank, i))
+                continue
+            entered = self.pools.enter(action, (rank, i))
+            self._wake_after(action)  # its pools may have room for further ones
+            if not entered:
                 continue
             self._move(i, State.FLYING)
-            self._count(action, 1)
             self._deadlines[i] = now_ms + self._patience_ms(action)
             fired.append(Run(action, self.key_of(action)))
             if action.no_wait:
@@ -244,9 +228,8 @@ class Transition:
             or (priority == before.priority and before.connecting > connecting)
         ):
             self.aborted = Abort(priority, reason, connecting)
-            for queue in list(self._parked.values()):
-                self._ready += queue
-                queue.clear()
+            self._ready += [*self._held, *self.pools.release_all()]
+            self._held.clear()
             heapq.heapify(self._ready)
 
     def expired(self, now_ms: int) -> list[Action]:
@@ -281,38 +264,16 @@ class Transition:
                 return True
         return False
 
-    def _at_limit(self, action: Action) -> bool:
+    def _is_held(self, action: Action) -> bool:
         node = action.executed_on or ""
         if node in self._absent and (action.kind is ActionKind.RESOURCE or action.task in ("do_shutdown", "stonith")):
             return True
-        if node in self._targets and action.task == "do_shutdown":
-            return True
-        if action.kind is not ActionKind.RESOURCE:
-            return False
-        limit = self.node_limits.get(node, self.limits.node_actions)
-        if self._probes_apart(action):
-            limit *= self.limits.probe_factor
-        if limit and self._on_node.get((node, self._probes_apart(action)), 0) >= limit:
-            return True
-        if action.task in MIGRATIONS and self.limits.migration >= 0:
-            return self._migrating.get(node, 0) >= self.limits.migration
-        return False
+        return node in self._targets and action.task == "do_shutdown"
 
-    def _probes_apart(self, action: Action) -> bool:
-        """Return whether the action counts for the separate limit of probes, if there is one.
-
-        A connection to a remote node counts as a probe, because it starts no program.
-        """
-        return self.limits.probe_factor > 1 and (action.is_probe or action.connects)
-
-    def _count(self, action: Action, change: int) -> None:
-        if action.kind is not ActionKind.RESOURCE:
-            return
-        node = action.executed_on or ""
-        place = node, self._probes_apart(action)
-        self._on_node[place] = self._on_node.get(place, 0) + change
-        if action.task in MIGRATIONS:
-            self._migrating[node] = self._migrating.get(node, 0) + change
+    def _wake_after(self, action: Action) -> None:
+        """Let the first waiting action of each of this action's pools try again, if the pool has room."""
+        for waiting in self.pools.next_after(action):
+            heapq.heappush(self._ready, waiting)
 
     def _patience_ms(self, action: Action) -> int:
         """Return how long to wait for a result.
@@ -333,17 +294,9 @@ class Transition:
     def _land(self, index: int, state: State) -> None:
         action = self.graph.synapses[index].action
         del self._deadlines[index]
-        self._count(action, -1)
+        self.pools.leave(action)
         self._settle(index, state)
-        # The node has a free place. The first waiting action of each kind tries again.
-        for kind in (PROBE, MIGRATION, OTHER):
-            waiting = self._parked.get((action.executed_on or "", kind))
-            if waiting:
-                heapq.heappush(self._ready, heapq.heappop(waiting))
-
-    def _queue_of(self, action: Action) -> tuple[str, str]:
-        kind = PROBE if self._probes_apart(action) else MIGRATION if action.task in MIGRATIONS else OTHER
-        return action.executed_on or "", kind
+        self._wake_after(action)
 
     def _settle(self, index: int, state: State) -> None:
         self._move(index, state)

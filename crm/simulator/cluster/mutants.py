@@ -201,8 +201,8 @@ def _random_starts(dc: Coordinator, number: int) -> list[Synapse]:
 def _no_result() -> tuple[Patch, ...]:
     publish = Controller.publish
 
-    def mute(self: Controller, changes: Changes) -> list[Effect]:
-        return publish(self, replace(changes, results=()))
+    def mute(self: Controller, changes: Changes, *rest: Any) -> list[Effect]:
+        return publish(self, replace(changes, results=()), *rest)
 
     return ((Controller, "publish", mute),)
 

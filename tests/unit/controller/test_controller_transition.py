@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import random
+from collections import Counter
+
 import pytest
 
 from crm.controller.graph import INFINITY, ActionKind, Graph, GraphError, parse
-from crm.controller.transition import Limits, Outcome, Run, State, Transition
+from crm.controller.limits import Limits
+from crm.controller.transition import Outcome, Run, State, Transition
 
 UUID = "3b1a2c5e-0000-4000-8000-000000000001"
 
@@ -204,7 +208,7 @@ def test_a_node_may_have_a_limit_of_its_own_which_changes_under_way() -> None:
         node_limits={"n1": 2},
     )
     assert len(engine.step(0)) == 2
-    engine.node_limits = {"n1": 1}
+    engine.pools.node_limits = {"n1": 1}
     engine.confirm(1)
     assert engine.step(0) == []
     engine.confirm(2)
@@ -221,7 +225,7 @@ def test_probes_have_a_limit_of_their_own_so_that_no_start_waits_for_them() -> N
             synapse(5, action(6, "start", "a", "n1"), (1,)),
             synapse(6, action(7, "start", "b", "n1"), (1,)),
         ),
-        Limits(node_actions=1, probe_factor=3),
+        Limits(node_actions=1, light_factor=3),
     )
     assert ids(engine.step(0)) == [1, 2, 3]
     engine.confirm(1)
@@ -230,6 +234,44 @@ def test_probes_have_a_limit_of_their_own_so_that_no_start_waits_for_them() -> N
     assert ids(engine.step(0)) == [7]
     engine.confirm(2)
     assert ids(engine.step(0)) == [5]
+
+
+def through(member: str, nodes: list[str]) -> Graph:
+    """Return a graph with one start on each of these nodes, which all get their orders from one member."""
+    router = f'router_node="{member}"'
+    return graph(*(synapse(i, action(i + 1, "start", f"r{i}", node, router)) for i, node in enumerate(nodes)))
+
+
+def test_remote_machines_work_at_the_same_time_but_each_within_its_limit() -> None:
+    limits = Limits(node_actions=1, light_factor=3, remote_machines=frozenset("abcd"))
+    engine = walk(through("n1", ["a", "a", "b", "c", "d", "guest", "guest"]), limits)
+    assert ids(engine.step(0)) == [1, 3, 4, 6]
+    engine.confirm(3)
+    assert ids(engine.step(0)) == [5], "a is still at work"
+    engine.confirm(1)
+    assert ids(engine.step(0)) == [2]
+    engine.confirm(6)
+    assert ids(engine.step(0)) == [7], "guests count for their member"
+
+
+def test_a_limit_that_the_administrator_has_set_counts_remote_machines_for_their_member() -> None:
+    engine = walk(through("n1", ["a", "b", "c"]), Limits(node_actions=2, remote_machines=frozenset("abc")))
+    assert ids(engine.step(0)) == [1, 2]
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_no_action_waits_while_its_machine_and_its_member_have_room(seed: int) -> None:
+    rng = random.Random(seed)
+    nodes = rng.choices("abcdef", weights=(9, 5, 1, 1, 1, 1), k=40)
+    engine = walk(through("n1", nodes), Limits(node_actions=2, light_factor=3, remote_machines=frozenset(nodes)))
+    waiting = Counter(nodes)
+    while not engine.done:
+        waiting.subtract(str(run.action.node) for run in engine.step(0))
+        flying = Counter(each.node for each in engine.in_flight)
+        assert flying.total() <= 6 and max(flying.values()) <= 2
+        assert flying.total() == 6 or all(flying[node] == 2 for node in +waiting)
+        engine.confirm(rng.choice(engine.in_flight).id)
+    assert not +waiting
 
 
 def test_migrations_of_a_node_have_a_limit_of_their_own() -> None:
