@@ -34,13 +34,23 @@ class Kept:
 
     def read(self) -> str:
         """Return the text for RUN_DIR/resolved.json; empty if the file has to be checked."""
+        key, text = self._load()
+        if not self._folder or key != self._key:
+            return ""
+        return "" if '"hosts"' in text else text  # host names may have other addresses now
+
+    def earlier(self) -> str:
+        """Return the result of the last successful check of this file, even if its text has changed since."""
+        key, text = self._load()
+        return text if key[1:2] == self._key[1:2] else ""
+
+    def _load(self) -> tuple[list[object], str]:
         try:
             with open(self._path, encoding="utf-8") as file:  # noqa: PTH123
                 kept = json.load(file)
-            text = str(kept["resolved"]) if self._folder and kept["key"] == self._key else ""
+            return list(kept["key"]), str(kept["resolved"])
         except (OSError, ValueError, KeyError, TypeError):
-            return ""
-        return "" if '"hosts"' in text else text  # host names may have other addresses now
+            return [], ""
 
     def write(self, text: str) -> None:
         """Keep the result of a check. Without a place for it, the next start checks again."""

@@ -53,6 +53,8 @@ EX_CONFIG: Final = 78
 PREDECESSOR: Final = "VIGIL_PREDECESSOR"
 """Environment variable that tells a restarted child how the previous one ended, for its event log."""
 DEFAULT_CONFIG: Final = "/etc/vigil/vigil.toml"
+MODULES: Final = {"messaging": "messaging", "crm": "crm.daemon"}
+"""The children by name, each with the module that it runs."""
 _PR_SET_NAME: Final = 15
 _SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
 
@@ -90,16 +92,14 @@ class Child:
 
     def adopt(self) -> bool:
         """Take over a process that an earlier vigild started. Return False without such a process."""
-        try:
-            with open(self.pid_file, encoding="ascii") as file:  # noqa: PTH123
-                pid_text, started = file.read().split()
-            pid = int(pid_text)
-            if pid <= 1 or start_time(pid) != started:
-                return False
-            self.pidfd = pidfd_open(pid)
-        except (OSError, ValueError):
+        pid = process_in(self.pid_file)
+        if not pid:
             return False
-        if start_time(pid) != started:  # it has ended meanwhile, and another process has its id
+        try:
+            self.pidfd = pidfd_open(pid)
+        except OSError:
+            return False
+        if process_in(self.pid_file) != pid:  # it has ended meanwhile, and another process has its id
             self._forget()
             return False
         self.pid, self.own, self.start_at = pid, False, None
@@ -274,6 +274,17 @@ class Supervisor:
             self.messaging.kill(signal.SIGKILL)
 
 
+def process_in(pid_file: str) -> int:
+    """Return the id of the process that a pid file names; 0 if there is no such file, or the process has ended."""
+    try:
+        with open(pid_file, encoding="ascii") as file:  # noqa: PTH123
+            pid_text, started = file.read().split()
+        pid = int(pid_text)
+    except (OSError, ValueError):
+        return 0
+    return pid if pid > 1 and start_time(pid) == started else 0
+
+
 def start_time(pid: int) -> str:
     """Return the start time of a process in the kernel's ticks; empty when it has ended or is a zombie."""
     try:
@@ -301,7 +312,13 @@ def resolve(config: str) -> str:
     kept = Kept(config)
     text = kept.read()
     if not text:
-        text = _validate(config)
+        try:
+            text = _validate(config)
+        except Fatal:
+            if running := _of_running_daemons(kept.earlier()):
+                say(f"{config} is not usable, see above; the daemons go on with their present settings", "ERROR")
+                return running
+            raise
         kept.write(text)
     run_dir: str = json.loads(text)["paths"]["run_dir"]
     try:
@@ -311,6 +328,19 @@ def resolve(config: str) -> str:
     except OSError as error:
         raise Fatal(f"{run_dir} cannot be written: {error.strerror}", EX_CONFIG) from None
     return target
+
+
+def _of_running_daemons(earlier: str) -> str:
+    """Return the path of the resolved configuration of daemons that have outlived their vigild. Empty without any.
+
+    `earlier` is a result of an earlier check. A typing error in the file must not leave such daemons unwatched: nobody
+    would end them in order at the next reboot, and the node would be fenced.
+    """
+    if not earlier:
+        return ""
+    run_dir: str = json.loads(earlier)["paths"]["run_dir"]
+    alive = any(process_in(os.path.join(run_dir, f"{name}.pid")) for name in MODULES)  # noqa: PTH118
+    return os.path.join(run_dir, "resolved.json") if alive else ""  # noqa: PTH118
 
 
 def _validate(config: str) -> str:
@@ -365,10 +395,9 @@ def main(argv: list[str] | None = None) -> int:
         log_file: str | None = paths.get("log_file") or None
         held = lock(run_dir)
         write_file(os.path.join(run_dir, "vigild.pid"), f"{os.getpid()} {start_time(os.getpid())}\n")  # noqa: PTH118
-        modules = {"messaging": "messaging", "crm": "crm.daemon"}
         messaging, crm = (
             Child(name, [sys.executable, "-m", module, "--config", resolved], run_dir, log_file)
-            for name, module in modules.items()
+            for name, module in MODULES.items()
         )
         try:
             return Supervisor(messaging, crm, settings["timers"]["deadtime_ms"]).run()

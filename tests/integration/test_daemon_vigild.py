@@ -66,14 +66,18 @@ def test_a_second_vigild_of_the_same_node_is_refused(alone: Cluster) -> None:
     assert alone.online("n1") == {"n1"}
 
 
-def test_a_new_vigild_takes_the_running_children_over_and_restarts_them_too(alone: Cluster) -> None:
+@pytest.mark.parametrize("edit", ["", "[timers"], ids=["unchanged", "with a typing error"])
+def test_a_new_vigild_takes_the_running_children_over_and_restarts_them_too(alone: Cluster, edit: str) -> None:
     node = alone.nodes["n1"]
     alone.start("n1")
     alone.wait_online("n1")
     before = {part: node.pid_of(part) for part in ("messaging", "crm")}
+    config = node.folder / "vigil.toml"
+    config.write_text(config.read_text() + edit)
     alone.kill("n1", "vigild")
     alone.start("n1")
     wait_for(lambda: "is running already" in node.log(), "the new vigild to take over")
+    assert ("go on with their present settings" in node.log()) == bool(edit)
     assert {part: node.pid_of(part) for part in ("messaging", "crm")} == before
     alone.kill("n1", "crm")
     wait_for(lambda: node.pid_of("crm") not in (None, before["crm"]), "crm to be started again")
