@@ -82,6 +82,12 @@ def apply(
     return Applied(document, after, sections, durable, warnings)
 
 
+def trial(document: etree._Element, operation: Operation) -> etree._Element | None:
+    """Return a copy of the document with the operation applied. None if it is refused. Permissions are not checked."""
+    after = deepcopy(document)
+    return None if isinstance(apply(after, replace(operation, user="", groups=())), Refusal) else after
+
+
 def query(document: etree._Element, scope: str = "", xpath: str = "") -> list[etree._Element] | Refusal:
     """Return the selected elements; the whole CIB without scope and XPath.
 

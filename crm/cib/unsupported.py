@@ -11,15 +11,13 @@ simulations are not checked, because the policy engine supports all of these par
 from __future__ import annotations
 
 from collections.abc import Iterator
-from copy import deepcopy
-from dataclasses import replace
 from typing import Final
 
 from lxml import etree
 
 from crm.cib import operations, xml
 from crm.cib.connections import guest_in, is_remote, primitives
-from crm.cib.operations import Operation, Refusal
+from crm.cib.operations import Operation
 from crm.cib.report import ReportItem, Severity
 
 CODE: Final = "not-supported"
@@ -37,9 +35,8 @@ def brought_by(document: etree._Element, operation: Operation) -> list[ReportIte
         return []
     features = document.get(xml.FEATURES, "")
     before = {item.element for item in found_in(document, features)}
-    after = deepcopy(document)
-    trial = replace(operation, user="", groups=())  # permissions are checked later
-    if isinstance(operations.apply(after, trial), Refusal):
+    after = operations.trial(document, operation)
+    if after is None:
         return []  # the operation is refused later for this reason
     return [item for item in found_in(after, features) if item.element not in before]
 

@@ -20,8 +20,6 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any, Final
 
-    from lxml.etree import _Element
-
     from crm.tools.cluster import Cluster
     from crm.tools.command import Table
 
@@ -212,8 +210,8 @@ def _change(cluster: Cluster, command: str, given: Given) -> int:
         params["xpath"] = given.text("xpath")
     if command == "replace" and not given.has("force"):
         _keep_from_emptying(cluster, text or "", given)
-    if command == "replace" and not cib_file() and ("<cib" in params["xml"] or "<node" in params["xml"]):
-        params["xml"] = for_running_cluster(cluster, params["xml"], force=given.has("force"))
+    if command == "replace" and not cib_file() and "<cib" in params["xml"]:
+        params["xml"] = for_running_cluster(params["xml"])
     params["allow_create"] = True if given.has("allow-create") else None
     params["user"] = given.get("user")
     params["all_matches"] = True if command == "delete-all" else None
@@ -244,11 +242,10 @@ def _of_section(text: str, scope: str | None) -> str:
     return xml.to_text(section, pretty=False)
 
 
-def for_running_cluster(cluster: Cluster, text: str, *, force: bool) -> str:
+def for_running_cluster(text: str) -> str:
     """Return a replacement without what only the cluster knows: its status, its quorum and its DC.
 
     A saved file tells where the services ran then. The cluster would stop them there, and start them a second time.
-    Raise Failure if a node's entry contradicts a member, as in the file of another cluster.
     """
     from crm.cib import xml
 
@@ -256,8 +253,6 @@ def for_running_cluster(cluster: Cluster, text: str, *, force: bool) -> str:
         root = xml.parse_fragment(text)
     except xml.CibSyntaxError:
         return text  # the daemon refuses invalid XML
-    if not force and next(root.iter("node"), None) is not None:
-        _keep_members(cluster, root)
     if root.tag != "cib":
         return text
     for status in root.findall(xml.STATUS):
@@ -265,15 +260,6 @@ def for_running_cluster(cluster: Cluster, text: str, *, force: bool) -> str:
     for name in ("have-quorum", "dc-uuid"):
         root.attrib.pop(name, "")
     return xml.to_text(root, pretty=False)
-
-
-def _keep_members(cluster: Cluster, root: _Element) -> None:
-    from crm.verbs.safeguards import misnamed
-
-    members = {str(each["id"]): str(each["name"]) for each in cluster.call("membership")["members"]}
-    for member, (identity, name) in misnamed(root, members):
-        problem = f'<node id="{identity}" uname="{name}"> contradicts the id or the name of the member {member}'
-        raise Failure(f"{problem}, which the cluster could not control then: --force does that", exits.UNSAFE)
 
 
 def _keep_from_emptying(cluster: Cluster, text: str, given: Given) -> None:

@@ -23,7 +23,7 @@ from crm.verbs.problems import UNSAFE, VerbError
 from crm.verbs.target import read
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping
+    from collections.abc import Callable
 
     from lxml import etree
 
@@ -44,7 +44,7 @@ class Removed:
 
 def removed(base: etree._Element, root: etree._Element) -> Removed:
     """Return warnings about the safeguards that `base` has and `root` lacks."""
-    if unknown := _forgotten(base, root) or _mistaken(base, root):
+    if unknown := _forgotten(base, root):
         return Removed(unknown)
     by_option = _by_options(base, root)
     return (
@@ -91,23 +91,6 @@ def refuse(base: etree._Element, root: etree._Element, otherwise: str) -> None:
         raise VerbError(UNSAFE, f"{harm} Nothing was changed. To do it all the same: {otherwise}", subject="option")
 
 
-def misnamed(cib: etree._Element, members: Mapping[str, str]) -> list[tuple[str, tuple[str, str]]]:
-    """Return the members whose entry in the configuration contradicts them, each with the id and name of that entry.
-
-    `cib`: a whole CIB, or a part of its configuration. `members`: names by id, as in vigil.toml.
-    Orders go to a node by its name, and results come back with its id.
-    """
-    section = cib.find("configuration/nodes") if cib.tag == "cib" else cib
-    nodes = () if section is None else section.iter("node")
-    entries = [(str(node.get("id")), str(node.get("uname"))) for node in nodes if node.get("uname")]
-    return [
-        (name, entry)
-        for identity, name in members.items()
-        for entry in entries
-        if (entry[0] == identity) != (entry[1] == name)
-    ]
-
-
 def _properties(cib: etree._Element) -> list[tuple[str | None, ...]]:
     """Return the cluster options, in their order. Comparing these is faster than unpacking a large CIB."""
     return [
@@ -133,19 +116,6 @@ def _forgotten(base: etree._Element, root: etree._Element) -> str:
         return ""
     nodes, those = listed(sorted(set(running.values()))), listed(list(running))
     return f"{nodes} may still run {those}. Without {nodes} in the configuration, {those} would also start elsewhere."
-
-
-def _mistaken(base: etree._Element, root: etree._Element) -> str:
-    """Return a warning about an online member that has another name or id in `root` than in its vigil.toml, or ""."""
-    online = base.iterfind("status/node_state[@crmd='online']")
-    members = {str(state.get("id")): str(state.get("uname")) for state in online}
-    known = misnamed(base, members)
-    for member, _ in (each for each in misnamed(root, members) if each not in known):
-        return (
-            f"The name or the id of {member} would differ from its vigil.toml, so the cluster could not control it. "
-            "To rename a node, use crm cluster rename."
-        )
-    return ""
 
 
 def _waiting_for_fencing(state: ClusterState) -> str:

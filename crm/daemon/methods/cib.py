@@ -10,7 +10,7 @@ from typing import Any, Final
 from crm.api import errors
 from crm.api.errors import ApiError, ErrorItem
 from crm.api.server import Call
-from crm.cib import operations, unsupported, without_fencing, xml
+from crm.cib import member_names, operations, unsupported, without_fencing, xml
 from crm.cib.acl import too_costly
 from crm.cib.operations import Kind, Operation, Refusal
 from crm.cib.report import ReportItem
@@ -51,7 +51,10 @@ class CibMethods(NodeMethods):
         needed_by = self.node.settings.needs_fencing
         if needed_by and without_fencing.is_disabled_by(operation):
             raise ApiError(errors.REFUSED, without_fencing.danger(needed_by))
-        if items := unsupported.brought_by(self.node.cib.document, operation):
+        document, members = self.node.cib.document, {str(number): name for number, name in self.node.settings.nodes}
+        if items := unsupported.brought_by(document, operation) or member_names.brought_by(
+            document, operation, members
+        ):
             message = f"{items[0].element}: {items[0].message}"
             raise ApiError(errors.INVALID, message, [_told(item) for item in items])
         user, groups = user_of(call)

@@ -7,12 +7,12 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from crm.cib import slow_stops
+from crm.cib.member_names import misnamed
 from crm.cib.windows import Scope, windows
 from crm.policy.model import ClusterState, Kind, Primitive
 from crm.policy.reasons.facts import last_words
 from crm.policy.reasons.words import listed
 from crm.verbs import fence_reach, replication, ticket_users
-from crm.verbs.safeguards import misnamed
 from crm.verbs.status import spare, waiting
 from crm.verbs.status.given_reason import given_reason
 from crm.verbs.status.model import BETWEEN, MAKE_SURE, REJOINING, REPAIR_FENCING, WAITS, Effect, Level, Notice

@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 from copy import deepcopy
-from typing import Any
 
 import pytest
 from lxml import etree
 from test_fence_reach import EACH_ITS_OWN, WEB, site
 from test_rehearsal import NOW
 
+from crm.cib import member_names, xml
+from crm.cib.operations import Kind, Operation
 from crm.editing.rollback import former_nodes, rolled_back
 from crm.tools.cibadmin import for_running_cluster
-from crm.tools.command import Failure
-from crm.verbs import safeguards
 from crm.verbs.status.read import read
 
 ABOUT = {"view": {"id": "1.1", "members": [{"id": 1, "name": "a"}, {"id": 2, "name": "b"}]}}
@@ -26,15 +25,32 @@ def with_entries(cib: etree._Element, entries: str) -> etree._Element:
     return copy
 
 
+def refusals(cib: etree._Element, operation: Operation) -> str:
+    return " ".join(item.message for item in member_names.brought_by(cib, operation, {"1": "a", "2": "b"}))
+
+
+@pytest.mark.parametrize(
+    "operation",
+    [
+        Operation(Kind.MODIFY, "<node uname='old'\n id = '2'/>", "nodes"),
+        Operation(Kind.MODIFY, '<node uname="old"/>', xpath="//node[@uname='b']"),
+        Operation(Kind.TRANSACTION, steps=(Operation(Kind.MODIFY, '<node id="2" uname="old"/>', "nodes"),)),
+    ],
+)
+def test_no_kind_of_change_renames_a_member(operation: Operation) -> None:
+    assert "expected 'node 2: b'" in refusals(site("a b", EACH_ITS_OWN, WEB), operation)
+
+
 @pytest.mark.parametrize(
     ("entries", "advice"),
     [("1:a 2:old", "crm cluster rename old b"), ("1:a 9:b", "cibadmin -R"), ("2:a 1:b", "cibadmin -R")],
 )
-def test_an_entry_that_contradicts_a_member_is_named_before_and_after_the_edit(entries: str, advice: str) -> None:
+def test_an_entry_that_contradicts_a_member_is_refused_and_named_if_it_is_there(entries: str, advice: str) -> None:
     cib = site("a b", EACH_ITS_OWN, WEB)
     wrong = with_entries(cib, entries)
-    assert "could not control it" in safeguards.removed(cib, wrong).now
-    assert safeguards.removed(wrong, cib).now == ""
+    assert "as in vigil.toml" in refusals(cib, Operation(Kind.REPLACE, xml.to_text(wrong)))
+    assert not refusals(wrong, Operation(Kind.REPLACE, xml.to_text(cib))), "the correction is accepted"
+    assert not refusals(wrong, Operation(Kind.CREATE, '<node id="7" uname="new"/>', "nodes")), "so are other changes"
     hints = [each.hint for each in read(wrong, ABOUT, NOW).notices if "cannot control b" in each.text]
     assert len(hints) == 1
     assert advice in hints[0]
@@ -49,16 +65,6 @@ def test_a_rollback_keeps_the_present_names() -> None:
     assert former_nodes(cib, cib) == ""
 
 
-class Running:
-    def call(self, method: str, **parameters: Any) -> dict[str, Any]:
-        return ABOUT["view"]
-
-
-def test_a_saved_cib_brings_neither_its_status_nor_other_ids_into_a_running_cluster() -> None:
-    cib = site("a b", EACH_ITS_OWN, WEB)
-    sent = etree.fromstring(for_running_cluster(Running(), etree.tostring(cib, encoding="unicode"), force=False))
+def test_a_saved_cib_brings_no_status_into_a_running_cluster() -> None:
+    sent = etree.fromstring(for_running_cluster(xml.to_text(site("a b", EACH_ITS_OWN, WEB))))
     assert ([each.tag for each in sent], sent.get("have-quorum")) == (["configuration"], None)
-    nodes = etree.tostring(with_entries(cib, "2:a 1:b").findall("configuration/nodes")[0], encoding="unicode")
-    with pytest.raises(Failure, match="contradicts"):
-        for_running_cluster(Running(), nodes, force=False)
-    assert for_running_cluster(Running(), nodes, force=True) == nodes
