@@ -19,7 +19,7 @@ from crm.simulator import mutants
 from crm.simulator.cluster import command
 from crm.simulator.cluster import mutants as cluster_mutants
 from crm.simulator.course import Outcome, run
-from crm.simulator.pool import in_processes, run_one
+from crm.simulator.pool import collect_rarely, in_processes, run_one
 
 HOUR_MS = 3_600_000
 
@@ -143,4 +143,5 @@ def _until_nobody_reads(arguments: Sequence[str]) -> int:
 
 
 if __name__ == "__main__":
+    collect_rarely()
     sys.exit(_until_nobody_reads(sys.argv[1:]))

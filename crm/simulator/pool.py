@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import multiprocessing
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
@@ -14,6 +15,13 @@ from crm.simulator.course import Outcome, run
 Made = TypeVar("Made")
 AHEAD = 4
 """Number of runs that wait for each process, in addition to the current one."""
+GC_THRESHOLD = 50_000
+
+
+def collect_rarely() -> None:
+    """Let Python search for garbage as rarely as the daemons do. With its defaults, a run takes a tenth longer."""
+    gc.freeze()  # the loaded modules stay
+    gc.set_threshold(GC_THRESHOLD, 20, 20)
 
 
 def run_one(seed: int, mutant: str | None, trace: bool) -> Outcome:
@@ -26,7 +34,7 @@ def in_processes(
 ) -> Iterator[Made]:
     """Yield the results of `one` for these seeds. `chosen` is read as processes become free."""
     waiting: deque[Future[Made]] = deque()
-    with ProcessPoolExecutor(jobs, mp_context=multiprocessing.get_context("spawn")) as pool:
+    with ProcessPoolExecutor(jobs, mp_context=multiprocessing.get_context("spawn"), initializer=collect_rarely) as pool:
         try:
             for seed in chosen:
                 waiting.append(pool.submit(one, seed, mutant, trace))
