@@ -52,7 +52,8 @@ The search usually takes 2 ms. It takes long only if a disk is dead.
 """
 BUSY: Final = frozenset((errno.EAGAIN, errno.ENOMEM, errno.EMFILE, errno.ENFILE, errno.ETXTBSY))
 """Errors that say nothing about the agent: the machine has no process, memory or descriptor left at the moment, or an
-upgrade is just writing the program. The agent is tried again until its time is up. A failed stop would cost the node."""
+upgrade is just writing the program. The agent is tried again until its time is up. A failed stop would cost the node.
+"""
 _searches: Final[set[asyncio.Task[str]]] = set()
 """Running searches for causes. They are kept here, because the event loop keeps no reference to them."""
 TALKATIVE: Final = frozenset((Standard.LSB, Standard.HEARTBEAT))
@@ -155,7 +156,8 @@ class Runner:
                 continue
             spent = round((time.monotonic() - began) * 1000)
             if stops_again and ended.signal and not ended.timed_out and not ended.undead:
-                # Somebody killed the agent, for example the kernel for lack of memory. A failed stop would cost the node.
+                # Somebody killed the agent, for example the kernel for lack of memory. A failed stop would cost the
+                # node.
                 stops_again, left = False, _left(operation, spent)
                 continue
             result = _without_answer(operation, prepared, ended) or convention.interpret(asked, ended)

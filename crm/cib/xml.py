@@ -150,7 +150,10 @@ def parse_fragment(data: str | bytes, *, comments: bool = True, source: str = ""
 
 
 def load(path: str | Path, *, comments: bool = True) -> etree._Element:
-    """Return the `<cib>` document in a file. Raise OSError if it cannot be read, and CibSyntaxError if it cannot be parsed."""
+    """Return the `<cib>` document in a file.
+
+    Raise OSError if it cannot be read, and CibSyntaxError if it cannot be parsed.
+    """
     return parse(read(path), comments=comments, source=str(path))
 
 

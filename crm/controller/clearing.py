@@ -10,9 +10,9 @@ If the cluster makes no startup probes (`enable-startup-probes=false`), it still
 deleted while it might run. `crm.controller.status` keeps an empty history for that.
 
 An absent node cannot be probed. It may have left in maintenance, with running resources. Only their history keeps these
-resources from starting elsewhere. So the history stays, and only their fail counts are deleted. A failed operation proves
-nothing: the resource may have run on after a monitor or a stop that timed out. When an operator has confirmed that the node
-is off (`crm node clearstate`), the whole history goes.
+resources from starting elsewhere. So the history stays, and only their fail counts are deleted. A failed operation
+proves nothing: the resource may have run on after a monitor or a stop that timed out. When an operator has confirmed
+that the node is off (`crm node clearstate`), the whole history goes.
 
 A node can leave while a refresh is on its way. So each member looks again at the nodes of the view when it receives the
 changes (`without_absent`).

@@ -702,7 +702,9 @@ class Controller:
         return self.coordinator.on_configuration_changed(reason, now_ms, cause, never_met)
 
     def request_shutdown(self, epoch_s: int, now_ms: int) -> list[Effect]:
-        """Ask the cluster to move everything off this node; `Leave` follows, at the latest after shutdown-escalation."""
+        """Ask the cluster to move everything off this node; `Leave` follows, at the latest
+        after shutdown-escalation.
+        """
         if self.shutting_down:
             return []
         if self._joining.join is None and not self._executor.active():
@@ -710,7 +712,8 @@ class Controller:
             return [Leave("nothing runs here and there is no cluster to ask")]
         until_ms = now_ms + properties.shutdown_escalation_ms(self._cib.document)
         values = self._shutdown.request(epoch_s, until_ms)
-        # A node that leaves need not end itself when quorum is lost (`no-quorum-policy=suicide`): it stops what it runs.
+        # A node that leaves need not end itself when quorum is lost (`no-quorum-policy=suicide`): it stops what it
+        # runs.
         self._memory.had_quorum = False
         cause = self._memory.new_cause("shutdown")
         record = Record("shutdown_requested", {"who": self.me.name}, cause)

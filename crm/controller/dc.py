@@ -256,7 +256,10 @@ class Coordinator:
             transition.abort(INFINITY, transition.aborted.reason)
 
     def need(self, reason: str, causes: Causes = (), connecting: bool = False) -> None:
-        """Abort the current transition and ask for a new decision. `connecting`: connections to remote nodes are still made."""
+        """Abort the current transition and ask for a new decision.
+
+        `connecting`: connections to remote nodes are still made.
+        """
         self._need_causes = causal.joined(self._need_causes, causes)
         if self.transition is not None:
             self.transition.abort(INFINITY, reason, connecting)

@@ -111,7 +111,9 @@ class Dispatch:
         return effects
 
     def _under_way(self, action: Action) -> str | None:
-        """Return the transition key of the same operation, if an earlier transition has ordered it and it has not ended."""
+        """Return the transition key of the same operation, if an earlier transition has ordered it and it has not
+        ended.
+        """
         known = self.memory.ordered.get(_known_as(action))
         if known is not None:
             return known

@@ -1,4 +1,6 @@
-"""Interval texts of cluster options (`60s`, `5min`, `2h`, `PT3M`) in milliseconds, read as the policy engine reads them."""
+"""Interval texts of cluster options (`60s`, `5min`, `2h`, `PT3M`) in milliseconds, read as the policy engine reads
+them.
+"""
 
 from __future__ import annotations
 

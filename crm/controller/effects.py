@@ -60,7 +60,10 @@ class Decide:
     reason: str
     causes: Causes = ()
     panics: bool = False
-    """Whether this part of the cluster has lost its quorum. With `no-quorum-policy=fence`, its nodes are then fenced."""
+    """Whether this part of the cluster has lost its quorum.
+
+    With `no-quorum-policy=fence`, its nodes are then fenced.
+    """
 
 
 @dataclass(frozen=True, slots=True)

@@ -67,9 +67,14 @@ class Guard:
         self._forgiving: set[str] = set()
         """Transition keys of running orders whose failure is ignored (`on-fail=ignore`)."""
         self._remotes: tuple[object, frozenset[str]] = (None, frozenset())
-        """Configured remote nodes, and the version of the configuration that has them. A search takes milliseconds, and orders come in thousands."""
+        """Configured remote nodes, and the version of the configuration that has them.
+
+        A search takes milliseconds, and orders come in thousands.
+        """
         self._early: tuple[object, bool] = (None, False)
-        """Whether a resource may start before lost nodes are fenced, and the version of the configuration that says so."""
+        """Whether a resource may start before lost nodes are fenced, and the version of the configuration that
+        says so.
+        """
         self._own: tuple[int, Mapping[str, bool]] = (-1, {})
         """The last result of `own`, and the interlock's number of changes at that time."""
 
@@ -113,7 +118,10 @@ class Guard:
                 self._interlock.found(self._me, what, False)
 
     def facts(self, view: View, active: Iterable[str]) -> Places:
-        """Return this member's knowledge for the others. `active`: the resources that the executor knows to run here."""
+        """Return this member's knowledge for the others.
+
+        `active`: the resources that the executor knows to run here.
+        """
         known: dict[str, Row | None] = dict(self._interlock.rows)
         own = dict(known.get(self._me) or {})
         known[self._me] = {**own, **{what: own.get(what) or () for what in active}}
@@ -218,8 +226,8 @@ class Guard:
     def on_changes(self, sender: str, message: Changes, document: etree._Element | None = None) -> None:
         """Apply a member's report about its resources, and about nodes that are off.
 
-        A remote node may report its history, or that it has just booted, before it receives an order. The order then keeps
-        its places.
+        A remote node may report its history, or that it has just booted, before it receives an order. The order then
+        keeps its places.
         """
         waiting = self._steps_on_their_way(message)
         ended = {result.transition_key for result in message.results}
@@ -324,7 +332,9 @@ def _steps(order: Order) -> Iterator[Step]:
     if action.kind is not ActionKind.RESOURCE or resource is None or action.node is None:
         return
     if resource.standard == "stonith" or (resource.provider, resource.type) == ("pacemaker", "remote"):
-        return  # a device is nowhere, and the connection to a remote node may be taken over before the node that had it is fenced
+        # A device is nowhere, and the connection to a remote node may be taken over before the node that had it is
+        # fenced.
+        return
     key, what = f"{action.node} {order.transition_key}", resource.id
     match action.task:
         case "start" | "migrate_from" if action.meta("clone") is None:

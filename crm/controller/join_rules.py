@@ -85,7 +85,10 @@ class Join:
 
     @property
     def without_cib(self) -> frozenset[int]:
-        """The members that have lost their CIB, if no other member can give them one. This view then has no agreement."""
+        """The members that have lost their CIB, if no other member can give them one.
+
+        This view then has no agreement.
+        """
         if self.agreement is not None or not self._complete or self.refused:
             return frozenset()
         return frozenset(item.node_id for item in self.facts.values() if item.cib_lost)

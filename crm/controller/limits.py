@@ -3,10 +3,10 @@
 Theory of operation. An operation needs a place in one or two *pools*, such as the probes of a node, or its live
 migrations. If one of them is full, the operation waits in the queue of that pool.
 
-`node-action-limit` counts all operations for the member that gets the order, as Pacemaker does. Without that option, two
-kinds of operations have larger pools of their own, because they cost the member little: probes, and operations that the
-member only passes on to a remote machine. Each remote machine runs no more at a time than its member would. Guests and
-containers use the processors of their member, so they count for it.
+`node-action-limit` counts all operations for the member that gets the order, as Pacemaker does. Without that option,
+two kinds of operations have larger pools of their own, because they cost the member little: probes, and operations that
+the member only passes on to a remote machine. Each remote machine runs no more at a time than its member would. Guests
+and containers use the processors of their member, so they count for it.
 """
 
 from __future__ import annotations

@@ -68,8 +68,8 @@ def _target(document: etree._Element, element: etree._Element) -> etree._Element
 def number(text: str | None, default: int) -> int:
     """Return a number, or a million for INFINITY; `default` for anything else.
 
-    The text comes from users. `int` raises an exception for many texts for which `str.isdigit` is true, such as "²" or a
-    number with thousands of digits. An exception here would end the crm of every node.
+    The text comes from users. `int` raises an exception for many texts for which `str.isdigit` is true, such as "²" or
+    a number with thousands of digits. An exception here would end the crm of every node.
     """
     word = (text or "").strip()
     if word.lstrip("+-").upper() == "INFINITY":

@@ -11,7 +11,10 @@ from crm.events import causes as causal
 
 
 def of_attributes(message: Changes, effective: Sequence[Update]) -> list[Effect]:
-    """Return a record of the transient attributes that changed: node, name and value. None: the attribute was deleted."""
+    """Return a record of the transient attributes that changed: node, name and value.
+
+    None: the attribute was deleted.
+    """
     values = [
         [update.uname, name, value]
         for update in effective

@@ -142,7 +142,8 @@ def changes_when_up(
 
 
 def believed(changes: Changes, document: etree._Element) -> Changes:
-    """Remove results from before a live migration to the machine, so that the resource is probed (`crm.cib.live_migrations`).
+    """Remove results from before a live migration to the machine, so that the resource is probed
+    (`crm.cib.live_migrations`).
 
     The machine repeats old results to each member that connects.
     """

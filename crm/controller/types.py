@@ -12,7 +12,10 @@ from crm.controller.graph import ResourceDefinition
 
 @dataclass(frozen=True, slots=True)
 class Identity:
-    """The identity of this controller. `crm_id` is a UUID that is new for each crm process. Transition keys contain it."""
+    """The identity of this controller.
+
+    `crm_id` is a UUID that is new for each crm process. Transition keys contain it.
+    """
 
     node_id: int
     name: str

@@ -114,7 +114,10 @@ def _need_certificate(peer: Peer, document: etree._Element) -> None:
     if peer.user in acl.UNRESTRICTED:
         raise ApiError(errors.PERMISSION_DENIED, f"nobody is {peer.user} over the network")
     if not certificates.accepts(document, peer.certificate, peer.user):
-        text = f"the certificate {peer.certificate} of {peer.user} is not valid any more; make another on a node: crm cluster certificate {peer.user}"
+        text = (
+            f"the certificate {peer.certificate} of {peer.user} is not valid any more; make another on a node: "
+            f"crm cluster certificate {peer.user}"
+        )
         raise ApiError(errors.PERMISSION_DENIED, text)
 
 

@@ -391,7 +391,10 @@ def _response(
     status: str, body: str, headers: str = "", *, kind: str = "text/plain; charset=utf-8", head_only: bool = False
 ) -> bytes:
     data = body.encode()
-    head = f"HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {len(data)}\r\n{headers}Connection: close\r\n\r\n"
+    head = (
+        f"HTTP/1.1 {status}\r\nContent-Type: {kind}\r\nContent-Length: {len(data)}\r\n{headers}Connection: close\r\n"
+        f"\r\n"
+    )
     return head.encode() + (b"" if head_only else data)
 
 

@@ -12,8 +12,8 @@ its results, and orders that never reached it are sent again. If the machine doe
 the machine answers while its vigil-remote is starting, it gets the time-out of the connection's monitor. Then that
 monitor runs at once and fails, and the policy engine decides what follows.
 
-After a restart of this crm, the first monitor resumes the connection of the previous process. The modules for connections
-are loaded only when one is needed.
+After a restart of this crm, the first monitor resumes the connection of the previous process. The modules for
+connections are loaded only when one is needed.
 """
 
 from __future__ import annotations
@@ -145,7 +145,9 @@ class Remotes:
                 result = await self._monitor(operation)
             case "stop":
                 result = await self._stop(operation.resource)
-            case _:  # migrate_to: the other member takes the connection over; reload-agent: parameters are read when they are needed
+            # migrate_to: the other member takes the connection over; reload-agent: parameters are read when they are
+            # needed.
+            case _:
                 result = OperationResult(OcfCode.OK)
         return OperationResult(result.rc, result.status, result.exit_reason, run_ms=now_ms() - began)
 
@@ -200,7 +202,8 @@ class Remotes:
     def on_stop_ordered(self, name: str) -> None:
         """Note that a connection is about to be stopped.
 
-        The stop waits for the operation before it, which may be trying to connect for as long as a machine needs to boot.
+        The stop waits for the operation before it, which may be trying to connect for as long as a machine needs to
+        boot.
         """
         if (held := self._held.get(name)) is not None:
             held.to_be_stopped = True
@@ -248,7 +251,10 @@ class Remotes:
     # --- connecting ---------------------------------------------------------------------------------------------------
 
     async def _connect(self, held: Held, *, resume: bool) -> None:
-        """Connect to the machine. Raise OSError if it cannot be reached, or Refused if it does not accept this member."""
+        """Connect to the machine.
+
+        Raise OSError if it cannot be reached, or Refused if it does not accept this member.
+        """
         settings = self._node.settings
         stream = await self._node.surroundings.reach(held.name, held.address, held.port, TRY_S)
         stream.send({"do": "take", "member": settings.node_name, "resume": resume})
@@ -318,7 +324,10 @@ class Remotes:
                 self._send(held, held.stream, order)
 
     async def _ping(self) -> None:
-        """Send pings on all connections while there are any. One task for all of them wakes this process up less often."""
+        """Send pings on all connections while there are any.
+
+        One task for all of them wakes this process up less often.
+        """
         while streams := [held.stream for held in self._held.values() if held.stream is not None]:
             for stream in streams:
                 stream.send({"do": "ping"})
@@ -394,7 +403,8 @@ class Remotes:
     def _give_up(self, held: Held | None, order: Order) -> None:
         """Report an order as failed because it was never sent, or because its result can no longer arrive.
 
-        A resource that may have started on the machine must not start elsewhere until the machine is fenced or tells its history.
+        A resource that may have started on the machine must not start elsewhere until the machine is fenced or tells
+        its history.
         """
         action = order.action
         sent = held is not None and order.transition_key in held.sent
@@ -440,7 +450,9 @@ class Remotes:
             held.stream.send({"do": "resources", "xml": self._resources})
 
     def on_status(self, document: etree._Element) -> None:
-        """Ask remote nodes to report again if a client's change of the status section says that they are not connected."""
+        """Ask remote nodes to report again if a client's change of the status section says that they are
+        not connected.
+        """
         for held in self._held.values():
             if held.stream is not None and not remote.is_up(document, held.name):
                 held.stream.send({"do": "tell"})

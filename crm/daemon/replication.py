@@ -113,8 +113,10 @@ class Replication:
             document.set(xml.FEATURES, feature_set)
         if self.lost:
             _log.error(
-                "every copy of the CIB in %s is damaged: this node waits for another member's, and decides nothing alone. When no member has "
-                "one: put a good copy there as cib.xml (crm configure save xml), or remove the folder to begin with an empty configuration",
+                "every copy of the CIB in %s is damaged: this node waits for another member's, "
+                "and decides nothing alone. When no member has "
+                "one: put a good copy there as cib.xml (crm configure save xml), "
+                "or remove the folder to begin with an empty configuration",
                 self.store.folder,
             )
         forget_status(document)

@@ -1,7 +1,7 @@
 """Decides about a small change of the CIB, such as one failed resource, without scheduling the whole cluster.
 
-Theory of operation. `SmallChanges` remembers the last CIB that needed no actions. The next one may differ from it only in
-the histories and fail counts of some resources. Then all other resources still need no actions, because a resource
+Theory of operation. `SmallChanges` remembers the last CIB that needed no actions. The next one may differ from it only
+in the histories and fail counts of some resources. Then all other resources still need no actions, because a resource
 depends only on its component (`crm.policy.related`) and on the load of the nodes. So the policy engine gets a small CIB
 with all nodes, the changed components and the fence devices.
 
@@ -296,7 +296,9 @@ def _changed(before: Mapping[bytes, object], now: Mapping[bytes, object]) -> set
 
 
 def _state_text(text: bytes, wanted: frozenset[bytes]) -> bytes | None:
-    """Return the node's state with only these resources; None when one of them has two histories, which cannot be used."""
+    """Return the node's state with only these resources; None when one of them has two histories, which cannot
+    be used.
+    """
     first = text.find(_BEGIN_HISTORY)
     if first < 0:
         return text

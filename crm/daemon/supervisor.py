@@ -308,7 +308,10 @@ def say(text: str, level: str = "INFO") -> None:
 
 
 def resolve(config: str) -> str:
-    """Have the configuration validated, and return the path of `RUN_DIR/resolved.json`. Raise Fatal if it is invalid."""
+    """Have the configuration validated, and return the path of `RUN_DIR/resolved.json`.
+
+    Raise Fatal if it is invalid.
+    """
     kept = Kept(config)
     text = kept.read()
     if not text:

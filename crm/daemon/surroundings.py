@@ -82,7 +82,8 @@ class Surroundings:
         channel, credentials = await asyncio.to_thread(speech) if self._own is None else speech()
         try:
             stamp = _stamp(self.settings.key_file)
-            # The certificate is kept until the cluster's key is replaced, since a cluster may have hundreds of machines.
+            # The certificate is kept until the cluster's key is replaced, since a cluster may have hundreds of
+            # machines.
             if self._own is None or self._own[0] != stamp:
                 node = self.settings.node_name
                 self._own = stamp, credentials.issue(self.settings.key_file, node, credentials.Role.MEMBER)
@@ -130,7 +131,10 @@ class Surroundings:
         return random.random()
 
     def end(self) -> NoReturn:
-        """End the process at once after an internal error. Resources keep running. The daemon finds them when it starts again."""
+        """End the process at once after an internal error.
+
+        Resources keep running. The daemon finds them when it starts again.
+        """
         for callback in self.before_end:
             callback()
         logging.shutdown()

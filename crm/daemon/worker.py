@@ -5,8 +5,8 @@ Theory of operation. The worker reads questions from a socket pair and answers t
 header (number, seconds since the epoch, length) and the CIB. An answer is a header (number, verdict, length) and the
 transition graph in pieces (`graph_pieces`), or the text of an error. Questions about metrics also come here, since they
 need the same parsed CIB. Between questions the worker keeps only parsed parts of the CIB (`Documents`) and the last
-idle state (`SmallChanges`), which change no answer. It collects garbage only between questions. When crm ends, the socket
-closes and the worker ends too.
+idle state (`SmallChanges`), which change no answer. It collects garbage only between questions. When crm ends, the
+socket closes and the worker ends too.
 
 crm forks the worker before it loads its own modules, so that both share the memory of the interpreter and lxml. Only
 the worker imports the engine. A fresh process (`python -m crm.daemon.worker`) replaces a worker that was killed or

@@ -152,7 +152,10 @@ class Executor:
     # -----------------------------------------------------------------------------------------------------------
 
     def active(self) -> bool:
-        """Return whether a resource is running here, or may be. Fence devices do not count, because they run nowhere."""
+        """Return whether a resource is running here, or may be.
+
+        Fence devices do not count, because they run nowhere.
+        """
         return any(self._may_run(resource) for resource in self._resources.values())
 
     def active_resources(self, agent: AgentId | None = None) -> list[str]:
@@ -658,8 +661,8 @@ def _judged(resource: _Resource, order: Order, result: OperationResult) -> Opera
     if order.action == "stop" and not resource.active and resource.definition is not None:
         return replace(result, rc=int(OcfCode.OK), status=ExecStatus.DONE, exit_reason="")
     if order.action == "stop":
-        # The policy engine blocks the resource for this status. For any other failure of a stop it fences the node. The exit
-        # code tells it that no other instance may be promoted.
+        # The policy engine blocks the resource for this status. For any other failure of a stop it fences the node. The
+        # exit code tells it that no other instance may be promoted.
         promoted = resource.role_rc == OcfCode.RUNNING_PROMOTED
         return replace(
             result, rc=int(OcfCode.FAILED_PROMOTED) if promoted else result.rc, status=ExecStatus.NOT_INSTALLED

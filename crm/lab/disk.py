@@ -1,11 +1,11 @@
 """Give a node its own disk. Other nodes and the host do not see the node's changes.
 
-The changes survive a power cut, and are deleted with the lab. The disk is a sparse file in the lab's folder that contains
-a file system. At boot, every folder of the host's root becomes an overlay: the host's files are the lower layer, and the
-node's changes go to the disk. Other mounted file systems get an overlay each. Some folders must be the same for the host
-and the node: the lab's folder (sockets, state, logs), the programs, and the folders of agents under development. They
-are mounted again on top of the overlays.
-/tmp is the host's, for files that nodes share. A node with systemd has its own /tmp, because systemd cleans it at boot.
+The changes survive a power cut, and are deleted with the lab. The disk is a sparse file in the lab's folder that
+contains a file system. At boot, every folder of the host's root becomes an overlay: the host's files are the lower
+layer, and the node's changes go to the disk. Other mounted file systems get an overlay each. Some folders must be the
+same for the host and the node: the lab's folder (sockets, state, logs), the programs, and the folders of agents under
+development. They are mounted again on top of the overlays. /tmp is the host's, for files that nodes share. A node with
+systemd has its own /tmp, because systemd cleans it at boot.
 
 This module uses only the standard library, because it runs in the node's process 1. Without the right to mount such a
 disk (a lab without root), the node only has a few folders of its own, in memory.

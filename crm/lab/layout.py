@@ -158,8 +158,8 @@ class Lab:
     def number(self, node: str) -> int:
         """Return the number of a machine, which determines its address. The first node has 1.
 
-        The numbers of remote machines follow the highest possible number of a node. The number of the virtual address is
-        left out.
+        The numbers of remote machines follow the highest possible number of a node. The number of the virtual address
+        is left out.
         """
         if node in self.nodes:
             return self.nodes.index(node) + 1
@@ -262,7 +262,8 @@ def check_paths(lab: Lab) -> None:
     longest = max(len(str(lab.run_dir(node) / "messaging.sock")) for node in lab.machines)
     if longest > SOCKET_PATH_LIMIT:
         raise LabError(
-            f"{lab.folder} is too long a path for Unix sockets (they would have {longest} bytes, {SOCKET_PATH_LIMIT} are "
+            f"{lab.folder} is too long a path for Unix sockets (they would have {longest} bytes, "
+            f"{SOCKET_PATH_LIMIT} are "
             "possible): set VIGIL_LAB_HOME to a shorter folder"
         )
 

@@ -33,7 +33,9 @@ _PR_SET_PDEATHSIG = 1
 
 
 def bridge_address(part: int) -> str:
-    """Return the keeper's own address on a part of the network: .254 on the main part, .253 and lower on separated parts."""
+    """Return the keeper's own address on a part of the network: .254 on the main part, .253 and lower on separated
+    parts.
+    """
     return SWITCH_ADDRESS if part == 0 else f"{SUBNET}.{254 - part}"
 
 

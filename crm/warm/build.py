@@ -1,7 +1,8 @@
 """Builds the small C program that starts commands without Python: `python -m crm.warm.build`.
 
-It builds `client.c` and puts it in the place of the scripts that were installed for the commands. Without a compiler the scripts stay: they do the same, and take the time of an interpreter's start.
-The agent of virtual addresses gets `vigil-announce` in the same way (`agents/announce.c`).
+It builds `client.c` and puts it in the place of the scripts that were installed for the commands. Without a compiler
+the scripts stay: they do the same, and take the time of an interpreter's start. The agent of virtual addresses gets
+`vigil-announce` in the same way (`agents/announce.c`).
 """
 
 from __future__ import annotations

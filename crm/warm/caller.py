@@ -1,7 +1,7 @@
 """Gives a command in the warm process the groups, limits and priority of the process that called it.
 
-Theory of operation. Normally a command is a child of its caller, and inherits everything from it. In the warm process it
-is a child of that process. So `adopt` copies the caller's groups, control group, limits, priority and processors.
+Theory of operation. Normally a command is a child of its caller, and inherits everything from it. In the warm process
+it is a child of that process. So `adopt` copies the caller's groups, control group, limits, priority and processors.
 
 Rights are never copied. User, capabilities, namespaces, root folder and security label must already be equal. If they
 are not, `Unlike` is raised, and the command runs in the calling process, which is slower.

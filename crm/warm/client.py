@@ -4,9 +4,9 @@ Theory of operation. A short command spends most of its time on imports. The war
 already loaded the modules. This client sends it the command line, the environment and the umask, and the file
 descriptors of the working directory and the standard streams. Then it passes on signals, and waits for the exit code.
 
-If there is no warm process, or if it refuses the request, the command runs in this process. It refuses requests of other
-users and installations, and interactive commands. This is decided before the command begins: the warm process waits
-until the client sends `G`. So no command runs twice.
+If there is no warm process, or if it refuses the request, the command runs in this process. It refuses requests of
+other users and installations, and interactive commands. This is decided before the command begins: the warm process
+waits until the client sends `G`. So no command runs twice.
 
 `client.c` does the same without starting Python. This module only imports modules that the interpreter loads anyway.
 

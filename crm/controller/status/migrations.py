@@ -79,7 +79,10 @@ def _any_migrates(document: etree._Element) -> bool:
 
 
 def follow_migration(document: etree._Element, resource: etree._Element, update: Operation) -> bool:
-    """Mark the target of a live migration as occupied, or remove the mark when the target reports. Return whether anything changed."""
+    """Mark the target of a live migration as occupied, or remove the mark when the target reports.
+
+    Return whether anything changed.
+    """
     entry = update.entry
     if entry.get("operation") == "migrate_to":
         return _expect_arrival(document, update)
@@ -106,7 +109,8 @@ def _expect_arrival(document: etree._Element, update: Operation) -> bool:
 def with_arrivals(
     document: etree._Element, old: etree._Element | None, new: etree._Element | None, node_id: str
 ) -> etree._Element | None:
-    """Return the new history of a node, with marks for resources that may have arrived there (`crm.cib.live_migrations`).
+    """Return the new history of a node, with marks for resources that may have arrived there
+    (`crm.cib.live_migrations`).
 
     A report that such a resource is active confirms its arrival. A report that it is not active may be an old result.
     """

@@ -90,7 +90,10 @@ def child_with_id(parent: etree._Element | None, identity: str) -> etree._Elemen
 
 
 def entry_of(resource: etree._Element | None, identity: str) -> etree._Element | None:
-    """Return the entry with an id in the history of a resource, which has only a few. A loop is faster than XPath for these."""
+    """Return the entry with an id in the history of a resource, which has only a few.
+
+    A loop is faster than XPath for these.
+    """
     return None if resource is None else next((each for each in resource if each.get("id") == identity), None)
 
 

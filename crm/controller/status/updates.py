@@ -98,7 +98,10 @@ class Lock:
 
 @dataclass(frozen=True, slots=True)
 class Attributes:
-    """Transient attributes of a node. None deletes an attribute. With `replace`, all other attributes are deleted too."""
+    """Transient attributes of a node.
+
+    None deletes an attribute. With `replace`, all other attributes are deleted too.
+    """
 
     node_id: str
     uname: str

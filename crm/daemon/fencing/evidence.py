@@ -65,7 +65,10 @@ class Evidence:
                 return ""
             first = life
             if now_ms() - began >= LISTEN_MS + self._host.deadtime_ms:
-                return f"{target} still writes to the quorum disk {(now_ms() - began) // 1000} s after a device said that it is off"
+                return (
+                    f"{target} still writes to the quorum disk {(now_ms() - began) // 1000} s after a "
+                    f"device said that it is off"
+                )
             await asyncio.sleep(self._host.deadtime_ms / DISK_LOOKS / 1000)
 
     async def _still_speaks(self, target: str) -> str:

@@ -377,7 +377,8 @@ class Fencing:
         if wish.action is not FenceAction.ON:
             there, view = self._evidence.member(wish.target), self._host.view
             in_group = there is not None and there.node_id in rest_of_group(self._host)
-            # Without quorum, members are fenced only because of that (no-quorum-policy=suicide). The next view may have it again.
+            # Without quorum, members are fenced only because of that (no-quorum-policy=suicide). The next view may have
+            # it again.
             lasts = in_group and view is not None and view.quorate
             self._spared[wish.target] = there.incarnation + 1 if there is not None and lasts else 0
         self.core.on_members(self.members(), {} if self._document is None else where_running(self._document))
@@ -442,7 +443,10 @@ class Fencing:
         why = await self._evidence.misunderstood() if alone and target not in self.news.lives else ""
         if not why:
             return ""
-        return f"{target} is not shot: {self.node} has never seen it, and is spoken to by a cluster that it does not understand ({why}); compare the keys and vigil.toml of both"
+        return (
+            f"{target} is not shot: {self.node} has never seen it, and is spoken to by a cluster that it does not "
+            f"understand ({why}); compare the keys and vigil.toml of both"
+        )
 
     # --- what other members ask for ----------------------------------------------------------------------------------
 

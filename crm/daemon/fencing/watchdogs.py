@@ -53,7 +53,9 @@ class SelfFencing:
         peers.handler("fence_starve", self._starve_for_peer)
 
     async def ask(self, target: str, reason: str) -> tuple[int, str]:
-        """Return the time until the target has reset itself, or 0 and the reason why the cluster cannot rely on that."""
+        """Return the time until the target has reset itself, or 0 and the reason why the cluster cannot rely
+        on that.
+        """
         allowed_ms = self._allowed_ms()
         if allowed_ms == 0:
             return 0, ""
@@ -82,7 +84,8 @@ class SelfFencing:
         needed_ms = int(own["presumed_ms"])
         if needed_ms == 0:
             return (
-                "fencing-watchdog-timeout is set, but nothing may be presumed of a lost node: both sides of a split could have "
+                "fencing-watchdog-timeout is set, but nothing may be presumed of a lost node: "
+                "both sides of a split could have "
                 "quorum, or its watchdog ignores a loss"
             )
         if 0 < allowed_ms < needed_ms:

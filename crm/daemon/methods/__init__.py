@@ -2,8 +2,8 @@
 
 Theory of operation. A method checks its parameters and the client's permissions (`crm.daemon.access`), asks the
 responsible part of the daemon, and waits if the answer takes time. Questions that only the DC can answer go to it
-through `Peers`, so that every node gives the same answer. If the view changes meanwhile, the method asks again until its
-time is up. `register` has the table of all methods.
+through `Peers`, so that every node gives the same answer. If the view changes meanwhile, the method asks again until
+its time is up. `register` has the table of all methods.
 """
 
 from __future__ import annotations

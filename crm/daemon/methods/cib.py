@@ -59,7 +59,10 @@ class CibMethods(NodeMethods):
             raise ApiError(errors.INVALID, message, [_told(item) for item in items])
         user, groups = user_of(call)
         if lost := self.node.controller.without_cib():
-            text = f"every copy of the configuration on {', '.join(lost)} is damaged, and no member has one (crm status says what to do)"
+            text = (
+                f"every copy of the configuration on {', '.join(lost)} is damaged, "
+                f"and no member has one (crm status says what to do)"
+            )
             raise ApiError(errors.UNAVAILABLE, text)
         done = await self.node.cib.request(replace(operation, user=user, groups=groups))
         return {

@@ -157,7 +157,8 @@ class ConsoleMethods(NodeMethods):
         return {"xml": xml.to_text(brief(self.visitor(call).readable(), frozenset(names)))}
 
     async def changes(self, call: Call, feed: Feed) -> None:
-        """Send the names of the resources whose state has changed, on any node. An empty list: anything may have changed.
+        """Send the names of the resources whose state has changed, on any node. An empty list: anything may have
+        changed.
 
         Clients that may not read the whole CIB always get an empty list.
         """

@@ -75,7 +75,8 @@ class MemberMethods(QuorumMethods):
         absent = sorted(self.node.name_of(number) for number in listed - view.group - {going})
         if absent and not force:
             text = (
-                f"not here: {', '.join(absent)}; they would come back with their old vigil.toml. Start them first, or remove them. Or go on with "
+                f"not here: {', '.join(absent)}; they would come back with their old vigil.toml. Start them first, "
+                f"or remove them. Or go on with "
                 f"--force, and before their daemons start: crm cluster invite {absent[0]}"
             )
             raise ApiError(errors.REFUSED, text)
@@ -93,7 +94,8 @@ class MemberMethods(QuorumMethods):
         others = [self.node.name_of(number) for number, answer in sorted(told.items()) if answer != first]
         if others:
             text = (
-                f"the nodes in vigil.toml would differ: {self.node.settings.node_name} and {', '.join(others)} do not have the same. "
+                f"the nodes in vigil.toml would differ: {self.node.settings.node_name} and {', '.join(others)} "
+                f"do not have the same. "
                 "Give the node with the old list the new one: crm cluster invite NODE"
             )
             raise ApiError(errors.REFUSED, text)

@@ -117,7 +117,8 @@ class NodesMethods(MemberMethods):
         name = self.node.name_of(going)
         if name in answer["electorate"]:
             text = (
-                f"the members have not agreed to go on without the vote of {name}, so it stays, and nothing was changed. "
+                f"the members have not agreed to go on without the vote of {name}, so it stays, "
+                f"and nothing was changed. "
                 "What is missing:  crm cluster quorum"
             )
             raise ApiError(errors.REFUSED, text)
@@ -149,7 +150,8 @@ class NodesMethods(MemberMethods):
             verdict = forecast.keeps_quorum(standing, staying)
         if not verdict.quorate:
             text = (
-                f"without {self.node.name_of(going)} the other nodes have no quorum ({verdict.reason}), and their services would stop; nothing was changed. "
+                f"without {self.node.name_of(going)} the other nodes have no quorum ({verdict.reason}), "
+                f"and their services would stop; nothing was changed. "
                 "What is missing:  crm cluster quorum"
             )
             raise ApiError(errors.REFUSED, text)

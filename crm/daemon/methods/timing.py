@@ -100,7 +100,8 @@ class TimingMethods(MemberMethods):
                 return
             if asyncio.get_running_loop().time() >= deadline:
                 text = (
-                    f"over the new links {'; '.join(silent)}. All nodes go on with the old ones. Check the addresses and ports in {self._source()}, "
+                    f"over the new links {'; '.join(silent)}. All nodes go on with the old ones. "
+                    f"Check the addresses and ports in {self._source()}, "
                     "and the firewalls"
                 )
                 raise ApiError(errors.REFUSED, text)

@@ -1,10 +1,10 @@
 """Allows only one change of the nodes or settings at a time in the whole cluster.
 
-Theory of operation. Each member prepares a changed vigil.toml next to the current one. Two changes at the same time would
-replace each other's file, and one of them would be lost although its command has said that it is done. So the node that
-leads a change gives it a token, and each member remembers the token that it has prepared last. When another change
-arrives, the member asks the leader of the earlier one whether that still goes on. A leader that has failed does not
-answer, so nothing has to be cleaned up after it.
+Theory of operation. Each member prepares a changed vigil.toml next to the current one. Two changes at the same time
+would replace each other's file, and one of them would be lost although its command has said that it is done. So the
+node that leads a change gives it a token, and each member remembers the token that it has prepared last. When another
+change arrives, the member asks the leader of the earlier one whether that still goes on. A leader that has failed does
+not answer, so nothing has to be cleaned up after it.
 """
 
 from __future__ import annotations
@@ -24,7 +24,10 @@ GOING_ON: Final = (
     "another change of the nodes or settings is going on, perhaps one whose command was interrupted. "
     "Repeat the command when it has ended, after 10 minutes at the latest"
 )
-"""Refusal of a second change. The longest part of a change is a node that leaves (`crm.daemon.methods.nodes.LEAVE_S`)."""
+"""Refusal of a second change.
+
+The longest part of a change is a node that leaves (`crm.daemon.methods.nodes.LEAVE_S`).
+"""
 
 
 class Turn:

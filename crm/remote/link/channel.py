@@ -2,8 +2,8 @@
 
 Theory of operation. The remote machine listens, and members connect. Certificates of the cluster (`crm.certificates`)
 prove both ends: the member checks that it reached the remote machine with the expected name, and the machine checks
-that its client is a member. JSON objects then travel complete and in order, in the frames of the local API (`crm.api.wire`).
-A `Stream` is either end.
+that its client is a member. JSON objects then travel complete and in order, in the frames of the local API
+(`crm.api.wire`). A `Stream` is either end.
 
 Both ends first send `GREETING` in clear text. Versions before 0.2 use gRPC instead (`earlier`), which needs three to
 four times as much CPU time on an idle connection. A member that gets no greeting connects by gRPC. A remote machine
@@ -49,7 +49,10 @@ WELCOME: Final = "welcome"
 MAX_UNREAD: Final = 1000
 """Maximum number of unread objects. With more of them, the peer has to wait."""
 MAX_UNSENT: Final = 4
-"""Objects of the largest size that may wait for a slow peer before the stream ends. Several tools may ask for a CIB at once."""
+"""Objects of the largest size that may wait for a slow peer before the stream ends.
+
+Several tools may ask for a CIB at once.
+"""
 CLOSING_S: Final = 1.0
 """Time limit for a closing stream to send the rest."""
 
@@ -106,7 +109,8 @@ class Stream(asyncio.Protocol):
     async def close(self) -> None:
         """Close the stream after everything that was sent before.
 
-        If the other end is silent or has made an error, close it at once. The recovery of a lost machine waits for this.
+        If the other end is silent or has made an error, close it at once. The recovery of a lost machine waits for
+        this.
         """
         if self._transport is None:
             return

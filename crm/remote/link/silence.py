@@ -1,13 +1,13 @@
 """Detects that the other end of a connection is silent.
 
 Theory of operation. Either end sends something every `PING_S`. If an end hears nothing for `SILENCE_S`, the other end
-counts as lost, and a lost remote node is fenced. Every byte counts, because a large object can take longer than that. The
-end that receives it gives signs of life meanwhile (`channel.Stream`), because it gets no pings.
+counts as lost, and a lost remote node is fenced. Every byte counts, because a large object can take longer than that.
+The end that receives it gives signs of life meanwhile (`channel.Stream`), because it gets no pings.
 
 On a busy machine, this process itself may be suspended for that long, and it reads waiting messages only afterwards. So
 silence is counted in steps: a pause of this process counts as one step, and the other end still has the time of the
-remaining steps. The first step is longer than `PING_S`. So no step ends while the other end is there, and an idle process
-wakes up only for its messages.
+remaining steps. The first step is longer than `PING_S`. So no step ends while the other end is there, and an idle
+process wakes up only for its messages.
 """
 
 from __future__ import annotations
