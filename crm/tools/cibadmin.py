@@ -12,7 +12,7 @@ import sys
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.tools import exits
-from crm.tools.cluster import cib_file, connect, query
+from crm.tools.cluster import connect, query
 from crm.tools.command import Failure, Given, run, usage
 from crm.verbs.xmltext import elements
 
@@ -210,8 +210,6 @@ def _change(cluster: Cluster, command: str, given: Given) -> int:
         params["xpath"] = given.text("xpath")
     if command == "replace" and not given.has("force"):
         _keep_from_emptying(cluster, text or "", given)
-    if command == "replace" and not cib_file() and "<cib" in params["xml"]:
-        params["xml"] = for_running_cluster(params["xml"])
     params["allow_create"] = True if given.has("allow-create") else None
     params["user"] = given.get("user")
     params["all_matches"] = True if command == "delete-all" else None
@@ -240,26 +238,6 @@ def _of_section(text: str, scope: str | None) -> str:
     if section is None:
         raise Failure(f"The XML has no section '{scope}'", exits.DATAERR)
     return xml.to_text(section, pretty=False)
-
-
-def for_running_cluster(text: str) -> str:
-    """Return a replacement without what only the cluster knows: its status, its quorum and its DC.
-
-    A saved file tells where the services ran then. The cluster would stop them there, and start them a second time.
-    """
-    from crm.cib import xml
-
-    try:
-        root = xml.parse_fragment(text)
-    except xml.CibSyntaxError:
-        return text  # the daemon refuses invalid XML
-    if root.tag != "cib":
-        return text
-    for status in root.findall(xml.STATUS):
-        root.remove(status)
-    for name in ("have-quorum", "dc-uuid"):
-        root.attrib.pop(name, "")
-    return xml.to_text(root, pretty=False)
 
 
 def _keep_from_emptying(cluster: Cluster, text: str, given: Given) -> None:

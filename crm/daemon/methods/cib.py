@@ -14,6 +14,7 @@ from crm.cib import member_names, operations, unsupported, without_fencing, xml
 from crm.cib.acl import too_costly
 from crm.cib.operations import Kind, Operation, Refusal
 from crm.cib.report import ReportItem
+from crm.cib.saved_copy import without_status
 from crm.cib.store import StoreError
 from crm.cib.upgrade_for_clients import resolved
 from crm.cib.xml import Version
@@ -47,7 +48,7 @@ class CibMethods(NodeMethods):
             ("update-client", call.text("client", "") or str(call.peer)),
             ("update-user", name_of(call.peer)),
         )
-        operation, notes = resolved(self.node.cib.document, _operation(dict(call.params), stamp))
+        operation, notes = resolved(self.node.cib.document, without_status(_operation(dict(call.params), stamp)))
         needed_by = self.node.settings.needs_fencing
         if needed_by and without_fencing.is_disabled_by(operation):
             raise ApiError(errors.REFUSED, without_fencing.danger(needed_by))

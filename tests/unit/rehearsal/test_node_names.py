@@ -12,7 +12,6 @@ from test_rehearsal import NOW
 from crm.cib import member_names, xml
 from crm.cib.operations import Kind, Operation
 from crm.editing.rollback import former_nodes, rolled_back
-from crm.tools.cibadmin import for_running_cluster
 from crm.verbs.status.read import read
 
 ABOUT = {"view": {"id": "1.1", "members": [{"id": 1, "name": "a"}, {"id": 2, "name": "b"}]}}
@@ -63,8 +62,3 @@ def test_a_rollback_keeps_the_present_names() -> None:
     assert [node.get("uname") for node in rolled_back(cib, earlier).iterfind("configuration/nodes/node")] == ["a", "b"]
     assert "renamed since then: old." in former_nodes(cib, earlier)
     assert former_nodes(cib, cib) == ""
-
-
-def test_a_saved_cib_brings_no_status_into_a_running_cluster() -> None:
-    sent = etree.fromstring(for_running_cluster(xml.to_text(site("a b", EACH_ITS_OWN, WEB))))
-    assert ([each.tag for each in sent], sent.get("have-quorum")) == (["configuration"], None)

@@ -1,0 +1,33 @@
+"""Removes from a saved CIB what only the running cluster can know: its status, its quorum and its DC.
+
+A saved file tells where the services ran when it was saved. If it replaced the status, the cluster would stop them
+there, and start them a second time. A client that really wants another status replaces `<status>` by itself.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from crm.cib import xml
+from crm.cib.operations import Kind, Operation
+
+OF_THE_CLUSTER: Final = ("have-quorum", "dc-uuid")
+"""Attributes of `<cib>` that the DC writes."""
+
+
+def without_status(operation: Operation) -> Operation:
+    """Return the operation, with the status left out wherever it replaces the whole CIB."""
+    if operation.steps:
+        return replace(operation, steps=tuple(map(without_status, operation.steps)))
+    if operation.kind is not Kind.REPLACE or "<cib" not in operation.xml:
+        return operation
+    try:
+        root = xml.parse(operation.xml)
+    except xml.CibSyntaxError:
+        return operation  # it is refused later, with the place of the error
+    for status in root.findall(xml.STATUS):
+        root.remove(status)
+    for name in OF_THE_CLUSTER:
+        root.attrib.pop(name, "")
+    return replace(operation, xml=xml.to_text(root, pretty=False))
