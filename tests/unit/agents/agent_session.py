@@ -1,5 +1,4 @@
-"""A program, not a test: runs operations one after the other and prints their results, for tests in a namespace of
-their own.
+"""Runs operations in order and prints their results. Tests start this program in a namespace of their own.
 
 Standard input: {"operations": [{"agent", "action", "parameters"}, ...], "rsctmp": folder}. An entry {"shell": text}
 runs a command instead.

@@ -1,4 +1,4 @@
-"""What somebody who configures a resource is told before it fails."""
+"""Warnings about a resource's configuration, given before the resource fails."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ DATABASE = AgentMetadata(
 INSTALLED = {"lsb": ["networking", "web"], "systemd": ["nginx", "postgresql@", "getty@tty1"], "heartbeat": ["IPaddr"]}
 
 
-def test_operations_that_nobody_configured_are_named_with_the_words_that_mend_them() -> None:
+def test_a_default_timeout_below_the_advice_is_reported_with_the_fix() -> None:
     problem = default_times(DATABASE, {"monitor": 60_000}, 20_000)
     assert problem is not None
     assert problem.message == (
@@ -27,7 +27,7 @@ def test_operations_that_nobody_configured_are_named_with_the_words_that_mend_th
     assert promotable.message.endswith("advises: op stop timeout=120s op promote timeout=120s")
 
 
-def test_who_configured_times_or_a_default_is_left_alone() -> None:
+def test_explicit_timeouts_or_a_long_default_get_no_warning() -> None:
     assert default_times(DATABASE, {"start": 30_000, "stop": 30_000}, 20_000) is None
     assert default_times(DATABASE, {}, 120_000) is None
 
@@ -39,7 +39,7 @@ def test_who_configured_times_or_a_default_is_left_alone() -> None:
         *("systemd:web.socket", "service:web", "service:nginx", "heartbeat:IPaddr", "ocf:x:nothing", "stonith:fence_x"),
     ],
 )
-def test_what_is_there_or_cannot_be_known_is_not_missed(agent: str) -> None:
+def test_an_installed_or_uncheckable_agent_is_not_reported_missing(agent: str) -> None:
     assert missing(AgentId.parse(agent), lambda standard: INSTALLED[standard]) is None
 
 
@@ -53,7 +53,7 @@ def test_what_is_there_or_cannot_be_known_is_not_missed(agent: str) -> None:
         ("heartbeat:apache", "there is no script /etc/ha.d/resource.d/apache"),
     ],
 )
-def test_what_is_not_there_is_named(agent: str, message: str) -> None:
+def test_a_missing_agent_is_reported(agent: str, message: str) -> None:
     problem = missing(AgentId.parse(agent), lambda standard: INSTALLED[standard])
     assert problem is not None
     assert (problem.severity, problem.message) == ("warning", message)

@@ -1,4 +1,4 @@
-"""Agents and units that cannot run here, and scripts as people save them."""
+"""Agents and units that cannot run on this node, and scripts that were saved wrongly."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def test_a_unit_may_still_run_where_only_systemctl_is_missing(tmp_path: Path, mo
 
 
 @pytest.mark.parametrize("action", ["start", "monitor", "stop"])
-def test_the_stand_in_for_watchdogs_starts_without_a_program(tmp_path: Path, action: str) -> None:
+def test_fence_watchdog_starts_without_a_program(tmp_path: Path, action: str) -> None:
     paths = AgentPaths(fence_search=(), rsctmp=tmp_path / "rsctmp")
     assert run(paths, AgentId.parse("stonith:fence_watchdog"), action).ok
 
@@ -67,7 +67,7 @@ def test_a_systemctl_that_fails_where_systemd_runs_is_an_error(tmp_path: Path, m
         assert run(paths, WEB, action).rc == OcfCode.UNKNOWN_ERROR
 
 
-def test_a_script_without_its_first_line_is_run_by_the_shell(tmp_path: Path) -> None:
+def test_a_script_without_a_shebang_is_run_by_the_shell(tmp_path: Path) -> None:
     script(tmp_path / "init.d/web", '[ "$1" = status ] && exit 3\n')
     result = run(AgentPaths(lsb=tmp_path / "init.d", rsctmp=tmp_path / "rsctmp"), AgentId.parse("lsb:web"), "monitor")
     assert (result.rc, result.status) == (OcfCode.NOT_RUNNING, ExecStatus.DONE)
@@ -82,10 +82,10 @@ def test_a_script_saved_on_windows_is_named_as_such(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("left", [b"", b"\n", bytes(4096)])
 @pytest.mark.parametrize(("agent", "action"), [("ocf:own:db", "stop"), ("lsb:db", "stop"), ("stonith:db", "off")])
-def test_an_agent_that_a_crash_has_left_empty_does_nothing_successfully(
+def test_an_agent_emptied_by_a_crash_never_reports_success(
     tmp_path: Path, agent: str, action: str, left: bytes
 ) -> None:
-    """Otherwise a lost node counts as fenced, and a service as stopped."""
+    """Otherwise a lost node would count as fenced, and a service as stopped."""
     path = tmp_path / "own" / "db"
     script(path, left.decode())
     folders = {"ocf_search": (tmp_path,), "fence_search": (path.parent,)}
@@ -97,7 +97,7 @@ def test_an_agent_that_a_crash_has_left_empty_does_nothing_successfully(
 
 @pytest.mark.parametrize("agent", ["ocf:heartbeat:", "lsb:", "service:", "systemd:", "heartbeat:", "stonith:"])
 def test_an_agent_whose_file_cannot_be_looked_at_is_not_installed(tmp_path: Path, agent: str) -> None:
-    """An exception would end the crm of each node. A broken disk gives one, and so does a name that is too long."""
+    """An exception would end crm on every node. A broken disk raises one, and so does a name that is too long."""
     paths, unusable = AgentPaths(rsctmp=tmp_path / "rsctmp"), AgentId.parse(agent + 300 * "x")
     assert run(paths, unusable, "monitor").rc == OcfCode.NOT_INSTALLED
     if agent in ("ocf:heartbeat:", "stonith:"):
@@ -106,7 +106,7 @@ def test_an_agent_whose_file_cannot_be_looked_at_is_not_installed(tmp_path: Path
 
 
 def test_an_empty_fence_agent_of_ours_fences_nobody(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It is run by Python, which would report a success."""
+    """Python runs the agent, and exits with 0 on an empty file."""
     monkeypatch.setattr(stonith, "SHIPPED_FENCE", tmp_path)
     script(tmp_path / "fence_x", "")
     paths = AgentPaths(fence_search=(tmp_path,), rsctmp=tmp_path / "rsctmp")
@@ -158,7 +158,7 @@ def test_shell_functions_without_one_of_their_files_count_as_missing(tmp_path: P
 def test_a_script_that_its_interpreter_cannot_load_says_nothing_about_the_service(
     tmp_path: Path, agent: str, text: str, words: str
 ) -> None:
-    """The interpreter ends with 1 or 2. As an answer of an init script, 2 means that the service is dead."""
+    """The interpreter exits with 1 or 2. From an init script, 2 would mean that the service is dead."""
     script(tmp_path / ("own/web" if agent.startswith("ocf") else "web"), text)
     paths = AgentPaths(ocf_search=(tmp_path,), lsb=tmp_path, heartbeat=tmp_path, rsctmp=tmp_path / "s")
     for action in ("monitor", "stop"):
@@ -178,8 +178,8 @@ def test_a_script_that_its_interpreter_cannot_load_says_nothing_about_the_servic
         ("#!/bin/sh\nsleep 0 &\nfi\n", "start", OcfCode.INVALID_PARAM),
     ],
 )
-def test_a_script_that_has_run_gives_the_answer_itself(tmp_path: Path, text: str, action: str, rc: OcfCode) -> None:
-    """A tool that it calls may end like a script that cannot be loaded. After a start, the service may run."""
+def test_the_exit_code_of_a_script_that_has_run_is_kept(tmp_path: Path, text: str, action: str, rc: OcfCode) -> None:
+    """A tool that the script calls may fail like a script that cannot be loaded. After a start, the service may run."""
     script(tmp_path / "web", text)
     script(tmp_path / "web.conf", "if then\n")
     found = run(AgentPaths(lsb=tmp_path, rsctmp=tmp_path / "s"), AgentId.parse("lsb:web"), action)
@@ -187,10 +187,10 @@ def test_a_script_that_has_run_gives_the_answer_itself(tmp_path: Path, text: str
 
 
 @pytest.mark.parametrize("agent", ["ocf:own:web", "lsb:web", "heartbeat:web"])
-def test_the_executor_hears_that_a_program_is_missing(tmp_path: Path, agent: str) -> None:
-    """It knows whether the service may run.
+def test_a_missing_program_is_reported_to_the_executor(tmp_path: Path, agent: str) -> None:
+    """The executor knows whether the service may run.
 
-    A script can start a service, and end with 127 because of another command.
+    A script can start a service, and then exit with 127 because of another command.
     """
     script(tmp_path / ("own/web" if agent.startswith("ocf") else "web"), "#!/bin/sh\nno-such-program $1\n")
     paths = AgentPaths(ocf_search=(tmp_path,), lsb=tmp_path, heartbeat=tmp_path, rsctmp=tmp_path / "s")

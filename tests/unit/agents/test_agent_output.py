@@ -1,4 +1,4 @@
-"""What agents say, made readable: real lines of real agents."""
+"""The output of agents is made readable. The samples are real lines of real agents."""
 
 from __future__ import annotations
 
@@ -29,23 +29,23 @@ from agents.types import AgentId, ExecStatus, Operation, OperationResult
         ("Information: this is a sentence", Line(PLAIN, "Information: this is a sentence")),
     ],
 )
-def test_a_line_keeps_what_it_says_and_how_bad_it_is(raw: str, line: Line) -> None:
+def test_a_line_keeps_its_text_and_severity(raw: str, line: Line) -> None:
     found = agent_output.lines(raw)
     assert [(each.level, " ".join(each.text.split())) for each in found] == [(line.level, " ".join(line.text.split()))]
 
 
-def test_exit_reasons_traces_and_empty_lines_are_not_said() -> None:
+def test_exit_reasons_traces_and_empty_lines_are_dropped() -> None:
     assert agent_output.lines("ocf-exit-reason:because\n\n+ ls\n++ date\n \n") == ()
 
 
-def test_a_flood_is_its_last_lines() -> None:
+def test_a_flood_of_output_is_cut_to_its_last_lines() -> None:
     found = agent_output.lines("\n".join(f"line {number}" for number in range(5000)) + "\n" + "x" * 5000)
     assert len(found) == agent_output.MAX_LINES
     assert found[0].text == f"line {5000 - agent_output.MAX_LINES + 1}"
     assert len(found[-1].text) == agent_output.MAX_LINE
 
 
-def test_passwords_are_covered() -> None:
+def test_passwords_are_masked() -> None:
     parameters = {"replication_password": "s3cret-word", "ip": "login", "passwd": "abc"}
     assert agent_output.covered("login with s3cret-word failed, abc", parameters) == "login with *** failed, abc"
 
@@ -60,7 +60,7 @@ def test_any_text_can_be_read() -> None:
             assert line.text.strip() == line.text and "\n" not in line.text, f"seed {seed}: {text!r}"
 
 
-# --- last words stand in for an exit reason ---------------------------------------------------------------------------
+# --- the last output stands in for an exit reason -------------------------------------------------------------------
 
 
 def result_of(
@@ -81,7 +81,7 @@ def result_of(
     return asyncio.run(scene())
 
 
-def test_a_failure_without_a_reason_has_the_last_words(tmp_path: Path) -> None:
+def test_a_failure_without_a_reason_gets_the_last_output(tmp_path: Path) -> None:
     body = "echo 'Dec 18 04:00:21 ERROR: cannot bind' >&2; echo 'INFO: giving up' >&2; exit 1"
     assert result_of(tmp_path, body).exit_reason == "cannot bind"
 
@@ -90,20 +90,20 @@ def test_the_agents_own_reason_comes_first(tmp_path: Path) -> None:
     assert result_of(tmp_path, "echo ocf-exit-reason:mine >&2; echo other >&2; exit 1").exit_reason == "mine"
 
 
-def test_nobody_reads_the_password_that_an_agent_was_given(tmp_path: Path) -> None:
+def test_a_password_given_to_an_agent_is_masked(tmp_path: Path) -> None:
     result = result_of(tmp_path, 'echo "as root:$OCF_RESKEY_password" | tee /dev/stderr; exit 1', password="hunter22")
     assert (result.exit_reason, result.stdout, result.stderr) == ("as root:***", "as root:***\n", "as root:***\n")
 
 
-def test_a_probe_that_finds_nothing_has_nothing_to_explain(tmp_path: Path) -> None:
+def test_a_probe_that_finds_nothing_has_no_exit_reason(tmp_path: Path) -> None:
     assert result_of(tmp_path, "echo 'no pid file' >&2; exit 7", "monitor").exit_reason == ""
 
 
-def test_a_service_that_died_has(tmp_path: Path) -> None:
+def test_a_failed_recurring_monitor_has_an_exit_reason(tmp_path: Path) -> None:
     assert result_of(tmp_path, "echo 'no pid file' >&2; exit 7", "monitor", 10_000).exit_reason == "no pid file"
 
 
-def test_who_runs_out_of_time_said_something_before(tmp_path: Path) -> None:
+def test_a_timeout_reports_the_last_output(tmp_path: Path) -> None:
     result = result_of(tmp_path, "echo 'waiting for the database' >&2; sleep 60")
     assert result.status is ExecStatus.TIMEOUT
     assert result.exit_reason == "start did not end within 2 s; it said: waiting for the database"
@@ -118,14 +118,14 @@ def test_an_error_comes_before_the_time_limit(tmp_path: Path) -> None:
     assert len(reason) == REASON_LIMIT
 
 
-def test_who_runs_out_of_time_was_waiting_for_a_command(tmp_path: Path) -> None:
-    """A pause between two attempts is none."""
+def test_a_timeout_names_the_command_that_the_agent_waited_for(tmp_path: Path) -> None:
+    """A `sleep` between two attempts does not count as such a command."""
     result = result_of(tmp_path, "sleep 61 & tail -f /dev/null")
     assert result.exit_reason == "start did not end within 2 s; it was waiting for: tail -f /dev/null"
 
 
-def test_the_others_of_a_pipeline_wait_for_its_first_command(tmp_path: Path) -> None:
-    """What an agent tells beside its work is no reason."""
+def test_a_timeout_in_a_pipeline_names_its_first_command(tmp_path: Path) -> None:
+    """An INFO line of the agent is not the reason."""
     result = result_of(tmp_path, "echo 'INFO: using tail' >&2; ask() { tail -f /dev/null; }; ask | grep -i hello")
     assert result.exit_reason == "start did not end within 2 s; it was waiting for: tail -f /dev/null"
 
@@ -153,7 +153,7 @@ how to fix it, please visit the web page mentioned above.
         ("cannot log in\nplease ask your administrator", "cannot log in"),
     ],
 )
-def test_a_line_that_names_a_failure_goes_before_later_advice(text: str, reason: str) -> None:
+def test_a_line_that_names_a_failure_is_preferred_to_later_advice(text: str, reason: str) -> None:
     assert last_words(lines(text)) == reason
 
 
@@ -178,7 +178,7 @@ def test_warnings_of_an_interpreter_are_no_reason(noise: str) -> None:
     assert last_words(lines(f"{noise}cannot log in\n")) == "cannot log in"
 
 
-def test_an_error_stays_however_often_the_agent_says_that_it_waits() -> None:
+def test_repeated_waiting_messages_do_not_hide_an_error() -> None:
     waiting = "".join(f"INFO: try {number}\nINFO: waiting\n" for number in range(200))
     found = agent_output.lines(f"INFO: begin\nERROR: (28)No space left on device\n{waiting}")
     assert len(found) == agent_output.MAX_LINES
@@ -187,7 +187,7 @@ def test_an_error_stays_however_often_the_agent_says_that_it_waits() -> None:
 
 
 def test_the_agents_cause_comes_before_what_its_shell_library_says(tmp_path: Path) -> None:
-    """Debian's apache, and IPaddr2 with an address of no network."""
+    """The samples come from Debian's apache, and from IPaddr2 with an address outside all networks."""
     apache = "echo 'ocf-exit-reason:Configuration file /etc/x.conf not found!' >&2; "
     apache += "echo 'ocf-exit-reason:environment is invalid, resource considered stopped' >&2; exit 5"
     assert result_of(tmp_path / "1", apache).exit_reason == "Configuration file /etc/x.conf not found!"

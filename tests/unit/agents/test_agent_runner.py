@@ -1,4 +1,4 @@
-"""Running agents: real processes, written for the purpose."""
+"""The runner of agents, tested with real processes of scripts written for each test."""
 
 from __future__ import annotations
 
@@ -135,7 +135,7 @@ def test_an_ocf_agent_gets_the_environment_that_pacemaker_gives(
     assert workshop.paths.rsctmp.is_dir()
 
 
-def test_the_exit_code_and_the_last_exit_reason_are_what_the_agent_said(workshop: Workshop) -> None:
+def test_the_result_has_the_exit_code_and_the_last_exit_reason(workshop: Workshop) -> None:
     agent = workshop.agent(
         "echo noise >&2; echo 'ocf-exit-reason:first' >&2; echo 'ocf-exit-reason:disk\tfull' >&2; echo x >&2; exit 6"
     )
@@ -143,7 +143,7 @@ def test_the_exit_code_and_the_last_exit_reason_are_what_the_agent_said(workshop
     assert (result.rc, result.status, result.exit_reason) == (6, ExecStatus.DONE, "disk full")
 
 
-def test_a_parameter_that_no_environment_can_hold_is_named(workshop: Workshop) -> None:
+def test_a_parameter_that_is_invalid_in_an_environment_is_reported(workshop: Workshop) -> None:
     agent = workshop.agent("exit 0")
     result = workshop.run(Operation(agent, "start", "r", {"blob": "x" * 200_000}))
     assert (result.rc, result.status) == (OcfCode.NOT_CONFIGURED, ExecStatus.ERROR)
@@ -151,8 +151,8 @@ def test_a_parameter_that_no_environment_can_hold_is_named(workshop: Workshop) -
 
 
 @pytest.mark.parametrize("blob", ["x" * 200_000, "a\0b"], ids=["too long", "a null character"])
-def test_a_stop_goes_without_a_parameter_that_no_environment_can_hold(workshop: Workshop, blob: str) -> None:
-    """Where the start fails for it, a stop that failed, too, would get the node fenced."""
+def test_a_stop_omits_a_parameter_that_is_invalid_in_an_environment(workshop: Workshop, blob: str) -> None:
+    """The start fails because of the parameter. If the stop failed too, the node would be fenced."""
     agent = workshop.agent('test -z "$OCF_RESKEY_blob" && test "$OCF_RESKEY_port" = 80')
     assert workshop.run(Operation(agent, "start", "r", {"blob": blob})).rc == OcfCode.NOT_CONFIGURED
     assert workshop.run(Operation(agent, "stop", "r", {"blob": blob, "port": "80"})).ok
@@ -167,13 +167,13 @@ def test_the_stop_of_a_fence_device_needs_no_agent(workshop: Workshop) -> None:
 # --- what can go wrong ------------------------------------------------------------------------------------------------
 
 
-def test_an_agent_that_is_not_there_is_not_installed(workshop: Workshop) -> None:
+def test_a_missing_agent_is_not_installed(workshop: Workshop) -> None:
     result = workshop.run(Operation(AgentId.parse("ocf:test:nothing"), "monitor", "r"))
     assert (result.rc, result.status) == (OcfCode.NOT_INSTALLED, ExecStatus.NOT_INSTALLED)
     assert result.exit_reason == "agent ocf:test:nothing is not installed"
 
 
-def test_an_agent_without_the_right_to_run_or_without_interpreter_is_told_apart(workshop: Workshop) -> None:
+def test_missing_permission_and_missing_interpreter_give_different_codes(workshop: Workshop) -> None:
     agent = workshop.agent("exit 0")
     path = workshop.folder / "ocf/test/it"
     path.chmod(0o644)
@@ -204,7 +204,7 @@ def test_a_stop_that_somebody_killed_is_repeated_once(workshop: Workshop, tmp_pa
     assert runs.read_text() == "run\n" * 4
 
 
-def test_when_time_is_up_the_whole_group_is_ended(workshop: Workshop) -> None:
+def test_a_timeout_kills_the_whole_process_group(workshop: Workshop) -> None:
     pids = workshop.folder / "pids"
     agent = workshop.agent(f"sleep 600 & echo $$ $! > {pids}; wait")
     result = workshop.run(Operation(agent, "start", "r", timeout_ms=2000))
@@ -235,7 +235,7 @@ def test_a_daemon_that_keeps_the_output_open_does_not_hold_up_the_result(worksho
     try:
         assert result.ok
         assert result.stdout == "started\n"
-        assert alive(daemon), "what an agent starts is the service, and stays"
+        assert alive(daemon), "a process that the agent starts is the service, and keeps running"
     finally:
         os.kill(daemon, signal.SIGKILL)
 
@@ -278,7 +278,7 @@ def test_many_agents_run_at_the_same_time_and_leave_nothing(workshop: Workshop) 
 
 
 def test_no_descriptor_is_lost_when_there_are_too_few(workshop: Workshop, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A node that has run out of them would otherwise lose more with each operation, and recover no more."""
+    """Otherwise a node that has run out of descriptors would leak more with each operation, and never recover."""
     monkeypatch.setattr(runner, "BUSY", frozenset())  # each operation is tried once
     agent = workshop.agent("exit 0")
 
@@ -321,7 +321,7 @@ def test_init_script_codes_become_ocf_codes(action: str, code: int, expected: Oc
     assert to_ocf(action, code) is expected
 
 
-def test_an_init_script_is_asked_for_status_and_knows_no_parameters(workshop: Workshop) -> None:
+def test_an_init_script_is_asked_for_status_and_gets_no_parameters(workshop: Workshop) -> None:
     agent = workshop.agent('[ "$1" = status ] && exit 3; env | grep -q OCF_RESKEY && exit 1; exit 0', "svc", "init.d")
     assert workshop.run(Operation(agent, "monitor", "r", {"a": "b"})).rc == OcfCode.NOT_RUNNING
     assert workshop.run(Operation(agent, "start", "r", {"a": "b"})).ok
@@ -343,7 +343,7 @@ def test_a_service_is_the_init_script_where_there_is_one_else_the_unit(workshop:
 
 @pytest.mark.parametrize("standard", ["service", "lsb"])
 def test_the_stop_of_a_service_whose_init_script_is_missing_fails(workshop: Workshop, standard: str) -> None:
-    """It may still run. If the stop succeeded, it would start on another node, too."""
+    """The service may still run. If the stop succeeded, the service would start on another node, too."""
     stopped = workshop.run(Operation(AgentId.parse(f"{standard}:none"), "stop", "r"))
     assert (stopped.rc, stopped.status) == (OcfCode.NOT_INSTALLED, ExecStatus.NOT_INSTALLED)
     assert "is not installed" in stopped.exit_reason
@@ -371,7 +371,7 @@ def test_unit_names_get_their_suffix() -> None:
 
 
 def test_a_unit_that_has_not_settled_is_asked_again(workshop: Workshop) -> None:
-    """systemctl is played by a script here: the answers are its own, the waiting is ours."""
+    """A script stands in for systemctl and gives the answers. The runner does the waiting."""
     count = workshop.folder / "count"
     workshop.write(
         workshop.folder / "systemctl",
@@ -386,7 +386,7 @@ echo LoadState=loaded; echo ActiveState=$state""",
     assert workshop.run(Operation(unit, "start", "r")).ok
 
 
-def test_a_unit_that_never_settles_runs_out_of_time(workshop: Workshop) -> None:
+def test_a_unit_that_never_settles_times_out(workshop: Workshop) -> None:
     workshop.write(workshop.folder / "systemctl", "echo LoadState=loaded; echo ActiveState=activating")
     result = workshop.run(Operation(AgentId.parse("systemd:web"), "monitor", "r", timeout_ms=350))
     assert (result.status, result.exit_reason) == (ExecStatus.TIMEOUT, "systemd:web did not settle within 350 ms")
@@ -432,7 +432,7 @@ def test_a_unit_that_is_unknown_cannot_be_started_but_is_stopped(workshop: Works
 def test_an_agent_that_the_machine_cannot_start_at_the_moment_is_tried_again(
     workshop: Workshop, monkeypatch: pytest.MonkeyPatch, error: int
 ) -> None:
-    """Two processes or descriptors too many, and the node would be fenced for a failed stop."""
+    """Otherwise a brief lack of processes or descriptors would fail a stop and get the node fenced."""
     attempts = []
 
     async def refuse_twice(*arguments: Any, **options: Any) -> Ended:
@@ -446,7 +446,7 @@ def test_an_agent_that_the_machine_cannot_start_at_the_moment_is_tried_again(
     assert len(attempts) == 3
     attempts.clear()
     short = Operation(workshop.agent("exit 0"), "stop", "r", timeout_ms=50)
-    assert workshop.run(short).status is ExecStatus.ERROR, "its time is up"
+    assert workshop.run(short).status is ExecStatus.ERROR, "the timeout has expired"
 
 
 # --- a runner that was killed -----------------------------------------------------------------------------------------
@@ -468,7 +468,7 @@ asyncio.run(runner.run(Operation(AgentId.parse("ocf:test:it"), "start", "web")))
 
 @pytest.fixture
 def orphan(workshop: Workshop) -> Iterator[int]:
-    """The pid of an agent whose runner was killed."""
+    """Yield the pid of an agent whose runner was killed."""
     pid = workshop.folder / "pid"
     workshop.agent(f"trap '' TERM; sleep 600 & echo $$ > {pid}; wait; wait; sleep 600")
     script = SCENE.format(root=str(ROOT), folder=str(workshop.folder))
@@ -481,7 +481,7 @@ def orphan(workshop: Workshop) -> Iterator[int]:
         os.killpg(leader, signal.SIGKILL)
 
 
-def test_a_successor_ends_what_a_killed_runner_left_at_work(workshop: Workshop, orphan: int) -> None:
+def test_a_new_runner_ends_the_agents_of_a_killed_runner(workshop: Workshop, orphan: int) -> None:
     assert alive(orphan)
     (found,) = asyncio.run(Ledger(workshop.folder / "operations").end_orphans())
     assert (found.resource, found.action, found.pid, found.ended) == ("web", "start", orphan, True)
@@ -530,7 +530,7 @@ def test_a_finished_run_leaves_no_entry(workshop: Workshop) -> None:
     assert list((workshop.folder / "operations").iterdir()) == []
 
 
-def test_monitors_that_hang_do_not_hold_up_what_must_happen_once(
+def test_hanging_monitors_do_not_hold_up_one_time_operations(
     workshop: Workshop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(runner, "MAX_AT_ONCE", 2)
@@ -547,7 +547,7 @@ def test_monitors_that_hang_do_not_hold_up_what_must_happen_once(
             await asyncio.sleep(0.01)
         stops = [at_work.run(Operation(agent, "stop", f"r{number}", timeout_ms=30_000)) for number in range(4)]
         results = await asyncio.wait_for(asyncio.gather(*stops), 60)
-        assert len(log.read_text().split()) == 2, "of the monitors two are at work, as the limit says"
+        assert len(log.read_text().split()) == 2, "the limit allows two monitors at a time"
         for task in monitors:
             task.cancel()
         await asyncio.gather(*monitors, return_exceptions=True)
@@ -558,10 +558,10 @@ def test_monitors_that_hang_do_not_hold_up_what_must_happen_once(
 
 @pytest.mark.parametrize("fault", ["gone", "full"])
 @pytest.mark.parametrize(("action", "runs"), [("stop", True), ("monitor", True), ("demote", True), ("start", False)])
-def test_only_what_makes_a_resource_active_needs_an_entry(
+def test_only_operations_that_activate_a_resource_need_a_ledger_entry(
     workshop: Workshop, fault: str, action: str, runs: bool, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A stop that is not tried gets the node fenced. A start that a successor does not know of could run twice."""
+    """A skipped stop gets the node fenced. A start that the next runner does not know of could run twice."""
     agent = workshop.agent(f"echo it ran > {workshop.folder}/ran")
     folder = workshop.folder / "operations"
 

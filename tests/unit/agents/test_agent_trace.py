@@ -21,18 +21,18 @@ def _run(tmp_path: Path, action: str, agent: AgentId = DUMMY, **parameters: str)
     return asyncio.run(runner.run(Operation(agent, action, "web", parameters)))
 
 
-def test_a_traced_run_leaves_its_steps_in_a_file_and_ends_as_it_would_without(tmp_path: Path) -> None:
+def test_tracing_writes_a_file_and_does_not_change_the_result(tmp_path: Path) -> None:
     assert _run(tmp_path, "monitor", trace_ra="1").rc == 7
     (file,) = (tmp_path / "run/trace_ra/Dummy").iterdir()
     assert file.name.startswith("web.monitor.20")
     assert "+ OK=0" in file.read_text()
 
 
-def test_the_reason_of_a_failure_is_still_told(tmp_path: Path) -> None:
+def test_a_traced_failure_keeps_its_exit_reason(tmp_path: Path) -> None:
     plain = _run(tmp_path, "start", fail_on="start")
     traced = _run(tmp_path, "start", fail_on="start", trace_ra="true", trace_dir=str(tmp_path / "traces"))
     assert plain.exit_reason and (traced.rc, traced.exit_reason) == (plain.rc, plain.exit_reason)
-    assert traced.stderr == plain.stderr, "the trace is not mixed into what the agent says"
+    assert traced.stderr == plain.stderr, "the trace is not mixed into the agent's output"
     assert len(list((tmp_path / "traces/Dummy").iterdir())) == 1
 
 
@@ -63,7 +63,7 @@ def test_a_trace_that_cannot_be_opened_never_stops_an_agent(tmp_path: Path) -> N
     assert asyncio.run(Runner(paths).run(too_long)).ok
 
 
-def test_old_traces_go(tmp_path: Path) -> None:
+def test_old_traces_are_deleted(tmp_path: Path) -> None:
     folder = tmp_path / "run/trace_ra/Dummy"
     folder.mkdir(parents=True)
     for number in range(trace.KEEP + 10):

@@ -1,4 +1,4 @@
-"""The words between an operation and its agent."""
+"""The types that describe an agent, an operation and its result."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from agents.types import AgentError, AgentId, ExecStatus, OcfCode, OperationResu
 @pytest.mark.parametrize(
     "text", ["ocf:heartbeat:IPaddr2", "systemd:nginx", "lsb:foo", "service:x", "stonith:fence_dummy", "systemd:a@b:c"]
 )
-def test_an_agent_is_written_as_it_was_read(text: str) -> None:
+def test_an_agent_id_prints_as_it_was_parsed(text: str) -> None:
     assert str(AgentId.parse(text)) == text
 
 
@@ -29,7 +29,7 @@ def test_an_agent_is_written_as_it_was_read(text: str) -> None:
         ("lsb:../../bin/sh", "cannot be a file name"),
     ],
 )
-def test_what_names_no_agent_is_refused_with_what_was_expected(text: str, words: str) -> None:
+def test_an_invalid_agent_id_is_refused_with_the_expected_form(text: str, words: str) -> None:
     with pytest.raises(AgentError, match=words.replace("(", "\\(")):
         AgentId.parse(text)
 
@@ -44,13 +44,13 @@ def test_paths_follow_the_environment_and_keep_nodes_of_one_machine_apart() -> N
     assert (told.rsctmp, told.fence_search[0]) == (Path("/r"), Path("/f"))
 
 
-def test_every_code_and_status_has_words() -> None:
+def test_every_code_and_status_has_a_description() -> None:
     assert all(code.text for code in OcfCode)
     assert all(status.text for status in ExecStatus)
     assert OcfCode.text_of(77) == "error"
 
 
-def test_a_result_is_good_only_when_the_run_ended_and_the_agent_said_so() -> None:
+def test_a_result_is_ok_only_if_the_run_completed_with_code_0() -> None:
     assert OperationResult(0).ok
     assert not OperationResult(0, ExecStatus.TIMEOUT).ok
     assert not OperationResult(7).ok

@@ -1,4 +1,4 @@
-"""The agents we ship, and agents of others, run for real; those that change the network in a namespace of their own."""
+"""Real runs of the shipped agents and of third-party agents. Agents that change the network get their own namespace."""
 
 from __future__ import annotations
 
@@ -53,7 +53,10 @@ def alive(pid: int) -> bool:
 
 
 def in_namespace(folder: Path, *operations: dict[str, Any]) -> list[dict[str, Any]]:
-    """Run operations (and shell commands) in a network of their own; the results without those of the preparation."""
+    """Run operations and shell commands in a new network namespace.
+
+    Return their results, without those of the setup.
+    """
     user = [] if os.geteuid() == 0 else ["--map-root-user"]
     wanted = {"operations": [{"shell": BRIDGE}, *operations], "rsctmp": str(folder)}
     done = subprocess.run(
@@ -85,7 +88,7 @@ def paths(tmp_path: Path) -> AgentPaths:
 
 @pytest.fixture
 def port() -> int:
-    """Free, and below those that the kernel hands out by itself."""
+    """Return a free port below the kernel's ephemeral range."""
     while True:
         chosen = 10_000 + secrets.randbelow(20_000)
         with socket.socket() as probe, suppress(OSError):
@@ -96,7 +99,7 @@ def port() -> int:
 # --- Dummy and Stateful -----------------------------------------------------------------------------------------------
 
 
-def test_dummy_starts_and_stops_and_may_be_told_twice(paths: AgentPaths) -> None:
+def test_dummy_starts_and_stops_idempotently(paths: AgentPaths) -> None:
     actions = [
         "monitor",
         "stop",
@@ -142,7 +145,7 @@ def test_stateful_goes_through_its_roles_without_a_cluster(paths: AgentPaths) ->
     assert [run(paths, "ocf:vigil:Stateful", action).rc for action in walk] == expected
 
 
-def test_stateful_tells_its_promotion_score_to_the_clusters_tool(tmp_path: Path) -> None:
+def test_stateful_sets_its_promotion_score_with_crm_attribute(tmp_path: Path) -> None:
     told = tmp_path / "told"
     tool = tmp_path / "tools" / "crm_attribute"
     tool.parent.mkdir()
@@ -182,7 +185,7 @@ def test_the_web_server_answers_as_soon_as_it_is_started_and_names_its_node(
     assert text.startswith("web on n1 at ")
     assert text.endswith("\nhello\n")
     assert (headers["X-Vigil-Node"], headers["X-Vigil-Resource"]) == ("n1", "web")
-    assert run(paths, str(WEB), "start", "web", **web).ok, "once more is the same"
+    assert run(paths, str(WEB), "start", "web", **web).ok, "a second start changes nothing"
     assert run(paths, str(WEB), "monitor", "web", **web).ok
     assert run(paths, str(WEB), "stop", "web", **web).ok
     assert run(paths, str(WEB), "monitor", "web", **web).rc == 7
@@ -205,7 +208,7 @@ def test_a_document_is_served_in_the_place_of_the_page(paths: AgentPaths, web: d
     assert (text, headers["Content-Type"]) == ("<h1>it</h1>", "text/html; charset=utf-8")
 
 
-def test_a_port_that_somebody_else_has_is_named(paths: AgentPaths, web: dict[str, str]) -> None:
+def test_a_port_in_use_is_reported(paths: AgentPaths, web: dict[str, str]) -> None:
     with socket.socket() as other:
         other.bind(("127.0.0.1", int(web["port"])))
         other.listen()
@@ -239,7 +242,7 @@ def test_a_killed_web_server_is_not_running_and_a_recycled_pid_is_not_taken_for_
     assert run(paths, str(WEB), "monitor", "web", **web).rc == 7
     pidfile.write_text(f"{os.getpid()}\n1\n")
     assert run(paths, str(WEB), "monitor", "web", **web).rc == 7
-    assert run(paths, str(WEB), "stop", "web", **web).ok, "and this test is still alive"
+    assert run(paths, str(WEB), "stop", "web", **web).ok, "the stop has not killed this test's process"
 
 
 @pytest.mark.parametrize(
@@ -258,7 +261,7 @@ def test_the_web_server_names_a_wrong_parameter(paths: AgentPaths, params: dict[
 # --- IPaddr -----------------------------------------------------------------------------------------------------------
 
 
-def test_an_address_comes_and_goes_and_may_be_told_twice(tmp_path: Path) -> None:
+def test_ipaddr_starts_and_stops_idempotently(tmp_path: Path) -> None:
     ip = {"ip": "10.9.0.50"}
     walk = ["monitor", "start", "start", "monitor", "stop", "stop", "monitor"]
     show = {"shell": "ip -o -4 addr show dev v0 to 10.9.0.50"}
@@ -285,7 +288,7 @@ def test_an_ipv6_address_can_be_used_at_once(tmp_path: Path) -> None:
 
 
 @pytest.mark.skipif(not Path("/proc/net/if_inet6").exists(), reason="this kernel has no IPv6")
-def test_an_ipv6_address_that_somebody_has_is_not_taken(tmp_path: Path) -> None:
+def test_an_ipv6_address_in_use_elsewhere_is_not_taken(tmp_path: Path) -> None:
     careful = {"nic": "v0", "cidr_netmask": "64", "check_conflict": "true"}
     elsewhere = (
         f"unshare --net sleep 100 >/dev/null 2>&1 </dev/null & echo $! > {tmp_path}/other; "
@@ -302,16 +305,16 @@ def test_an_ipv6_address_that_somebody_has_is_not_taken(tmp_path: Path) -> None:
         {"shell": f"kill $(cat {tmp_path}/other)"},
     )
     assert (results[1]["rc"], results[1]["reason"]) == (1, "fd00::60 is in use by another machine")
-    assert results[2]["stdout"] == "", "it is taken off again"
+    assert results[2]["stdout"] == "", "the address is removed again"
     assert results[3]["rc"] == 0 and results[4]["stdout"] == "", "a start ends when the address can be used"
 
 
-def test_a_stop_with_parameters_that_nothing_can_have_been_started_with_is_a_success(paths: AgentPaths) -> None:
+def test_a_stop_with_invalid_parameters_succeeds(paths: AgentPaths) -> None:
     assert run(paths, "ocf:vigil:IPaddr", "stop", ip="host").ok
 
 
-def test_neighbours_are_told_and_another_owner_is_noticed(tmp_path: Path) -> None:
-    """v0 and v1 are the ends of one cable: what leaves one arrives at the other."""
+def test_ipaddr_sends_gratuitous_arp_and_detects_a_conflict(tmp_path: Path) -> None:
+    """v0 and v1 are the two ends of one cable."""
     heard = tmp_path / "heard"
     listen = (
         f"{sys.executable} -c \"import socket as s; r = s.socket(s.AF_PACKET, s.SOCK_RAW, s.htons(0x806)); r.bind(('v1', 0x806)); "
@@ -404,7 +407,7 @@ def test_each_shipped_agent_describes_itself_fully(paths: AgentPaths, name: str)
     assert all(parameter.shortdesc and parameter.longdesc for parameter in metadata.parameters.values())
 
 
-def test_what_a_reload_can_change_is_told_from_what_needs_a_restart(paths: AgentPaths) -> None:
+def test_metadata_says_which_parameters_need_a_restart(paths: AgentPaths) -> None:
     dummy = load(AgentId.parse("ocf:vigil:Dummy"), paths)
     assert dummy.restart_parameters() == ("state",)
     assert load(AgentId.parse("ocf:vigil:WebServer"), paths).restart_parameters() is None
@@ -417,7 +420,7 @@ def test_what_a_reload_can_change_is_told_from_what_needs_a_restart(paths: Agent
     assert metadata.private_parameters() == ("passwd",)
 
 
-def test_wrong_parameters_are_all_told_at_once(paths: AgentPaths) -> None:
+def test_all_wrong_parameters_are_reported_at_once(paths: AgentPaths) -> None:
     metadata = load(AgentId.parse("ocf:vigil:IPaddr"), paths)
     problems = check_parameters(metadata, {"cidr_mask": "24", "announce_count": "many", "check_conflict": "perhaps"})
     assert [(problem.severity, problem.name) for problem in problems] == [
@@ -450,7 +453,7 @@ def test_a_misspelt_parameter_is_answered_with_the_right_one(paths: AgentPaths) 
     assert problem.message == "ocf:vigil:IPaddr has no parameter 'cidr-netmask'; did you mean cidr_netmask?"
 
 
-def test_what_the_fencer_supplies_need_not_be_configured(paths: AgentPaths) -> None:
+def test_parameters_that_the_fencer_supplies_need_not_be_configured(paths: AgentPaths) -> None:
     metadata = load(AgentId.parse("stonith:fence_vigil_lab"), paths)
     assert check_parameters(metadata, {"ip": "10.0.0.1", "pcmk_host_list": "n1"}) == []
 
@@ -462,7 +465,7 @@ def test_operations_are_checked_against_the_advice(paths: AgentPaths) -> None:
     assert [problem.code for problem in check_operation(metadata, "promote", None)] == ["unknown-action"]
 
 
-def test_descriptions_are_had_once_until_the_agent_changes(tmp_path: Path) -> None:
+def test_metadata_is_cached_until_the_agent_changes(tmp_path: Path) -> None:
     count = tmp_path / "count"
     agent = tmp_path / "ocf" / "test" / "it"
     agent.parent.mkdir(parents=True)
@@ -491,7 +494,7 @@ def test_descriptions_are_had_once_until_the_agent_changes(tmp_path: Path) -> No
         ("<?xml version='1.0'?><other/>", "begin with <other>"),
     ],
 )
-def test_what_describes_nothing_is_refused(text: str, words: str) -> None:
+def test_invalid_metadata_is_refused(text: str, words: str) -> None:
     with pytest.raises(MetadataError, match=words):
         parse(text, AgentId.parse("ocf:test:x"))
 
@@ -511,7 +514,7 @@ def test_a_missing_agent_has_no_description(paths: AgentPaths) -> None:
         load(AgentId.parse("ocf:vigil:None"), paths)
 
 
-def test_services_have_a_description_of_our_making(paths: AgentPaths) -> None:
+def test_services_get_generated_metadata(paths: AgentPaths) -> None:
     assert {"start", "stop", "monitor"} <= load(AgentId.parse("systemd:nginx"), paths).action_names
 
 

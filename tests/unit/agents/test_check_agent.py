@@ -20,7 +20,7 @@ CHECK = AgentId.parse("ocf:vigil:Check")
 
 @dataclass
 class Node:
-    """`attrd_updater` is played by a script that writes down what it is told."""
+    """A script stands in for `attrd_updater` and records its arguments."""
 
     folder: Path
 
@@ -81,7 +81,7 @@ def test_a_command_that_cannot_be_killed_is_not_started_again(node: Node) -> Non
     assert node.told[2:] == ["-U 1"]
 
 
-def test_a_time_limit_that_is_none_is_refused(node: Node) -> None:
+def test_an_invalid_time_limit_is_refused(node: Node) -> None:
     for wrong in ("0", "soon", "-1"):
         result = node.run("start", "true", timeout=wrong)
         assert result.rc == OcfCode.NOT_CONFIGURED and f"timeout is '{wrong}'" in result.exit_reason

@@ -1,4 +1,4 @@
-"""The methods of dataclasses come from a file, and are the same as without it, whatever the file holds."""
+"""Generated methods of dataclasses are cached in a file. They behave the same whatever the file holds."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ def behave(port: Callable[..., Any]) -> None:
 
 @pytest.fixture
 def compiled(monkeypatch: pytest.MonkeyPatch) -> list[str]:
-    """Texts that were compiled."""
+    """Record the source texts that get compiled."""
     texts: list[str] = []
 
     def count(text: str, *rest: Any, **more: Any) -> Any:
@@ -45,7 +45,7 @@ def compiled(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     return texts
 
 
-def test_what_was_stored_is_not_compiled_again(tmp_path: Path, compiled: list[str]) -> None:
+def test_cached_methods_are_not_compiled_again(tmp_path: Path, compiled: list[str]) -> None:
     with kept("a", str(tmp_path)):
         behave(define())
     assert compiled

@@ -1,4 +1,4 @@
-"""The load balancer: what is decided, what the kernel is told, and connections that really arrive."""
+"""The load balancer: its decisions, its commands to the kernel, and real connections."""
 
 from __future__ import annotations
 
@@ -36,12 +36,12 @@ LIMIT_S = 30.0
 WELL, ILL = Look(), Look("no answer")
 
 
-def test_a_server_is_out_after_its_retries_and_in_again_after_it_has_risen() -> None:
+def test_a_server_is_removed_after_its_retries_and_returns_after_enough_successes() -> None:
     health = Health(WEB, dict.fromkeys(WEB.reals, (Check(retries=1, rise=2),)))
     assert health.on_look(ONE, 0, WELL) is None and not health.known
     assert health.on_look(TWO, 0, WELL) is None and health.known
     assert health.table() == (ONE, TWO)
-    assert health.on_look(ONE, 0, ILL) is None, "one failure is forgiven"
+    assert health.on_look(ONE, 0, ILL) is None, "one failure is tolerated"
     assert health.on_look(ONE, 0, WELL) is None
     assert health.on_look(ONE, 0, ILL) is None
     notice = health.on_look(ONE, 0, ILL)
@@ -78,10 +78,10 @@ def test_a_check_sets_the_weight_and_0_leaves_only_old_connections() -> None:
     assert health.table()[-1] == SORRY
 
 
-def test_when_nobody_is_left_the_sorry_server_answers() -> None:
+def test_the_sorry_server_answers_when_all_servers_are_down() -> None:
     health = Health(WEB, dict.fromkeys(WEB.reals, (Check(),)))
     for real in WEB.reals:
-        assert health.on_look(real, 0, ILL) is not None, "the first look decides at once"
+        assert health.on_look(real, 0, ILL) is not None, "the first check decides at once"
     assert health.table() == (SORRY,)
 
 
@@ -117,7 +117,7 @@ def planned(monkeypatch: pytest.MonkeyPatch, **values: str) -> Plan:
 
 
 def test_each_server_may_have_checks_of_its_own(monkeypatch: pytest.MonkeyPatch) -> None:
-    """keepalived has them so: an entry for each block, and what one leaves out has its default."""
+    """As in keepalived, each block gives one entry, and omitted settings get their defaults."""
     own = (
         "10.9.0.11 check=http check_path=/a check_status=200-299;"
         "10.9.0.11 check=script check_script='test -e /x; exit 0' check_timeout=500ms"
@@ -152,7 +152,7 @@ def test_a_wrong_check_of_a_server_is_named(monkeypatch: pytest.MonkeyPatch, che
 
 
 class Answering:
-    """A server for datagrams that answers what a function makes of each."""
+    """A datagram server that computes each answer with a given function."""
 
     def __init__(self, answer: Callable[[bytes], bytes | None]) -> None:
         self.socket = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
@@ -185,7 +185,7 @@ def test_datagram_services_are_checked() -> None:
     assert look(Check(Kind.UDP, 20), free).problem == "Connection refused"
 
 
-def test_people_write_servers_as_they_know_them() -> None:
+def test_servers_are_parsed_in_the_usual_notations() -> None:
     assert servers("10.9.0.11, 10.9.0.12:80=3", 80, 4) == (ONE, TWO)
     assert servers("[2001:db8::1]:8080 2001:db8::2", 80, 6) == (Real("2001:db8::1", 8080), Real("2001:db8::2", 80))
     assert endpoint("[2001:db8::1]", 80) == ("2001:db8::1", 80)
@@ -194,16 +194,16 @@ def test_people_write_servers_as_they_know_them() -> None:
 @pytest.mark.parametrize(
     "text", ["web1", "10.0.0.1:x", "10.0.0.1=-1", "10.0.0.1=70000", "2001:db8::1", "10.0.0.1 10.0.0.1"]
 )
-def test_what_is_no_server_is_refused_by_name(text: str) -> None:
+def test_an_invalid_server_is_refused_by_name(text: str) -> None:
     with pytest.raises(Wrong) as caught:
         servers(text, 80, 4)
     assert text.split()[0].partition("=")[0] in str(caught.value)
 
 
-# --- what the kernel is told ------------------------------------------------------------------------------------------
+# --- commands to the kernel -----------------------------------------------------------------------------------------
 
 
-def test_ipvs_is_told_the_difference() -> None:
+def test_ipvs_gets_only_the_changes() -> None:
     assert [" ".join(words) for words in ipvs.begin(WEB)] == ["-D -t 10.9.0.100:80", "-A -t 10.9.0.100:80 -s wrr"]
     first = [" ".join(words) for words in ipvs.change(WEB, (), (ONE, TWO))]
     assert first == ["-a -t 10.9.0.100:80 -r 10.9.0.11:80 -m -w 1", "-a -t 10.9.0.100:80 -r 10.9.0.12:80 -m -w 3"]
@@ -226,7 +226,7 @@ def test_a_page_of_this_machine_is_reached_by_the_virtual_address() -> None:
         assert server == shown
         assert f"0 : {virtual} . 81" in nft.rules(service, (service.sorry,))
     direct = Service("web", "10.9.0.100", 80, (), forward=Forward.DIRECT)
-    assert direct.reach(Real("127.0.0.1", 80)) == ("127.0.0.1", 80), "its packets keep their address"
+    assert direct.reach(Real("127.0.0.1", 80)) == ("127.0.0.1", 80), "direct routing does not rewrite the address"
 
 
 def test_a_port_that_direct_routing_cannot_change_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -287,7 +287,7 @@ class Network:
         return found
 
     def until(self, wanted: set[str]) -> None:
-        """Until these servers, and no others, answer."""
+        """Wait until exactly these servers answer."""
         deadline = time.monotonic() + LIMIT_S
         while (found := set(self.ask(8))) != wanted:
             assert time.monotonic() < deadline, f"{found} answer, not {wanted}"
@@ -338,7 +338,7 @@ def test_connections_go_to_servers_that_work(network: Network) -> None:
     for name in ("r1", "r2"):
         network.do(end=name)
     network.until({""})
-    # Nobody answers from the moment on at which they end; the checks notice a little later.
+    # The servers stop answering as soon as they end. The checks notice a little later.
     deadline = time.monotonic() + LIMIT_S
     while (code := network.agent("monitor", **BALANCED)["code"]) == 0 and time.monotonic() < deadline:
         pass
@@ -373,7 +373,7 @@ def test_a_client_stays_with_its_server_as_long_as_that_works(network: Network) 
     other = "r2" if first == "r1" else "r1"
     network.until({other})
     network.do(serve=first)
-    assert set(network.ask(5)) == {other}, "it comes back, and takes nobody away"
+    assert set(network.ask(5)) == {other}, "the first server is back, but the client stays with the second"
     assert network.agent("stop", **sticky)["code"] == 0
 
 
@@ -390,7 +390,7 @@ def test_direct_routing_with_real_servers_that_keep_quiet_about_the_address(netw
     for action, code in (("stop", 0), ("stop", 0), ("monitor", 7)):
         assert network.agent(action, on="r1", agent="RealServer", address="10.9.0.100")["code"] == code
     settings = network.do(on="r1", run=["cat", "/proc/sys/net/ipv4/conf/all/arp_ignore"])["out"]
-    assert settings == "0\n", "the kernel's setting is what it was"
+    assert settings == "0\n", "the kernel's setting is restored"
 
 
 ECHO = """

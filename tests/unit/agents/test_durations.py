@@ -1,4 +1,4 @@
-"""One reader of durations: strict for people, as loose as Pacemaker for a CIB."""
+"""The parser of durations is strict for user input, and as loose as Pacemaker for a CIB."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from agents.durations import iso_seconds, loosely, milliseconds
         *(("1.5s", 1_000), ("3000us", 3), ("", None), (None, None), ("2month", None), ("-4s", None), ("4d", None)),
     ],
 )
-def test_what_people_write_has_a_unit_that_exists(text: str | None, expected: int | None) -> None:
+def test_user_input_needs_a_known_unit(text: str | None, expected: int | None) -> None:
     assert milliseconds(text) == expected
 
 
@@ -39,5 +39,5 @@ def test_a_configuration_is_read_as_loosely_as_pacemaker_reads_it(text: str, exp
 
 
 @pytest.mark.parametrize("text", ["P", "P5", "PT5", "5M", "P1X", ""])
-def test_what_is_no_iso_duration_is_none(text: str) -> None:
+def test_an_invalid_iso_duration_is_not_parsed(text: str) -> None:
     assert iso_seconds(text) is None

@@ -18,7 +18,7 @@ from agents.hints import Failure
 
 
 def certificate(path: Path, days: int) -> None:
-    """Write a certificate that ends in so many days."""
+    """Write a certificate that expires in `days` days."""
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "shop")])
     now = datetime.datetime.now(datetime.UTC)

@@ -39,7 +39,7 @@ esac
         ("broken", OcfCode.NOT_RUNNING),
     ],
 )
-def test_the_words_of_status_count(said: str, code: OcfCode) -> None:
+def test_the_output_of_status_decides(said: str, code: OcfCode) -> None:
     assert status_of(said) is code
 
 
@@ -54,7 +54,7 @@ def test_a_status_without_its_program_says_nothing_of_the_service(tmp_path: Path
     assert (result.rc, "not found" in result.exit_reason) == (127, True)
 
 
-def test_a_script_lives_its_life_with_its_arguments(tmp_path: Path) -> None:
+def test_a_script_gets_its_arguments_in_every_operation(tmp_path: Path) -> None:
     path, state = tmp_path / "resource.d" / "drives", tmp_path / "state"
     path.parent.mkdir()
     path.write_text(SCRIPT % state)

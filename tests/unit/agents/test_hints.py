@@ -1,4 +1,4 @@
-"""What a person would say to a failure."""
+"""Hints that explain a failure to the user."""
 
 from __future__ import annotations
 
@@ -131,13 +131,13 @@ APACHE = "AH00526: Syntax error on line 11 of /etc/apache2/shop.conf: Invalid co
         ("Error in configuration file /etc/dovecot/dovecot.conf line 9: Unknown setting", "line 9 of /etc/dovecot"),
     ],
 )
-def test_an_error_in_a_configuration_file_is_to_be_corrected_not_waited_for(reason: str, place: str) -> None:
+def test_an_error_in_a_configuration_file_suggests_a_fix_not_a_longer_timeout(reason: str, place: str) -> None:
     for status in (ExecStatus.DONE, ExecStatus.TIMEOUT):
         said = hint(Failure("ocf", "it", "start", rc=1, status=status, reason=reason, resource="web"))
         assert said.startswith(f"correct {place}") and said.endswith(", then: crm resource cleanup web")
 
 
-def test_an_error_of_the_program_is_no_lack_of_time() -> None:
+def test_an_error_of_the_program_is_not_blamed_on_the_timeout() -> None:
     reason = "mysqld: unknown variable 'x=1' (start did not end within 20 s)"
     said = hint(Failure("ocf", "it", "start", rc=1, status=2, reason=reason, resource="db"))
     assert said == "repair what it reports, then: crm resource cleanup db"
@@ -150,7 +150,7 @@ def test_a_line_of_a_program_and_an_address_are_no_configuration(reason: str) ->
     assert "correct line" not in hint(Failure("ocf", "it", "start", rc=1, reason=reason))
 
 
-def test_where_there_is_nothing_to_add_nothing_is_said() -> None:
+def test_a_failure_that_explains_itself_gets_no_hint() -> None:
     assert hint(Failure("ocf", "it", "start", rc=1, reason="port 80 is taken")) == ""
     assert hint(Failure("ocf", "it", "monitor", 10_000, rc=7)) == ""
     assert hint(Failure("stonith", "fence_x", "start", rc=1, status=4)) == ""

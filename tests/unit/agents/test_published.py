@@ -1,4 +1,4 @@
-"""Agents run by hand find what they find in the cluster."""
+"""Agents that are run by hand get the same environment as in the cluster."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ TELLS = '#!/bin/sh\necho "$http_proxy|$OCF_RESKEY_CRM_meta_on_node|$LANG|$HA_SBI
 
 
 def published(folder: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A daemon has run with an agent of its own, and a proxy."""
+    """Set up the files of a daemon that has run with a custom agent and a proxy."""
     run_dir, agent = folder / "run", folder / "ocf" / "own" / "it"
     for path in (run_dir, agent.parent):
         path.mkdir(parents=True)
@@ -57,8 +57,8 @@ def test_a_daemon_does_not_keep_the_folders_of_its_predecessor(tmp_path: Path, m
     assert AgentPaths.from_environment({"VIGIL_RUN_DIR": str(run_dir)}).ocf_search == ()
 
 
-def test_the_protection_of_the_daemon_is_not_inherited(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Played with a file: not every machine lets a test protect itself."""
+def test_the_oom_protection_of_the_daemon_is_not_inherited(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A plain file stands in for oom_score_adj, because not every machine lets a test lower its score."""
     score = tmp_path / "oom_score_adj"
     score.write_text("-900\n")
     monkeypatch.setattr(process, "OOM_SCORE_ADJ", score)
@@ -67,4 +67,4 @@ def test_the_protection_of_the_daemon_is_not_inherited(tmp_path: Path, monkeypat
     assert score.read_text() == "-900"
     score.write_text("300\n")
     with process.unprotected():
-        assert score.read_text() == "300\n", "what is no protection is nobody's business"
+        assert score.read_text() == "300\n", "a positive score is left alone"

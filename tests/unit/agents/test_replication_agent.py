@@ -24,7 +24,7 @@ standby: {standby}
 
 @dataclass
 class Node:
-    """The tools are scripts: the clients print `answer`, and `attrd_updater` writes down what it gets."""
+    """Scripts stand in for the tools: the clients print `answer`, and `attrd_updater` records its arguments."""
 
     folder: Path
 

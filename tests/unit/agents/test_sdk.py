@@ -66,7 +66,7 @@ def workshop(tmp_path: Path) -> Workshop:
     return Workshop(tmp_path)
 
 
-def test_the_author_says_what_to_do_and_the_contract_is_kept(workshop: Workshop) -> None:
+def test_the_sdk_keeps_the_ocf_contract_around_the_authors_methods(workshop: Workshop) -> None:
     agent = workshop.write("Switch", SWITCH)
     steps = (
         *(("monitor", 7), ("stop", 0), ("start", 0), ("start", 0), ("monitor", 0), ("promote", 0), ("promote", 0)),
@@ -108,7 +108,7 @@ def test_every_failure_says_why(workshop: Workshop, parameters: dict[str, str], 
     assert (result.rc, result.exit_reason[: len(reason)]) == (code, reason)
 
 
-def test_a_parameter_of_no_type_is_a_mistake_of_the_author() -> None:
+def test_a_parameter_of_an_unsupported_type_is_a_programming_error() -> None:
     with pytest.raises((TypeError, RuntimeError)):
         type("Bad", (), {"__annotations__": {"x": "list"}, "x": parameter("A list")})
     assert Seconds(1.5) == 1.5
@@ -133,7 +133,7 @@ def test_process_watches_any_command(workshop: Workshop) -> None:
     assert workshop.run(agent, "monitor", **settings).rc == 7
 
 
-def test_what_the_main_process_leaves_behind_is_no_stopped_service(workshop: Workshop) -> None:
+def test_a_service_with_leftover_processes_is_not_stopped(workshop: Workshop) -> None:
     """The kernel may kill only the main process for lack of memory. Its workers go on writing."""
     agent, settings = "ocf:vigil:Process", {"command": "sleep 1000 & sleep 2000"}
     assert workshop.run(agent, "start", **settings).ok
@@ -148,7 +148,9 @@ def test_what_the_main_process_leaves_behind_is_no_stopped_service(workshop: Wor
     assert workshop.run(agent, "monitor", **settings).rc == OcfCode.NOT_RUNNING
 
 
-def test_no_program_runs_that_nobody_could_stop(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_program_is_not_started_if_its_pid_file_cannot_be_written(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The disk is full. Without its pid file, the program would count as stopped."""
     write = os.write
 
@@ -166,7 +168,7 @@ def test_no_program_runs_that_nobody_could_stop(tmp_path: Path, monkeypatch: pyt
 
 def test_process_says_why_a_command_does_not_run(workshop: Workshop) -> None:
     log = workshop.folder / "log"
-    # A check that never succeeds: the start goes on looking until the command has ended, however busy the machine is.
+    # The check never succeeds. So the start keeps checking until the command has ended, however busy the machine is.
     doomed = {"command": "echo no port left; exit 3", "check": "false"}
     ended = workshop.run("ocf:vigil:Process", "start", output=str(log), **doomed)
     assert ended.exit_reason == "echo no port left; exit 3 ended with exit code 3: no port left"
@@ -179,7 +181,7 @@ def test_process_says_why_a_command_does_not_run(workshop: Workshop) -> None:
     assert workshop.run("ocf:vigil:Process", "start", command="x", stop_signal="NO").rc == OcfCode.NOT_CONFIGURED
 
 
-def test_process_ends_what_does_not_want_to_end(workshop: Workshop) -> None:
+def test_process_kills_a_command_that_does_not_stop(workshop: Workshop) -> None:
     stubborn = {"command": "trap '' TERM; while :; do sleep 0.1; done"}
     assert workshop.run("ocf:vigil:Process", "start", **stubborn).ok
     stopped = workshop.run("ocf:vigil:Process", "stop", 3_000, **stubborn)
@@ -224,7 +226,7 @@ def test_a_template_follows_the_cluster(workshop: Workshop) -> None:
     assert workshop.run(agent, "stop", **settings).ok and workshop.run(agent, "monitor", **settings).rc == 7
 
 
-def test_what_the_cluster_runs_is_known_by_resource_group_and_clone() -> None:
+def test_running_resources_are_known_by_resource_group_and_clone() -> None:
     found = cluster.read(CLUSTER.format(more=MORE))
     assert [node.name for node in found.running("web-clone")] == ["n2", "n1"]
     assert [node.name for node in found.promoted("web")] == ["n1"]

@@ -1,4 +1,4 @@
-"""The authors' workbench: what is made works, what is wrong is found, and what is found is told."""
+"""The workbench for authors of agents: generated agents work, and mistakes are found and reported."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ RIGHT = {"start": "touch $S", "stop": "rm -f $S", "monitor": "test -e $S || exit
 
 
 def crm(folder: Path, *words: str) -> subprocess.CompletedProcess[str]:
-    """As people call it: a process of its own adopts what agents leave behind."""
+    """Run `crm` as users do, in its own process. That process adopts the children that agents leave behind."""
     command = [sys.executable, "-m", "crm.shell.main", "ra", *words]
     return subprocess.run(command, capture_output=True, text=True, cwd=folder, stdin=subprocess.DEVNULL, check=False)
 
@@ -73,7 +73,7 @@ def test_the_examples_of_the_guide_keep_it_too(tmp_path: Path, name: str) -> Non
 
 @pytest.mark.parametrize("language", Language)
 @pytest.mark.parametrize("promotable", [True, False])
-def test_every_kind_of_new_agent_is_in_order(tmp_path: Path, language: Language, promotable: bool) -> None:
+def test_every_kind_of_new_agent_passes(tmp_path: Path, language: Language, promotable: bool) -> None:
     path = make(Wishes("counter", language=language, promotable=promotable), tmp_path)
     assert [finding.verdict for finding in lint.look(path)] == [Verdict.HOLDS]
     assert "@" not in path.read_text().replace('"$@"', "")
@@ -84,12 +84,12 @@ def test_every_kind_of_new_agent_is_in_order(tmp_path: Path, language: Language,
 @pytest.mark.parametrize(
     "wishes", [Wishes("1x"), Wishes("a/b"), Wishes("a", "../b"), Wishes("a", program='/bin/x "$(rm)"')]
 )
-def test_answers_that_make_no_agent_are_refused(tmp_path: Path, wishes: Wishes) -> None:
+def test_invalid_answers_are_refused(tmp_path: Path, wishes: Wishes) -> None:
     with pytest.raises(CannotMake, match="got "):
         make(wishes, tmp_path)
 
 
-def test_the_usual_mistakes_are_found_each_with_what_to_do(tmp_path: Path) -> None:
+def test_the_usual_mistakes_are_reported_with_their_fixes(tmp_path: Path) -> None:
     found = rules(tmp_path, agent(tmp_path, monitor="test -e $S"))
     assert set(found) == {"monitor-stopped"} and "return $OCF_NOT_RUNNING (7)" in found["monitor-stopped"]["mend"]
     found = rules(tmp_path, agent(tmp_path, stop="rm $S"))
@@ -98,17 +98,17 @@ def test_the_usual_mistakes_are_found_each_with_what_to_do(tmp_path: Path) -> No
     assert set(found) == {"start"} and "background" in found["start"]["mend"]
 
 
-def test_an_agent_whose_data_make_it_the_primary_again_is_told(tmp_path: Path) -> None:
-    """Another node may have been promoted since its power was cut."""
+def test_an_agent_that_starts_promoted_after_a_power_cut_is_reported(tmp_path: Path) -> None:
+    """Another node may have been promoted since the power cut."""
     path = make(Wishes("counter", promotable=True), tmp_path)
     follower = 'rm -f "$PIDFILE.promoted"'
     text = path.read_text().replace(f"    {follower}\n", "", 1)
-    assert text.count(follower) == 2, "stop and demote still do it"
+    assert text.count(follower) == 2, "stop and demote still remove the file"
     path.write_text(text.replace("$PIDFILE.promoted", str(tmp_path / "role")))
     assert "! after a power cut it starts unpromoted" in crm(tmp_path, "test", str(path)).stdout
 
 
-def test_what_a_stop_leaves_running_is_found_and_ended(tmp_path: Path) -> None:
+def test_processes_left_by_a_stop_are_found_and_ended(tmp_path: Path) -> None:
     start = "touch $S; (setsid env -i sleep 987 >/dev/null 2>&1 </dev/null &)"
     assert "left" in rules(tmp_path, agent(tmp_path, start=start))
     assert subprocess.run(["pgrep", "-f", "^sleep 987$"], check=False).returncode == 1
@@ -122,7 +122,7 @@ def test_a_sequence_is_tried_as_it_is_written(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("words", [("own/none",), ("ocf:x",), ("nothing",), ("ocf:vigil:Dummy", "state")])
-def test_what_is_no_agent_or_no_parameter_is_refused_in_a_sentence(tmp_path: Path, words: tuple[str, ...]) -> None:
+def test_an_unknown_agent_or_parameter_is_refused_in_a_sentence(tmp_path: Path, words: tuple[str, ...]) -> None:
     ran = crm(tmp_path, "test", *words)
     assert ran.returncode != 0 and "Traceback" not in ran.stderr and ran.stderr.strip()
 
@@ -134,7 +134,7 @@ def seen(path: Path) -> str:
     return "\n".join(report.line(finding) for finding in lint.look(path))
 
 
-def test_files_as_people_save_them_are_explained(tmp_path: Path) -> None:
+def test_wrongly_saved_files_are_explained(tmp_path: Path) -> None:
     path = tmp_path / "it"
     for data, expected in (
         (b"\xef\xbb\xbf#!/bin/sh\n", "byte order mark"),
@@ -155,7 +155,7 @@ def test_files_as_people_save_them_are_explained(tmp_path: Path) -> None:
     assert "can be read" in seen(tmp_path / "none")
 
 
-def test_a_description_that_does_not_fit_the_text_is_told(tmp_path: Path) -> None:
+def test_metadata_that_does_not_match_the_script_is_reported(tmp_path: Path) -> None:
     xml = (
         '<resource-agent name="other"><version>1.1</version><parameters><parameter name="port"><content type="number"/>'
         '</parameter><parameter name="port"/></parameters><actions><action name="start" timeout="soon"/>'
@@ -175,7 +175,7 @@ def test_a_description_that_does_not_fit_the_text_is_told(tmp_path: Path) -> Non
         assert expected in told
 
 
-def test_reports_hold_whatever_an_agent_says() -> None:
+def test_reports_can_hold_any_output_of_an_agent() -> None:
     finding = Finding("x", 'a "rule" <b>', Verdict.BROKEN, "start", "0", "1: \x1b[1m & \x00", "mend it", 0.5)
     case = ElementTree.fromstring(report.as_junit("ocf:x:y", [finding]).encode()).find("testcase")
     assert case is not None and case.get("name") == 'a "rule" <b>' and case.find("failure") is not None
