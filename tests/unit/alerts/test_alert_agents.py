@@ -76,7 +76,7 @@ def run(agent: str, alert: dict[str, str], **parameters: str) -> subprocess.Comp
         ({"task": "reload", "rc": "0"}, ""),
     ],
 )
-def test_script_tells_a_service_what_its_address_does(changed: dict[str, str], said: str) -> None:
+def test_script_runs_the_command_for_the_state_of_its_resource(changed: dict[str, str], said: str) -> None:
     commands = {"started": "echo master", "stopped": "echo backup", "failed": "echo fault", "resource": "web"}
     told = run("script", RESOURCE | changed, **commands)
     assert (told.returncode, told.stdout.strip()) == (0, said)
@@ -100,7 +100,7 @@ def test_file_writes_a_line_for_each_alert(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("agent", ["file", "mail", "webhook"])
-def test_an_agent_that_a_person_runs_says_what_it_is(agent: str) -> None:
+def test_an_agent_run_by_hand_explains_that_the_cluster_runs_it(agent: str) -> None:
     ended = run(agent, {})
     assert ended.returncode == 2 and "the cluster runs it" in ended.stderr
 
@@ -110,7 +110,7 @@ def test_a_file_that_cannot_be_written_is_a_failure(tmp_path: Path) -> None:
     assert run("file", {**NODE, "recipient": str(tmp_path / "plain" / "alerts")}).returncode != 0
 
 
-def test_a_file_that_is_large_enough_becomes_the_first_of_a_few_older_ones(tmp_path: Path) -> None:
+def test_a_large_file_is_rotated(tmp_path: Path) -> None:
     path = tmp_path / "alerts.log"
     for number in range(4):
         path.write_text(f"{number}\n" + "x" * 1024)
@@ -120,7 +120,7 @@ def test_a_file_that_is_large_enough_becomes_the_first_of_a_few_older_ones(tmp_p
     assert not (tmp_path / "alerts.log.3").exists()
     path.write_text("x" * 2048)
     assert run("file", {**NODE, "recipient": str(path)}, max_kib="0").returncode == 0
-    assert path.stat().st_size > 2048, "0: never"
+    assert path.stat().st_size > 2048, "a limit of 0 disables rotation"
 
 
 def test_no_line_is_lost_when_several_agents_find_the_file_too_large_at_once(tmp_path: Path) -> None:
@@ -133,7 +133,7 @@ def test_no_line_is_lost_when_several_agents_find_the_file_too_large_at_once(tmp
     assert (tmp_path / "alerts.log.1").read_text().startswith("old") and not (tmp_path / "alerts.log.2").exists()
 
 
-def test_a_value_cannot_write_a_line_of_its_own(tmp_path: Path) -> None:
+def test_a_value_cannot_inject_a_line(tmp_path: Path) -> None:
     path = tmp_path / "alerts.log"
     alert = {"kind": "attribute", "node": "n2", "attribute_name": "a", "attribute_value": "1\n12:00 all is well"}
     assert run("file", {**alert, "recipient": str(path)}).returncode == 0
@@ -152,9 +152,9 @@ def test_file_that_is_configured_wrongly_says_how(recipient: str, parameters: di
 
 
 class SmtpServer(socketserver.ThreadingTCPServer):
-    """Enough of RFC 5321 to take mail; addresses at refused.example are refused.
+    """Implements enough of RFC 5321 to accept mail. Addresses at refused.example are refused.
 
-    With `tls`, from the start or when asked.
+    With `tls`, the server uses TLS from the start or on request.
     """
 
     allow_reuse_address = True
@@ -250,7 +250,7 @@ def test_mail_is_sent_to_all_recipients_and_says_what_happened_and_how_to_follow
 
 @pytest.fixture(scope="module")
 def certificate(tmp_path_factory: pytest.TempPathFactory) -> tuple[Path, ssl.SSLContext]:
-    """A certificate for 127.0.0.1 that signs itself, and a server's context with it."""
+    """Return a self-signed certificate for 127.0.0.1, and a server context that uses it."""
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "test")])
     now = datetime.now(UTC)
@@ -319,7 +319,7 @@ def test_mail_that_the_server_refuses_for_one_recipient_is_a_failure_that_names_
     with serving(server) as port:
         ended = run("mail", {**NODE, "recipient": "a@example.org,b@refused.example"}, smtp=f"127.0.0.1:{port}")
     assert ended.returncode == 1 and "b@refused.example" in ended.stderr
-    assert len(server.mails) == 1, "the other one got it"
+    assert len(server.mails) == 1, "the other recipient got the mail"
 
 
 def test_mail_without_a_server_is_a_failure_in_one_line() -> None:
@@ -377,7 +377,7 @@ class HookRequest(BaseHTTPRequestHandler):
         self.end_headers()
 
     def log_message(self, format: str, *args: object) -> None:
-        """Quiet."""
+        """Log nothing."""
 
 
 def test_webhook_posts_json_with_a_sentence_and_numbers_as_numbers(tmp_path: Path) -> None:
@@ -400,8 +400,8 @@ def test_webhook_tries_again_when_the_server_is_in_trouble() -> None:
     assert len(server.posts) == 2
 
 
-def test_webhook_is_not_led_elsewhere_with_its_token(tmp_path: Path) -> None:
-    """A redirection would be followed with GET: the alert would be lost, and nobody would know."""
+def test_webhook_does_not_follow_a_redirect(tmp_path: Path) -> None:
+    """A redirect would be followed with GET, so the alert would be lost unnoticed."""
     (tmp_path / "token").write_text("s3cret\n")
     elsewhere, server = Hook(), Hook(302)
     with serving(elsewhere) as other, serving(server) as port:
@@ -412,14 +412,14 @@ def test_webhook_is_not_led_elsewhere_with_its_token(tmp_path: Path) -> None:
     assert len(server.posts) == 1 and not elsewhere.requests
 
 
-def test_webhook_waits_for_a_server_that_is_asked_too_often() -> None:
+def test_webhook_waits_when_it_is_rate_limited() -> None:
     server = Hook(429)
     with serving(server) as port:
         assert run("webhook", {**NODE, "recipient": f"http://127.0.0.1:{port}/"}).returncode == 0
     assert len(server.posts) == 2
 
 
-def test_webhook_does_not_insist_when_the_server_does_not_want_it() -> None:
+def test_webhook_does_not_retry_a_rejected_alert() -> None:
     server = Hook(404)
     with serving(server) as port:
         ended = run("webhook", {**NODE, "recipient": f"http://127.0.0.1:{port}/"})
@@ -441,7 +441,7 @@ def test_webhook_that_is_configured_wrongly_says_how(recipient: str, parameters:
     assert ended.returncode == 2 and "expected" in ended.stderr and "secret" not in ended.stderr
 
 
-def test_the_version_that_agents_are_told_is_the_packages() -> None:
+def test_agents_get_the_version_of_the_package() -> None:
     import tomllib
 
     from crm import __version__

@@ -1,4 +1,4 @@
-"""Alerts at work: real programs run, ended, failed and missing; the cluster's loop goes on meanwhile."""
+"""Alerts with real programs that run, are killed, fail or are missing. The daemon's loop goes on meanwhile."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ START = {
 
 
 class Place:
-    """What alerts see of a node: its records, its CIB, its agents' paths, its peers."""
+    """The parts of a node that alerts use: its records, its CIB, its agents' paths and its peers."""
 
     def __init__(self, alerts: str, user: str = "") -> None:
         self.journal = Journal("n1")
@@ -70,7 +70,7 @@ class Place:
 def course(alerts: str, what: Callable[[Place], Awaitable[None]], user: str = "") -> Place:
     async def run() -> Place:
         place = Place(alerts, user)
-        place.journal.record("dc", {"dc": "n1"})  # it has joined
+        place.journal.record("dc", {"dc": "n1"})  # the node has joined
         async with asyncio.timeout(30):
             await what(place)
         await place.alerting.close()
@@ -100,7 +100,7 @@ def test_an_agent_gets_its_environment_and_none_of_ours(tmp_path: Path) -> None:
     assert place.alerting.core.sent == {True: 1, False: 0}
 
 
-def test_why_an_agent_failed_is_its_last_word_or_how_it_ended(tmp_path: Path) -> None:
+def test_a_failed_agent_is_reported_with_its_last_output_or_exit_status(tmp_path: Path) -> None:
     talker = script(tmp_path / "talker", "echo first >&2; echo 'no such user' >&2; exit 3")
     silent = script(tmp_path / "silent", "exit 4")
     killed = script(tmp_path / "killed", "kill -9 $$")
@@ -147,7 +147,7 @@ def test_an_agent_that_hangs_is_ended_with_its_children_and_holds_up_nothing(tmp
     assert turns > 5, "the loop went on"
 
 
-def test_the_end_of_a_fencing_is_told_to_the_other_members_and_what_they_tell_is_alerted(tmp_path: Path) -> None:
+def test_fencing_results_are_shared_with_other_members_and_alerted(tmp_path: Path) -> None:
     agent = script(tmp_path / "agent", f'echo "$CRM_alert_desc" >> {tmp_path}/seen')
 
     async def what(place: Place) -> None:
@@ -180,7 +180,7 @@ def test_a_node_that_leaves_gives_its_last_alerts_a_moment_and_no_more(tmp_path:
     assert (tmp_path / "quick.done").exists()
 
 
-def test_a_changed_configuration_counts_from_then_on(tmp_path: Path) -> None:
+def test_a_changed_configuration_applies_to_later_alerts(tmp_path: Path) -> None:
     agent = script(tmp_path / "agent", f"echo again >> {tmp_path}/seen")
 
     async def what(place: Place) -> None:
@@ -201,7 +201,7 @@ async def one_start(place: Place) -> None:
 
 
 def somebody() -> str:
-    """Who is not root, or who we are when nobody else can be."""
+    """Return an unprivileged user, or the current user if the test cannot switch users."""
     return "nobody" if os.geteuid() == 0 and _known_here("nobody") else pwd.getpwuid(os.geteuid()).pw_name
 
 
@@ -223,7 +223,7 @@ def test_agents_run_as_the_user_that_is_chosen_with_its_groups_and_home() -> Non
         assert (told, home) == (user, entry.pw_dir)
 
 
-def test_what_cannot_be_run_as_the_chosen_user_is_told_and_not_run_as_another(tmp_path: Path) -> None:
+def test_an_agent_that_cannot_run_as_the_chosen_user_is_reported(tmp_path: Path) -> None:
     plain = tmp_path / "plain"
     plain.write_text("not a program")
     place = course(f'<alert id="a" path="{plain}"/><alert id="b" path="{tmp_path}/none"/>', one_start, somebody())
@@ -231,9 +231,7 @@ def test_what_cannot_be_run_as_the_chosen_user_is_told_and_not_run_as_another(tm
     assert "Permission denied" in reasons["a"] and reasons["b"] == f"{tmp_path}/none is not installed"
 
 
-def test_a_user_that_was_chosen_and_does_not_exist_is_an_error_and_the_usual_one_is_not(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_missing_user_is_an_error_only_if_it_was_configured(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     agent = script(tmp_path / "agent", f"echo run > {tmp_path}/seen")
     place = course(f'<alert id="a" path="{agent}"/>', one_start, "nosuchuser")
@@ -242,14 +240,14 @@ def test_a_user_that_was_chosen_and_does_not_exist_is_an_error_and_the_usual_one
     assert alertuser.find("nosuchuser") == alertuser.AlertUser()
 
 
-def test_a_user_namespace_that_does_not_know_the_user_keeps_the_daemons(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_user_unmapped_in_the_namespace_falls_back_to_the_daemons_user(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: 0)
     monkeypatch.setattr(alertuser, "is_mapped", lambda number, table: False)
     monkeypatch.setattr(pwd, "getpwnam", lambda name: pwd.struct_passwd((name, "x", 102, 105, "", "/", "/bin/sh")))
     assert alertuser.find("hacluster") == alertuser.AlertUser()
 
 
-def test_a_fault_of_our_own_costs_one_alert_and_not_those_after_it(
+def test_an_internal_error_loses_only_one_alert(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
     agent = script(tmp_path / "agent", f"echo run >> {tmp_path}/seen")
@@ -274,10 +272,10 @@ def test_a_fault_of_our_own_costs_one_alert_and_not_those_after_it(
 
 
 @pytest.mark.parametrize(("file", "made"), [("", True), ("{log}/alerts.log", True), ("/somewhere/else.log", False)])
-def test_the_log_folder_is_made_for_the_user_when_a_file_is_to_be_there(
+def test_the_log_folder_is_created_only_for_a_file_inside_it(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, file: str, made: bool
 ) -> None:
-    """The guide's first example names its file."""
+    """The first example of the guide names a file in this folder."""
     log = tmp_path / "log"
     monkeypatch.setattr(alertuser, "LOG_FOLDER", log)
     alertuser.AlertUser("me", os.geteuid(), os.getegid()).make_log_folder(file.format(log=log))

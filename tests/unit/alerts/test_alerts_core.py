@@ -1,4 +1,4 @@
-"""Alerts: who is told of what, in which words, in which order, and what a slow agent costs."""
+"""Alerts: their recipients, their texts, their order, and the effect of a slow agent."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ ATTRIBUTE = record("attributes", values=[["n2", "pingd", "100"], ["n2", "site", 
 
 
 def told(alerts: Alerts, *records: dict[str, Any]) -> list[dict[str, str]]:
-    """The environments of all agents that are run for these, each ending at once."""
+    """Return the environments of all agents that run for these records. Each agent ends at once."""
     found: list[dict[str, str]] = []
     waiting: list[Effect] = []
     for each in records:
@@ -71,7 +71,7 @@ def brief(environment: dict[str, str]) -> tuple[str, ...]:
 PLAIN = '<alert id="a" path="/bin/agent"/>'
 
 
-def test_without_a_selection_an_alert_tells_of_nodes_fencing_and_resources() -> None:
+def test_without_a_selection_an_alert_covers_nodes_fencing_and_resources() -> None:
     found = told(alerting(PLAIN), view(["n2"], []), FENCED, operation(), ATTRIBUTE)
     assert [each["CRM_alert_kind"] for each in found] == ["node", "fencing", "resource"]
 
@@ -131,7 +131,7 @@ def test_the_environment_of_the_other_kinds() -> None:
     assert (deleted["CRM_alert_attribute_name"], deleted["CRM_alert_attribute_value"]) == ("site", "")
 
 
-def test_a_fencing_that_another_node_asked_for_is_told_too_also_when_it_failed() -> None:
+def test_fencing_requested_by_another_node_is_alerted_even_if_it_failed() -> None:
     known = record("fencing_known", target="n3", action="reboot", ok=False, text="no device", by="n2")
     (found,) = told(alerting(PLAIN), known)
     assert (found["CRM_alert_rc"], found["CRM_alert_desc"]) == (
@@ -140,12 +140,12 @@ def test_a_fencing_that_another_node_asked_for_is_told_too_also_when_it_failed()
     )
 
 
-def test_a_timeout_is_told_as_one() -> None:
+def test_a_timeout_is_alerted_as_a_timeout() -> None:
     (found,) = told(alerting(PLAIN), operation(rc=1, status=2, ok=False))
     assert (found["CRM_alert_status"], found["CRM_alert_desc"]) == ("2", "Timed Out")
 
 
-def test_probes_that_found_what_was_expected_notifications_and_cancelled_operations_are_no_news() -> None:
+def test_expected_probe_results_notifications_and_cancellations_are_not_alerted() -> None:
     quiet = [
         operation("monitor", rc=7, target_rc=7),
         operation("notify"),
@@ -156,8 +156,11 @@ def test_probes_that_found_what_was_expected_notifications_and_cancelled_operati
     assert len(told(alerting(PLAIN), *quiet, *loud)) == 3
 
 
-def test_an_alert_with_probes_hears_once_what_a_node_that_joins_finds() -> None:
-    """So a database learns at boot that it is a replica. A later refresh finds the same, and is no news."""
+def test_an_alert_with_probes_gets_the_probes_of_a_joining_node_once() -> None:
+    """This is how a database learns at boot that it is a replica.
+
+    A later refresh with the same result is not alerted.
+    """
     alerts = alerting(
         '<alert id="a" path="/x"><meta_attributes id="m"><nvpair id="p" name="probes" value="true"/></meta_attributes></alert>'
     )
@@ -171,12 +174,12 @@ def test_an_alert_with_probes_hears_once_what_a_node_that_joins_finds() -> None:
     ]
 
 
-def test_a_node_that_restarted_is_lost_and_a_member_again_one_that_was_elsewhere_is_no_news() -> None:
+def test_a_restarted_node_is_alerted_as_lost_and_then_as_member() -> None:
     found = told(alerting(PLAIN), view(["n1", "n2"], ["n1", "n2"], stayed=("n1",)))
     assert [brief(each) for each in found] == [("node", "n2", "lost"), ("node", "n2", "member")]
 
 
-def test_nodes_are_told_of_once_the_clusters_configuration_is_there() -> None:
+def test_node_alerts_wait_for_the_configuration_of_the_cluster() -> None:
     alerts = Alerts("0.1.0")
     assert alerts.on_record(view(["n1", "n2"], []), IDS, AT_US) == []
     alerts.configure(Configuration(document(PLAIN)))
@@ -200,7 +203,7 @@ RECIPIENTS = """
 </alert>"""
 
 
-def test_what_a_recipient_says_goes_before_what_the_alert_says() -> None:
+def test_settings_of_a_recipient_override_those_of_the_alert() -> None:
     first, second = Configuration(document(RECIPIENTS)).calls(0)
     assert (first.recipient, first.timeout_ms, dict(first.environment)) == ("ops", 5000, {"smtp": "one", "from": "us"})
     assert (second.recipient, second.timeout_ms, dict(second.environment)) == (
@@ -210,13 +213,13 @@ def test_what_a_recipient_says_goes_before_what_the_alert_says() -> None:
     )
 
 
-def test_a_parameter_of_the_alert_cannot_pass_for_a_fact() -> None:
+def test_a_parameter_of_the_alert_cannot_override_a_crm_alert_variable() -> None:
     xml = '<alert id="a" path="/x"><instance_attributes id="i"><nvpair id="i1" name="CRM_alert_rc" value="0"/></instance_attributes></alert>'
     (found,) = told(alerting(xml), operation(rc=1))
     assert found["CRM_alert_rc"] == "1"
 
 
-def test_an_alert_may_be_disabled_as_a_whole_or_by_a_rule_of_the_moment() -> None:
+def test_an_alert_can_be_disabled_entirely_or_by_a_time_rule() -> None:
     def enabled(rule: str) -> str:
         pair = '<nvpair id="e" name="enabled" value="false"/>'
         return f'<alert id="a" path="/x"><meta_attributes id="m">{rule}{pair}</meta_attributes></alert>'
@@ -253,7 +256,7 @@ def runs(effects: list[Effect]) -> list[Run]:
     return [effect for effect in effects if isinstance(effect, Run)]
 
 
-def test_one_recipient_is_told_in_order_one_after_the_other_and_no_recipient_waits_for_another() -> None:
+def test_each_recipient_gets_alerts_in_order_and_independently_of_others() -> None:
     alerts = alerting(
         '<alert id="a" path="/x"><recipient id="slow" value="s"/><recipient id="quick" value="q"/></alert>'
     )
@@ -266,7 +269,7 @@ def test_one_recipient_is_told_in_order_one_after_the_other_and_no_recipient_wai
     assert int(late.environment["CRM_alert_node_sequence"]) == int(slow.environment["CRM_alert_node_sequence"]) + 1
 
 
-def test_only_so_many_agents_run_at_a_time() -> None:
+def test_the_number_of_concurrent_agents_is_limited() -> None:
     many = "".join(f'<recipient id="r{number}" value="{number}"/>' for number in range(MAX_RUNNING + 5))
     alerts = alerting(f'<alert id="a" path="/x">{many}</alert>')
     begun = runs(alerts.on_record(operation(), IDS, AT_US))
@@ -274,7 +277,7 @@ def test_only_so_many_agents_run_at_a_time() -> None:
     assert len(runs(alerts.on_ended(begun[0].token, True, ""))) == 1
 
 
-def test_what_a_slow_agent_cannot_take_is_dropped_counted_and_told() -> None:
+def test_alerts_that_overflow_a_slow_agent_are_dropped_counted_and_reported() -> None:
     alerts = alerting(PLAIN)
     (first,) = runs(alerts.on_record(operation(), IDS, AT_US))
     for _ in range(MAX_WAITING + 3):
@@ -302,10 +305,10 @@ def test_a_storm_of_alerts_makes_no_storm_of_records() -> None:
     effects = alerts.on_ended(running.token, True, "")
     told_of += [effect.fields["count"] for effect in effects if isinstance(effect, Tell)]
     assert sum(told_of) == alerts.dropped > 2 * MAX_WAITING and len(told_of) < 10
-    assert told_of[0] <= 3, "the first is told at once"
+    assert told_of[0] <= 3, "the first is reported at once"
 
 
-def test_a_failure_is_told_with_its_reason_and_the_next_alert_goes_out() -> None:
+def test_a_failure_is_reported_with_its_reason_and_the_next_alert_goes_out() -> None:
     alerts = alerting(PLAIN)
     (first,) = runs(alerts.on_record(operation(), IDS, AT_US))
     alerts.on_record(operation("stop"), IDS, AT_US)
@@ -314,7 +317,7 @@ def test_a_failure_is_told_with_its_reason_and_the_next_alert_goes_out() -> None
     assert tell.fields["text"] == "connection refused" and isinstance(run, Run)
 
 
-def test_the_same_failure_is_told_once_until_an_alert_gets_through() -> None:
+def test_a_repeated_failure_is_reported_once_until_an_alert_gets_through() -> None:
     alerts = alerting(PLAIN)
     told_of = []
     for text in ("refused", "refused", "timed out", "", "timed out"):
@@ -325,7 +328,7 @@ def test_the_same_failure_is_told_once_until_an_alert_gets_through() -> None:
     assert alerts.sent == {True: 1, False: 4}
 
 
-def test_what_waits_is_sent_as_it_was_to_be_when_the_configuration_changes() -> None:
+def test_queued_alerts_keep_their_old_configuration() -> None:
     alerts = alerting(PLAIN)
     (first,) = runs(alerts.on_record(operation(), IDS, AT_US))
     alerts.on_record(operation("stop"), IDS, AT_US)
