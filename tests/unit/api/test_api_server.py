@@ -75,7 +75,7 @@ def _server(path: Path, hub: Hub) -> ApiServer:
 
 @pytest.fixture
 def running(tmp_path: Path) -> Iterator[Path]:
-    """A server in a thread of its own; gives its run folder."""
+    """Run a server in its own thread, and yield its run folder."""
     ready = threading.Event()
     loop = asyncio.new_event_loop()
     stop = asyncio.Event()
@@ -161,7 +161,7 @@ def test_a_wrong_parameter_is_named(running: Path, params: dict[str, Any], messa
 
 
 @pytest.mark.parametrize("params", [{"name": "a\x01"}, {"steps": [{"xpath": "//a[\x00]"}]}, {"x\x02": 1}])
-def test_what_no_document_can_hold_reaches_no_method(running: Path, params: dict[str, Any]) -> None:
+def test_text_that_xml_cannot_hold_reaches_no_method(running: Path, params: dict[str, Any]) -> None:
     with Client(str(running)) as client:
         with pytest.raises(ApiError, match="expected text that XML can hold") as refused:
             client.call("echo", **params)
@@ -169,7 +169,7 @@ def test_what_no_document_can_hold_reaches_no_method(running: Path, params: dict
         assert client.call("echo", name="tab\tline\nÄ漢😀")["params"] == {"name": "tab\tline\nÄ漢😀"}
 
 
-def test_a_fault_of_ours_is_logged_with_its_traceback_and_told_without(
+def test_an_internal_error_is_logged_with_its_traceback_and_answered_without_it(
     running: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     with Client(str(running)) as client:
@@ -200,7 +200,7 @@ def test_without_a_daemon_the_error_names_the_socket(tmp_path: Path, monkeypatch
 def test_a_command_of_an_agent_finds_its_daemon_also_without_an_environment(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """`su - USER -c` takes the environment away; the agent still calls the link that it was given."""
+    """`su - USER -c` clears the environment. The agent still calls the link that it was given."""
     monkeypatch.delenv("VIGIL_RUN_DIR", raising=False)
     monkeypatch.setattr("sys.argv", [f"{tmp_path}/commands/crm_mon"])
     assert socket_path() == f"{tmp_path}/crm.sock"
@@ -272,7 +272,7 @@ def test_a_subscriber_that_does_not_read_is_dropped_with_the_reason(tmp_path: Pa
     _run(tmp_path, body)
 
 
-def test_a_slow_subscriber_that_never_reads_again_is_cut(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_subscriber_that_never_reads_again_is_disconnected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("crm.api.connection.SLOW_GRACE_S", 0.05)
 
     async def body(server: ApiServer, hub: Hub) -> None:
@@ -296,7 +296,9 @@ def test_a_slow_subscriber_that_never_reads_again_is_cut(tmp_path: Path, monkeyp
         (b"GET / HTTP/1.1\r\n\r\n", "larger than the limit"),
     ],
 )
-def test_a_peer_that_does_not_speak_the_protocol_is_told_and_closed(tmp_path: Path, data: bytes, message: str) -> None:
+def test_a_peer_with_another_protocol_gets_an_error_and_is_disconnected(
+    tmp_path: Path, data: bytes, message: str
+) -> None:
     async def body(server: ApiServer, hub: Hub) -> None:
         reader, writer = await asyncio.open_unix_connection(str(tmp_path / "crm.sock"))
         writer.write(data)
@@ -378,7 +380,7 @@ def test_the_socket_is_for_its_owner_only_and_a_stale_one_is_replaced(tmp_path: 
 
 def test_a_user_who_is_not_allowed_is_refused_by_his_credentials(tmp_path: Path) -> None:
     if os.geteuid() != 0:
-        # Only root can become another user; the check itself is the same set membership.
+        # Only root can become another user. Without root, check the set of allowed users instead.
         assert os.geteuid() in ApiServer(tmp_path / "crm.sock").allowed_uids
         return
     _let_others_in(tmp_path)
@@ -400,9 +402,9 @@ def test_a_user_who_is_not_allowed_is_refused_by_his_credentials(tmp_path: Path)
     _run(tmp_path, body)
 
 
-def test_a_member_of_the_group_is_let_in_and_the_guard_sees_who_it_is(tmp_path: Path) -> None:
+def test_a_member_of_the_group_is_admitted_and_identified_to_the_guard(tmp_path: Path) -> None:
     if os.geteuid() != 0:
-        # Only root can become a member of another group; the kernel's word for our own groups is what it is then.
+        # Only root can join another group. Without root, check only that the group is set.
         assert ApiServer(tmp_path / "crm.sock", allowed_gid=65533).allowed_gid == 65533
         return
     _let_others_in(tmp_path)
@@ -428,7 +430,7 @@ def test_a_member_of_the_group_is_let_in_and_the_guard_sees_who_it_is(tmp_path: 
     assert [(peer.uid, peer.gid) for peer in seen] == [(65534, 65533)]
 
 
-def test_the_gateway_may_speak_for_others_and_do_nothing_itself(tmp_path: Path) -> None:
+def test_the_gateway_may_act_only_on_behalf_of_others(tmp_path: Path) -> None:
     if os.geteuid() != 0:
         # Only root can become another user.
         assert ApiServer(tmp_path / "crm.sock", gateway_uid=65534).allowed_uids >= {65534}
@@ -503,7 +505,7 @@ def _let_others_in(folder: Path) -> None:
 
 
 def test_importing_the_client_stays_cheap() -> None:
-    """The tools that agents call pay for each module; these are the expensive ones."""
+    """The tools that agents call pay for each import. The listed modules are the expensive ones."""
     program = "import sys, crm.api.client; print(*sorted(sys.modules))"
     listed = subprocess.run([sys.executable, "-c", program], capture_output=True, text=True, check=True).stdout.split()
     base = subprocess.run(

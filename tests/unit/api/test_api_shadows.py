@@ -1,4 +1,4 @@
-"""Where shadows are: those that were made earlier are found, new ones of root where crmsh and playbooks look."""
+"""The location of shadow CIBs. Old shadows are still found. Root's new shadows go where crmsh and playbooks look."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from crm.api import shadows
 
 @pytest.fixture
 def places(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[Path, Path]:
-    """(of the user, shared)"""
+    """Return the user's shadow folder and the shared one."""
     monkeypatch.setenv("HOME", str(tmp_path))
     monkeypatch.setenv("CIB_shadow_dir", str(tmp_path / "shared"))
     monkeypatch.delenv("CRM_SHADOW_DIR", raising=False)
@@ -22,7 +22,7 @@ def places(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> tuple[Path, Path]
     return own, tmp_path / "shared"
 
 
-def test_new_ones_are_shared_and_old_ones_are_found(places: tuple[Path, Path]) -> None:
+def test_new_shadows_are_shared_and_old_ones_are_found(places: tuple[Path, Path]) -> None:
     own, shared = places
     assert shadows.path_of("new") == f"{shared}/shadow.new"
     assert shadows.base_of("new") == f"{shared}/.base.new"
@@ -34,12 +34,12 @@ def test_new_ones_are_shared_and_old_ones_are_found(places: tuple[Path, Path]) -
     assert shadows.names() == ["new", "old"]
 
 
-def test_a_chosen_folder_has_all(places: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_configured_folder_holds_all_shadows(places: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("CRM_SHADOW_DIR", "/x")
     assert (shadows.path_of("a"), shadows.base_of("a")) == ("/x/a.xml", "/x/a.base")
 
 
-def test_only_root_shares(places: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch) -> None:
+def test_only_root_uses_the_shared_folder(places: tuple[Path, Path], monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.delenv("CIB_shadow_dir")
     for uid, folder in ((0, "/var/lib/pacemaker/cib/shadow.a"), (1000, f"{places[0]}/a.xml")):
         monkeypatch.setattr(os, "geteuid", lambda uid=uid: uid)
@@ -47,6 +47,6 @@ def test_only_root_shares(places: tuple[Path, Path], monkeypatch: pytest.MonkeyP
 
 
 @pytest.mark.parametrize("name", ["", "../x", ".x", "live", "a/b"])
-def test_what_cannot_be_a_name(name: str) -> None:
+def test_invalid_names(name: str) -> None:
     with pytest.raises(ValueError, match="cannot be the name"):
         shadows.path_of(name)

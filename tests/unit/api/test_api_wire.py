@@ -1,4 +1,4 @@
-"""Frames of the local API: whatever comes in is an object, or a WireError, and nothing is kept beyond the limit."""
+"""Frames of the local API: any input gives an object or a WireError, and buffers stay within the limit."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ def test_a_frame_larger_than_the_limit_is_refused_by_its_length_alone() -> None:
         (b'{"a":' + b"[" * 100_000 + b"]" * 100_000 + b"}", "nested too deeply"),
     ],
 )
-def test_what_is_not_an_object_says_so(body: bytes, message: str) -> None:
+def test_a_frame_that_is_not_an_object_is_refused(body: bytes, message: str) -> None:
     with pytest.raises(WireError, match=message):
         Decoder(1 << 20).feed(struct.pack(">I", len(body)) + body)
 
