@@ -1,4 +1,4 @@
-"""Delays, private values and what members tell one another: tables that are fed the same words in the same order."""
+"""Delayed and private attributes. The tables of all members receive the same messages in the same order."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def test_the_first_change_starts_the_clock_and_all_values_are_written_together()
     assert [table.next_wake_ms() for table in world.tables.values()] == [None] * 3
 
 
-def test_a_value_that_never_rests_is_written_all_the_same() -> None:
+def test_a_value_that_keeps_changing_is_still_written() -> None:
     world = World()
     for moment in range(0, DELAY, 500):
         world.set("1", str(moment), moment, delay_ms=DELAY)
@@ -87,14 +87,14 @@ def test_a_delay_once_set_is_changed_only_on_purpose() -> None:
     assert world.tables["3"].next_wake_ms() == 2500 and world.tables["3"].unwritten("1") == {"ping": "3"}
 
 
-def test_a_delay_of_nothing_lets_values_pass_again() -> None:
+def test_a_delay_of_zero_writes_values_at_once_again() -> None:
     world = World()
     world.set("1", "1", 0, delay_ms=DELAY)
     world.set("1", "2", 0, delay_ms=0, change_delay=True)
     assert world.status == {("1", "ping"): "2"} and world.tables["1"].next_wake_ms() is None
 
 
-def test_counting_goes_on_from_what_is_held_back() -> None:
+def test_an_increment_starts_from_the_delayed_value() -> None:
     world = World()
     world.set("1", "5", 0, delay_ms=DELAY)
     for by in "23":
@@ -103,8 +103,8 @@ def test_counting_goes_on_from_what_is_held_back() -> None:
     assert world.status == {("1", "ping"): "7"}
 
 
-def test_two_who_count_at_once_both_count() -> None:
-    """Both wishes were made from the same value; each counts where it is delivered."""
+def test_two_concurrent_increments_both_count() -> None:
+    """Both requests were made from the same value. Each increment is applied on delivery."""
     world = World()
     world.set("1", "5")
     wishes = [world.tables[by].wish("1", "n1", "ping", "value++") for by in "23"]
@@ -112,10 +112,12 @@ def test_two_who_count_at_once_both_count() -> None:
     assert world.status == {("1", "ping"): "7"}
 
 
-def test_the_next_dc_writes_what_the_last_one_could_not() -> None:
+def test_the_next_dc_writes_the_values_that_the_last_one_could_not() -> None:
     world = World()
     world.set("2", "1", 0, delay_ms=DELAY)
-    assert world.tables["1"].due(DELAY) and world.tables["1"].due(DELAY) == [], "asked for once; and then the DC dies"
+    assert world.tables["1"].due(DELAY) and world.tables["1"].due(DELAY) == [], (
+        "the release is requested once; then the DC dies"
+    )
     del world.tables["1"]
     for table in world.tables.values():
         table.on_view(["1"])
@@ -132,7 +134,7 @@ def test_a_release_that_was_lost_is_asked_for_again() -> None:
     assert world.status == {("2", "ping"): "1"}
 
 
-def test_what_changes_while_its_release_is_on_its_way_is_written_next_time() -> None:
+def test_a_change_during_a_release_is_written_by_the_next_release() -> None:
     world = World()
     world.set("1", "1", 0, delay_ms=DELAY)
     releases = world.tables["1"].due(DELAY)
@@ -146,16 +148,16 @@ def test_what_changes_while_its_release_is_on_its_way_is_written_next_time() -> 
 def test_a_private_value_is_known_everywhere_and_written_nowhere() -> None:
     world = World()
     world.set("1", "secret", private=True)
-    world.set("1", "value++", by="2")  # stays private whoever sets it
+    world.set("1", "value++", by="2")  # it stays private, whichever member sets it
     assert world.writes == [] and world.tables["3"].unwritten("1") == {"ping": "1"}
     world.set("1", None)
     assert world.tables["3"].unwritten("1") == {}
     world.set("2", "seen")
     world.set("2", "still seen", private=True, public=True)
-    assert world.status == {("2", "ping"): "still seen"}, "what is public stays so"
+    assert world.status == {("2", "ping"): "still seen"}, "a public attribute stays public"
 
 
-def test_what_a_node_had_set_goes_with_it() -> None:
+def test_the_attributes_of_a_node_leave_with_it() -> None:
     world = World()
     world.set("3", "p", name="a", private=True)
     world.set("3", "h", 0, name="b", delay_ms=DELAY)
@@ -163,7 +165,7 @@ def test_what_a_node_had_set_goes_with_it() -> None:
     assert world.tables["1"].unwritten("3") == {} and world.tables["1"].next_wake_ms() is None
 
 
-def test_who_comes_is_told_by_each_about_itself_and_by_the_dc_about_nodes_without_a_daemon() -> None:
+def test_a_new_member_gets_values_from_each_member_and_remote_values_from_the_dc() -> None:
     world = World()
     world.set("1", "p", name="a", private=True)
     world.set("2", "h", 0, name="b", delay_ms=DELAY)
@@ -177,15 +179,15 @@ def test_who_comes_is_told_by_each_about_itself_and_by_the_dc_about_nodes_withou
     )
     assert new.next_wake_ms() == 100 + DELAY
     world.set("4", "5", 200, name="b", by="4")
-    assert ("4", "b") not in world.status, "it knows the delay"
+    assert ("4", "b") not in world.status, "the new member knows the delay"
     world.release("4", 100 + DELAY)
     assert world.status == {("2", "b"): "h", ("4", "b"): "5"}
 
 
-def test_a_member_that_does_not_know_what_is_held_back_writes_the_same() -> None:
+def test_a_member_that_lacks_the_delayed_values_writes_the_same() -> None:
     world = World()
     world.set("2", "5", 0, delay_ms=DELAY)
-    world.tables["4"] = AttributeTable("4")  # nobody has told it yet
+    world.tables["4"] = AttributeTable("4")  # it has not received the delayed values yet
     world.set("2", "value++", 100)
     world.release("1", DELAY)
     assert world.status == {("2", "ping"): "6"}
@@ -193,7 +195,7 @@ def test_a_member_that_does_not_know_what_is_held_back_writes_the_same() -> None
     assert world.status == {("2", "ping"): "9"}
 
 
-def test_a_process_that_restarts_goes_on_with_its_own() -> None:
+def test_a_restarted_process_keeps_its_own_attributes() -> None:
     world = World()
     world.set("1", "p", name="a", private=True)
     world.set("1", "h", 0, name="b", delay_ms=DELAY)
@@ -212,12 +214,12 @@ def test_a_process_that_restarts_goes_on_with_its_own() -> None:
         Told("1", "n1", {"a": 5}, {"b": "c"}, {"a": None}),
     ],
 )
-def test_words_survive_the_wire(word: Word) -> None:
+def test_messages_survive_the_wire(word: Word) -> None:
     assert decode(json.loads(json.dumps(encode(word)))) == word
 
 
 @pytest.mark.parametrize("data", [[], ["wish"], ["what", 1], ["release", "a"], 7])
-def test_what_is_no_word_is_refused(data: Any) -> None:
+def test_an_invalid_message_is_refused(data: Any) -> None:
     with pytest.raises(ValueError, match="not about attributes"):
         decode(data)
 
@@ -235,7 +237,7 @@ STEPS = st.lists(
 
 @given(STEPS)
 @settings(max_examples=200)
-def test_in_the_end_everything_is_written_and_members_agree_all_the_way(
+def test_members_always_agree_and_everything_is_written_in_the_end(
     steps: list[tuple[str, str, str | None, int]],
 ) -> None:
     world, now = World(), 0
