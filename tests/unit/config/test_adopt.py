@@ -1,4 +1,4 @@
-"""A vigil.toml takes the timers, links and addresses of another node's, and nothing else."""
+"""A vigil.toml adopts the timers, links and addresses of another node's file, and nothing else."""
 
 from __future__ import annotations
 
@@ -27,16 +27,16 @@ def test_timers_links_and_addresses_are_taken_with_their_comments() -> None:
     changed = adopt(own, given)
     assert changed == file("n2", NODES.replace("10.0.0.2", "10.1.0.2"), LINKS, TIMERS, REST)
     assert adopt(changed, given) == changed
-    assert adopt(given, own).count("[timers]") == 0, "what the other has not written is the default again"
+    assert adopt(given, own).count("[timers]") == 0, "a setting that the other file omits returns to its default"
 
 
-def test_what_follows_from_the_timers_may_change_with_them() -> None:
+def test_values_derived_from_the_timers_may_change_with_them() -> None:
     own, given = file("n2", NODES, TIMERS, REST), file("n1", NODES, "[timers]\nfailover_ms = 3000\n", REST)
     assert config.loads(adopt(own, given)).watchdog.timeout_ms == 5000
 
 
 @pytest.mark.parametrize("seed", range(12))
-def test_in_whatever_order_the_tables_are_the_result_is_the_same_configuration(seed: int) -> None:
+def test_the_order_of_the_tables_does_not_change_the_result(seed: int) -> None:
     rng = random.Random(seed)
     orders = list(itertools.permutations((NODES, REST, TIMERS, LINKS)))
     own, given = file("n2", *rng.choice(orders)), file("n1", *rng.choice(orders)).replace("4000", "9000")
@@ -54,7 +54,7 @@ def test_in_whatever_order_the_tables_are_the_result_is_the_same_configuration(s
         (file("n1", "nodes = 1"), "nodes"),
     ],
 )
-def test_what_cannot_be_taken_is_refused(given: str, says: str) -> None:
+def test_a_file_that_cannot_be_adopted_is_refused(given: str, says: str) -> None:
     with pytest.raises(config.ConfigError, match=says):
         adopt(file("n2", NODES, REST), given)
 

@@ -1,4 +1,4 @@
-"""Nodes are added to, removed from and renamed in a file that people have written; their comments stay."""
+"""Nodes are added, removed and renamed in a hand-written file. Its comments stay."""
 
 from __future__ import annotations
 
@@ -49,14 +49,14 @@ def test_a_node_is_put_after_the_last_and_nothing_else_is_touched() -> None:
     text = edit(TEXT, Add("c", ("10.0.0.3",)))
     block = '[[nodes]]\nname = "c"\nid = 3\naddresses = ["10.0.0.3"]\n\n'
     assert text == TEXT.replace("# keep this\n", f"{block}# keep this\n")
-    assert edit(text, Add("c", ("10.0.0.3",))) == text, "made already"
+    assert edit(text, Add("c", ("10.0.0.3",))) == text, "the edit is idempotent"
 
 
-def test_what_was_added_is_taken_out_again() -> None:
+def test_an_added_node_can_be_removed_again() -> None:
     text = edit(TEXT, Add("c", ("10.0.0.3:6000",), id=7, votes=2))
     assert config.loads(text).nodes[2].id == 7
     assert edit(text, Remove("c")) == TEXT
-    assert edit(TEXT, Remove("c")) == TEXT, "made already"
+    assert edit(TEXT, Remove("c")) == TEXT, "the edit is idempotent"
 
 
 def test_a_node_in_between_is_taken_out() -> None:
@@ -66,11 +66,11 @@ def test_a_node_in_between_is_taken_out() -> None:
     assert "# keep this" in text
 
 
-def test_a_node_is_renamed_also_where_the_file_is_its_own() -> None:
+def test_a_node_is_renamed_in_its_own_file_too() -> None:
     text = edit(TEXT, Rename("a", "alpha"))
     assert text == TEXT.replace('name = "a"', 'name = "alpha"')
     assert config.loads(text).node.name == "alpha"
-    assert edit(text, Rename("a", "alpha")) == text, "made already"
+    assert edit(text, Rename("a", "alpha")) == text, "the edit is idempotent"
     assert edit(TEXT, Rename("b", "beta")) == TEXT.replace('name = "b"', 'name = "beta"')
 
 
@@ -85,7 +85,7 @@ def test_rendered_files_follow_when_nodes_come_and_go(count: int) -> None:
         assert config.loads(edit(text, Remove(f"n{count}"))).quorum.two_node == (count == 2)
 
 
-def test_what_only_said_what_followed_is_taken_out_and_what_was_decided_stays() -> None:
+def test_settings_that_repeat_derived_values_are_removed_and_others_stay() -> None:
     text = TEXT.replace('policy = "majority"\n', "expected_votes = 2\ntwo_node = true\nwait_for_all = true\n")
     after = edit(text, Add("c", ("10.0.0.3",)))
     assert "two_node" not in after
@@ -106,12 +106,12 @@ def test_what_only_said_what_followed_is_taken_out_and_what_was_decided_stays() 
         (Rename("x", "y"), "there is no node x"),
     ],
 )
-def test_what_cannot_be_is_refused_with_the_reason(change: Add | Remove | Rename, says: str) -> None:
+def test_an_impossible_edit_is_refused_with_the_reason(change: Add | Remove | Rename, says: str) -> None:
     with pytest.raises(ConfigError, match=says):
         edit(TEXT, change)
 
 
-def test_nodes_that_are_written_in_one_line_are_left_to_their_author() -> None:
+def test_nodes_written_in_one_line_are_not_edited() -> None:
     inline = '[cluster]\nname = "web"\n[node]\nname = "a"\n'
     text = 'nodes = [{name = "a", id = 1, addresses = ["10.0.0.1"]}]\n' + inline
     with pytest.raises(ConfigError, match="change the file by hand"):

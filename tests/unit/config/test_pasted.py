@@ -1,5 +1,6 @@
-"""vigil.toml as people paste and mistype it: each message names the place and the likely mistake, and all mistakes come
-at once.
+"""Pasted and mistyped vigil.toml files.
+
+Each message names the place and the likely mistake. All mistakes are reported at once.
 """
 
 from __future__ import annotations
@@ -29,7 +30,7 @@ def problems(text: str) -> str:
         ('na\u200bme = "web"', "column 3 has an invisible character"),
     ],
 )
-def test_what_a_web_page_made_of_plain_characters_is_named(line: str, says: str) -> None:
+def test_typographic_characters_from_a_web_page_are_reported(line: str, says: str) -> None:
     assert says in problems(f"[cluster]\n{line}\n{NODES}")
 
 
@@ -79,7 +80,7 @@ def test_the_label_of_an_address_is_no_interface() -> None:
         ("[events]\nfolder = 7\n", 'vigil.toml:10: events.folder: expected a valid string, got 7; write it in quotes: "7"'),
     ],
 )  # fmt: skip
-def test_quotes_too_many_or_too_few_are_named(section: str, says: str) -> None:
+def test_extra_or_missing_quotes_are_reported(section: str, says: str) -> None:
     assert says in problems(f'[cluster]\nname = "w"\n{NODES}{section}').splitlines()
 
 

@@ -1,4 +1,4 @@
-"""Which rules of quorum go together, what follows from what, and how timers follow from one wanted failover time."""
+"""Quorum rules: valid combinations, derived values, and timers derived from the wanted failover time."""
 
 from __future__ import annotations
 
@@ -35,13 +35,13 @@ def test_votes_and_two_node_and_wait_for_all_follow_from_the_nodes() -> None:
     assert (decided.two_node, decided.wait_for_all, decided.auto_tie_breaker) == (False, True, "lowest")
 
 
-def test_last_man_standing_waits_for_all_unless_told() -> None:
+def test_last_man_standing_implies_wait_for_all_by_default() -> None:
     rules = load(5, "last_man_standing = true").quorum
     assert rules.wait_for_all
     assert rules.last_man_standing_window_ms == 10_000
 
 
-def test_with_allow_downscale_expected_votes_are_the_least() -> None:
+def test_with_allow_downscale_expected_votes_are_a_minimum() -> None:
     rules = load(5, "allow_downscale = true\nexpected_votes = 2").quorum
     assert (rules.expected_votes, rules.least_votes) == (5, 2)
 
@@ -118,7 +118,7 @@ def test_everything_follows_from_one_wanted_failover_time_and_fits(failover_ms: 
         assert disk.timeout_ms <= timers.deadtime_ms - timers.warntime_ms
 
 
-def test_a_deadtime_that_does_not_fit_the_failover_time_is_told_together_with_the_rest() -> None:
+def test_a_deadtime_that_does_not_fit_the_failover_time_is_reported_with_other_errors() -> None:
     text = cluster(2, "", "[timers]\nfailover_ms = 1000\ndeadtime_ms = 900\nkeepalive_ms = 500\nwarntime_ms = 950")
     found = problems(text)
     assert "at most 800" in found["timers.deadtime_ms"] or "three keepalive_ms" in found["timers.deadtime_ms"]

@@ -1,4 +1,4 @@
-"""The checked form of a vigil.toml is used again only for what was checked."""
+"""The checked form of a vigil.toml is cached. It is reused only for the same file and host."""
 
 from __future__ import annotations
 

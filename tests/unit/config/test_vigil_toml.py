@@ -1,4 +1,4 @@
-"""vigil.toml: every problem is told at once with its line and key, and what is written loads again."""
+"""vigil.toml: all problems are reported at once with line and key, and a rendered file loads again."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ addresses = ["10.0.0.2:6000"]
 
 
 def problems(text: str) -> dict[str, tuple[int, str]]:
-    """Key to line and message."""
+    """Return the line and the message of each problem, by key."""
     with pytest.raises(ConfigError) as told:
         config.loads(text)
     return {problem.key: (problem.line, problem.message) for problem in told.value.problems}
@@ -60,7 +60,7 @@ def test_the_timers_follow_from_deadtime() -> None:
     assert loaded.timers == config.Timers(200, 500, 1000, 3000, 3000)
 
 
-def test_three_nodes_are_no_pair() -> None:
+def test_three_nodes_do_not_get_two_node() -> None:
     loaded = config.loads(GOOD + '[[nodes]]\nname = "c"\nid = 3\naddresses = ["10.0.0.3"]\n')
     assert not loaded.quorum.two_node
     assert not loaded.quorum.wait_for_all
@@ -74,7 +74,7 @@ def test_a_tie_breaker_takes_the_place_of_two_node() -> None:
     assert loaded.quorum.tie_breaker == TieBreaker("ping", ("10.0.0.254",), 1000, 500, 3)
 
 
-def test_all_problems_are_told_at_once_each_at_its_line() -> None:
+def test_all_problems_are_reported_at_once_with_their_lines() -> None:
     text = """[cluster]
 nam = "x"
 [node]
@@ -165,7 +165,7 @@ def test_each_rule_names_the_key_the_line_and_what_was_expected(more: str, key: 
     assert line > 0
 
 
-def test_a_file_that_is_not_toml_is_told_with_its_line() -> None:
+def test_invalid_toml_is_reported_with_its_line() -> None:
     ((line, message),) = problems("[cluster]\nname = web\n").values()
     assert line == 2
     assert message.startswith("is not TOML: ")
@@ -173,7 +173,7 @@ def test_a_file_that_is_not_toml_is_told_with_its_line() -> None:
     assert "is not TOML" in message
 
 
-def test_a_file_that_cannot_be_read_is_told(tmp_path: Path) -> None:
+def test_an_unreadable_file_is_reported(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match="No such file"):
         config.load(tmp_path / "vigil.toml")
     (tmp_path / "vigil.toml").write_bytes(b"\xff\xfe\x00")
@@ -189,7 +189,7 @@ def test_lines_are_found_around_strings_and_arrays_that_span_lines() -> None:
 
 
 @pytest.mark.parametrize("nodes", [1, 2, 3, 5])
-def test_what_is_rendered_loads_to_the_same(nodes: int) -> None:
+def test_a_rendered_file_loads_to_the_same_configuration(nodes: int) -> None:
     line = [config.Link("serial", 5410, "", "", 1, baud=19200)] if nodes > 1 else []
     ends = ["/dev/ttyS0", "/dev/ttyS1", *["-"] * nodes]
     made = config.example(
@@ -234,7 +234,7 @@ def test_a_serial_line_has_two_ends_and_stands_beside_a_network() -> None:
     assert "serial lines only" in alone["links"][1]
 
 
-def test_messaging_reads_what_is_resolved() -> None:
+def test_messaging_reads_the_resolved_configuration() -> None:
     made = config.loads(GOOD)
     read = from_document(json.loads(made.to_resolved_json()))
     assert (read.cluster, read.node_id) == ("web", 1)
@@ -264,7 +264,7 @@ def test_the_reference_page_names_every_key_and_no_other() -> None:
     assert told == set(config.all_keys())
 
 
-def test_the_reference_page_tells_the_defaults_that_the_code_has() -> None:
+def test_the_reference_page_has_the_defaults_of_the_code() -> None:
     page = (Path(__file__).parents[3] / "docs" / "reference" / "vigil-toml.md").read_text(encoding="utf-8")
     told = {row[1].strip(" `"): row[2] for row in (line.split("|") for line in page.splitlines() if line[:3] == "| `")}
     models: dict[str, Any] = {**sections.MODELS, "quorum.tie_breaker": sections.TieBreakerSection}
@@ -305,7 +305,7 @@ def test_the_times_of_a_quorum_disk_follow_from_deadtime_and_are_written_back() 
         ('[quorum.tie_breaker]\ndevice = "/dev/shared"', "device", "device is for a quorum disk"),
     ],
 )
-def test_what_cannot_hold_for_a_quorum_disk_is_told(text: str, key: str, message: str) -> None:
+def test_invalid_quorum_disk_settings_are_reported(text: str, key: str, message: str) -> None:
     found = problems(GOOD + text)
     assert message in found[f"quorum.tie_breaker.{key}"][1]
 
@@ -320,7 +320,7 @@ def test_the_event_log_is_below_the_state_folder_and_metrics_are_off_unless_said
     assert str(config.loads(GOOD + '[metrics]\nlisten = "[::1]:9"\n').metrics.listen) == "[::1]:9"
 
 
-def test_what_is_wrong_with_the_event_log_and_metrics_is_told() -> None:
+def test_invalid_event_log_and_metrics_settings_are_reported() -> None:
     text = GOOD + '[events]\nfolder = "log"\nmax_mib = 0\n[metrics]\nlisten = "everywhere"\n'
     found = problems(text)
     assert found["metrics.listen"][1].startswith("expected an IP address")
@@ -335,7 +335,7 @@ def test_the_group_that_may_use_the_api_can_be_chosen() -> None:
     assert "api.group" in problems(GOOD + '[api]\ngroup = "a b"\n')
 
 
-def test_where_the_network_api_listens_and_who_it_is_can_be_chosen() -> None:
+def test_address_and_identity_of_the_network_api_can_be_configured() -> None:
     assert config.loads(GOOD).api == config.Api("haclient", "vigil-gateway", config.Endpoint("::", 5412))
     chosen = config.loads(GOOD + '[api]\ngateway = "web"\nlisten = "10.0.0.1:6000"\n')
     assert chosen.api == config.Api("haclient", "web", config.Endpoint("10.0.0.1", 6000))
@@ -346,7 +346,7 @@ def test_where_the_network_api_listens_and_who_it_is_can_be_chosen() -> None:
 @pytest.mark.parametrize(
     "address", ["fe80::1", "fe80::1%eth0", "ff02::1", "239.1.2.3", "0.0.0.0", "::", "255.255.255.255"]
 )
-def test_what_is_no_address_of_a_node_is_told(address: str) -> None:
+def test_an_invalid_node_address_is_reported(address: str) -> None:
     found = problems(GOOD.replace("10.0.0.1", address))
     assert f'got "{address}"' in found["nodes.1.addresses"][1]
 
