@@ -250,13 +250,13 @@ class Controller:
             "reason": view.reason,
             "joined": [member.name for member in view.joined],
             "left": [member.name for member in view.left],
-            # These are in both lists, because they did not come from our view. But the node has not restarted.
+            # These nodes are in both lists because they come from another view. They have not restarted.
             "stayed": [member.name for member in view.left if member in view.joined],
         }
         effects: list[Effect] = [Record("view", fields, causal.of_view(view.view_id)), Synchronised(False)]
         if self.me.node_id not in view.group:
             self._joining.join = None
-            self._memory.ordered.clear()  # what ends meanwhile is told to others
+            self._memory.ordered.clear()  # Other members receive the results meanwhile.
             self.dc = None
             return effects
         has_attributes = bool(self._attributes.own)
@@ -326,14 +326,15 @@ class Controller:
             case Changes():
                 self._outbox.again(message)
             case Orders():
-                # It may come after the view that ended it, when nobody coordinates: nothing may wait for such an order.
+                # This report may arrive after the next view, when there is no coordinator. Forget the orders anyway, so
+                # that nothing waits for them.
                 for order in message.orders:
                     self._memory.forget(order.transition_key)
                 if self.coordinator is not None:
                     effects = self.coordinator.on_not_sent(message, now_ms)
             case _:
                 pass
-        # Within its own view there is no point in sending again: the next view is about to come.
+        # Do not resend within the same view, because the next view is about to be installed.
         return effects + ([] if self._outbox.of_this_view(tag) else self._flush())
 
     def on_disconnected(self, now_ms: int) -> list[Effect]:
@@ -352,7 +353,7 @@ class Controller:
         self.coordinator = None
         self._joining.join = None
         self._outbox.forget_all()
-        self._memory.ordered.clear()  # what ends meanwhile is told to others
+        self._memory.ordered.clear()  # Other members receive the results meanwhile.
         self.open = False
         return [Synchronised(False)]
 
@@ -482,7 +483,7 @@ class Controller:
         effects += self._attributes.keep() if message.words else []
         for result in message.results:
             self._orders.forget(result.transition_key)
-            self._memory.forget(result.transition_key)  # it may be one of ours, of a view in which this was the DC
+            self._memory.forget(result.transition_key)  # This node may have ordered it as an earlier DC.
             self._memory.ended.append(result.transition_key)
         effects += self._open_if_allowed(message.opens)
         effects += self._about_me(sender, message, effective)
@@ -712,8 +713,8 @@ class Controller:
             return [Leave("nothing runs here and there is no cluster to ask")]
         until_ms = now_ms + properties.shutdown_escalation_ms(self._cib.document)
         values = self._shutdown.request(epoch_s, until_ms)
-        # A node that leaves need not end itself when quorum is lost (`no-quorum-policy=suicide`): it stops what it
-        # runs.
+        # A leaving node stops its resources anyway. So it need not fence itself when quorum is lost
+        # (`no-quorum-policy=suicide`).
         self._memory.had_quorum = False
         cause = self._memory.new_cause("shutdown")
         record = Record("shutdown_requested", {"who": self.me.name}, cause)

@@ -209,7 +209,7 @@ class Coordinator:
         for refusal in changes.refused:
             effects += self._on_refused(refusal, changes.causes)
         if changes.expected:
-            # What this view means is written down: from now on it can be decided.
+            # Decisions may begin once the membership of this view is in the status section.
             self._begun |= sender == self.me and any(isinstance(update, Quorum) for update in changes.updates)
             if any(
                 isinstance(update, Attributes) and failures.cleared_resources(update.values) for update in effective
@@ -291,7 +291,7 @@ class Coordinator:
         self._sought_room = False
         self.need(reason, (cause,))
         effects = self._add_strangers()
-        if never_met:  # decided once that is written down
+        if never_met:  # The decision follows when these changes are delivered.
             return effects + self.hands.publish(replace(remote.changes_when_never_met(never_met), causes=(cause,)))
         return effects + self.pump(now_ms)
 
@@ -338,7 +338,7 @@ class Coordinator:
         record = Record("transition", fields, causal.name_of(causes))
         effects: list[Effect] = [record] if graph.synapses else []
         if self._need is not None:
-            # What is ready now is done; the change stops what follows.
+            # Start the actions that are ready now. The pending change aborts the rest.
             effects += self._walk(self.transition, now_ms)
             if self.transition is not None:
                 self.transition.abort(INFINITY, self._need)
@@ -395,7 +395,7 @@ class Coordinator:
         if number is not None and self.transition is not None:
             self.transition.fail(number, text)
         if attempts >= properties.fencing_max_attempts(self.cib.document):
-            # Nothing else may be decided from this failure alone; any change asks again, and so does time.
+            # This failure alone must not cause a new decision. Any change causes one, and so does the end of the pause.
             self._given_up += 1
             tail = attempts - properties.fencing_max_attempts(self.cib.document)
             pause_ms = min(FENCING_PATIENCE_MS << min(tail, 8), FENCING_PATIENCE_LIMIT_MS)
@@ -426,7 +426,7 @@ class Coordinator:
         effects: list[Effect] = []
         if gone := self._expected.give_up_restarting(now_ms):
             effects.append(Record("crm_absent", {"nodes": gone, "grace_ms": self._expected.grace_ms}, self._cause))
-            self._begun = False  # the decision needs what is being written now
+            self._begun = False  # The decision must wait for the new membership.
             effects += self._write_membership("the crm of a member did not come back")
             self.need("the crm of a member did not come back", (self._cause,))
         if self._expected.give_up_cold_start(now_ms):
@@ -560,7 +560,7 @@ class Coordinator:
             counts = {str(state): count for state, count in transition.counts.items() if count}
             fields = {"number": transition.number, "outcome": str(outcome), "reason": reason, "counts": counts}
             effects.append(Record("transition_end", fields, cause))
-        # A failed action asks for a new decision; fencing that was given up does not.
+        # A failed action asks for a new decision. Abandoned fencing does not.
         if self._need is None and transition.counts[State.FAILED] > self._given_up:
             self._need = reason
         if outcome is Outcome.COMPLETE and self._afterwards is None:
@@ -570,7 +570,7 @@ class Coordinator:
         afterwards = self._need is None and self._afterwards is not None
         self._need, self._afterwards = self._need or self._afterwards, None
         if self._need is not None and (afterwards or outcome is not Outcome.COMPLETE):
-            # The next decision goes on with what this one could not finish.
+            # The next decision continues this unfinished transition, so it inherits the causes.
             self._need_causes = causal.joined(transition.causes, self._need_causes)
         self._given_up = 0
         if outcome is Outcome.INCOMPLETE:

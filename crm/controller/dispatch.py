@@ -102,7 +102,7 @@ class Dispatch:
                     if action.kind is ActionKind.RESOURCE:
                         pending = status.pending(action, key)
                         extra += [] if pending is None else [pending]
-                        # Before its probe, a resource has no history, and the search for it would see all others.
+                        # A resource has no history before its probe. Searching for it would scan all other histories.
                         extra += [] if action.is_probe else status.lock(self._history(action), action)
                         self.memory.ordered[_known_as(action)] = key
         if orders:
@@ -134,7 +134,7 @@ class Dispatch:
         if action.kind is not ActionKind.RESOURCE:
             return []
         key = transition.key_of(action)
-        # It may be an order of an earlier transition whose result was to count for this one.
+        # The action may be waiting for an order of an earlier transition.
         for bound in [bound for bound, number in self._bound.items() if number == action.id]:
             self.memory.forget(bound)
             del self._bound[bound]

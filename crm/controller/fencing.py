@@ -136,7 +136,7 @@ class FencingRequests:
         self._jobs[job.target, job.lets_in] = job
         return [
             Record("fence_requested", {"target": job.target, "action": job.action, "reason": reason}, job.cause),
-            # How long a device may take is the fencer's to know: `fencing-timeout`, or the device's own.
+            # The fencer chooses the timeout: `fencing-timeout`, or the device's own.
             Fence(job.token, job.target, job.action, reason, 0, delay_ms, job.cause, asked),
         ]
 

@@ -136,12 +136,12 @@ class Guard:
         self._remotes, self._early = (None, frozenset()), (None, False)
         remembered = facts[source].places or {}
         rows: dict[str, Row | None] = {}
-        # Of a remote node the source may know nothing, having just been restarted.
+        # A source that has just restarted may know nothing about a remote node.
         for each in sorted(facts.values(), key=lambda each: each.node_id):
             rows = {**(each.places or {}), **rows}
         rows = {**rows, **remembered}
         for each in facts.values():
-            # One of an older version says nothing of itself; what is remembered of it stands.
+            # A member of an older version reports no places. Keep the remembered ones.
             own = (self._interlock.rows if each.places is None else each.places).get(each.name) or {}
             theirs = {} if each.node_id == source else remembered.get(each.name) or {}
             arrived = _unheard(theirs, own, each.name, each.cold)
@@ -155,7 +155,7 @@ class Guard:
         away = set(self._interlock.rows) - _group(view)
         if away:
             away -= self._configured_remotes(document)
-        # Usually nobody is left. With 200 remote nodes it takes long to list those that are connected.
+        # `away` is usually empty by now. Listing the connected remote nodes is slow with 200 of them.
         if away:
             self._free_places_of(away - remote.connected_now(document), document)
         refused: dict[str, Refusal] = {}
@@ -332,8 +332,8 @@ def _steps(order: Order) -> Iterator[Step]:
     if action.kind is not ActionKind.RESOURCE or resource is None or action.node is None:
         return
     if resource.standard == "stonith" or (resource.provider, resource.type) == ("pacemaker", "remote"):
-        # A device is nowhere, and the connection to a remote node may be taken over before the node that had it is
-        # fenced.
+        # A fence device runs on no particular node. A connection to a remote node may be taken over before its last
+        # holder is fenced.
         return
     key, what = f"{action.node} {order.transition_key}", resource.id
     match action.task:

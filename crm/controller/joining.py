@@ -94,7 +94,8 @@ class Joining:
             peers_before=0 if before is None else len(before.group),
             was_dc=was_dc,
             seniority=self.seniority,
-            # A member that took another's document and was interrupted before it told its history still owes that.
+            # A member may have adopted another CIB and been interrupted before it sent its history. It must still send
+            # it.
             history_current=(before is not None and not self.adopted) or nothing_to_tell,
             leaving=leaving,
             action_limit=settings.action_limit,

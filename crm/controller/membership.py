@@ -46,7 +46,8 @@ def updates_for(
     for state in xml.elements(xml.section(document, xml.STATUS), "node_state"):
         identity = state.get("id", "")
         waited_for = identity.isdecimal() and int(identity) in patience
-        # One that was never a member (somebody has set an attribute of it) stays unseen: nobody knows what it runs.
+        # A node that was never a member has a state if a client has set its attributes. It stays unseen, because its
+        # resources are unknown.
         never_seen = state.get("in_ccm") is None
         if identity not in present and not waited_for and not never_seen and not _is_remote(state):
             expected = None if state.get("expected") else _expected_of_unheard(document, view, identity)

@@ -265,7 +265,7 @@ def _facts(facts: Facts) -> dict[str, Any]:
 
 
 def _read_facts(data: dict[str, Any]) -> Facts:
-    # A member of another version may know less of itself, or more.
+    # A member of another version may send fewer or more fields.
     values = {field.name: data[field.name] for field in _FACTS if field.name in data or field.default is MISSING}
     values["version"] = Version.parse(values["version"])
     values["standing"] = tuple(values["standing"])

@@ -144,8 +144,8 @@ class LocalOrders:
                 updates.append(ForgetResource(identity, report.resource.id))
             target = (report.entry or report.failure_entry or {}).get("migrate_target", "")
             if report.task == "migrate_to" and target:
-                # It may have arrived, and the source's next operation makes everybody forget that: what was found there
-                # before is not true any more.
+                # The resource may have arrived, and the source's next operation erases the record of that. So the
+                # earlier results of the target are outdated.
                 there = membership.id_of(self._cib.document, view, target)
                 updates.append(ForgetResource(there or target, report.resource.id))
             if failures.counts_as_failure(

@@ -71,7 +71,7 @@ class Outbox:
         self.gathers_until_ms = None
         waiting, self._waiting = self._waiting, []
         for changes in waiting:
-            if changes.expected:  # by the DC of a view that is over, which may have been this node
+            if changes.expected:  # written by the DC of an ended view, perhaps this node
                 self.again(changes)
             else:
                 self._overtaken.append(changes)
@@ -109,7 +109,8 @@ class Outbox:
         )
         if any(isinstance(update, EraseNode) for update in changes.updates):
             kept = changes.updates
-        # The time of an attribute comes again for the next DC; what a member has to tell is told in each view.
+        # Only wishes are resent. The next DC handles the delays of attributes again, and members resend their values in
+        # each view.
         words = tuple(word for word in changes.words if isinstance(word, Wish))
         if kept or changes.results or words:
             self._overtaken.append(replace(changes, updates=kept, expected=False, words=words, again=True))

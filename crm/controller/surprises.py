@@ -38,7 +38,7 @@ def unforeseen(changes: Changes, effective: list[Update], matched: set[str]) -> 
     if any(result.transition_key not in matched for result in changes.results):
         return "an earlier operation ended"
     if remote.started(changes):
-        return changes.reason  # whatever was written of it before, nobody has looked at what runs there
+        return changes.reason  # The node has restarted, so its resources must be probed again.
     return None
 
 
@@ -102,7 +102,7 @@ def to_find_out(document: etree._Element, view: View, refusal: Refusal) -> list[
         if not identity:
             continue
         if name in remotes:
-            # One that is not connected is fenced for that, or waited for.
+            # A disconnected remote node needs no update: the cluster fences it or waits for it.
             updates += [ForgetResource(identity, resource)] if remote.is_up(document, name) else []
         elif name not in there:
             updates.append(NodeState(identity, name, False, "offline", "down", "member"))

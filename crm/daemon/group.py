@@ -223,7 +223,8 @@ class Group:
             self._on_their_way[self.client.multicast(topic + self._journal.stamp() + body)] = (topic, number)
 
     def _never_sent(self, topic: Topic, number: int) -> None:
-        # The CIB's replica sends its message again as soon as it hears of the failure. So it hears of it in a view.
+        # The CIB's replica resends its message as soon as it learns of the failure. So report the failure only within a
+        # view.
         if topic is Topic.CIB and (self.client is None or not self.client.in_view):
             asyncio.get_running_loop().call_later(RECONNECT_S, self._never_sent, topic, number)
         else:

@@ -435,7 +435,7 @@ class Remotes:
             held.stream.send({"do": "forget", "resource": resource, "entry": entry_id})
 
     def on_configuration(self) -> None:
-        """Tell all connected remote nodes which resources are configured now."""
+        """Send the configured resources to all connected remote nodes."""
         self._resources = None
         for held in self._held.values():
             self._tell_resources(held)

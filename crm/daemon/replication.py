@@ -181,7 +181,7 @@ class Replication:
         self.perform(self.replica.on_view(view))
 
     def synchronised(self) -> None:
-        self._histories.forget_places()  # changes of clients that have waited are made now
+        self._histories.forget_places()  # Delayed changes of clients are applied now.
         self.perform(self.replica.synchronised())
 
     def on_delivered(self, sequence: int, sender: int, payload: bytes) -> None:
@@ -264,7 +264,7 @@ class Replication:
             self.perform(self.replica.on_persisted(effect.ticket))
 
     async def try_disk(self) -> None:
-        """Find out whether the disk takes writes, and tell the others if it does not."""
+        """Check whether the disk accepts writes, and inform the other members if it does not."""
         try:
             await asyncio.to_thread(self.store.try_disk)
         except OSError as error:

@@ -235,9 +235,9 @@ class MachineNode:
     def pids(self) -> list[int]:
         """Return the ids of all processes of the node, including process 1.
 
-        Tests ask many times a second. A process keeps its PID namespace for life (pid_namespaces(7)), so the strangers
-        of a moment ago are not looked up again. Their ids cannot have new owners yet, because the kernel assigns all
-        other ids first.
+        Tests ask many times a second. A process keeps its PID namespace until it ends (pid_namespaces(7)), so processes
+        that were just found to be foreign are not looked up again. Their ids cannot have new owners yet, because the
+        kernel assigns all other ids first.
         """
         if self.init_pid is None:
             return []

@@ -118,7 +118,7 @@ def _take_priority(pid: int) -> None:
 def _link(pid: int, name: str) -> str:
     try:
         return os.readlink(f"/proc/{pid}/{name}")  # noqa: PTH115
-    except FileNotFoundError:  # a kernel without this kind
+    except FileNotFoundError:  # The kernel lacks this kind of namespace.
         return ""
 
 

@@ -86,7 +86,7 @@ def ask(words: list[str]) -> int | None:
             return None
         connection.settimeout(None)
         connection.sendall(GO)
-    except OSError:  # nobody listens, no permission, a standard stream is closed
+    except OSError:  # no listener, no permission, or a closed standard stream
         return None
     finally:
         if here >= 0:

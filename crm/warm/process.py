@@ -136,7 +136,7 @@ class _Warm:
         if pid == 0:
             _Command(self, connection).run()
         self.commands[pid] = connection
-        self.poll.register(connection, 0)  # nothing but its end
+        self.poll.register(connection, 0)  # Wait only for the connection to close.
 
     def _reap(self) -> None:
         while self.commands:
@@ -260,7 +260,7 @@ class _Command:
         kept = (*range(STREAMS), keep, self.warm.learns.fileno())
         for name in os.listdir("/proc/self/fd"):  # noqa: PTH208
             if int(name) not in kept:
-                with contextlib.suppress(OSError):  # the one that listed them
+                with contextlib.suppress(OSError):  # The descriptor of the listing is already closed.
                     os.close(int(name))
 
     def _teach(self, known: frozenset[str]) -> None:
@@ -330,6 +330,6 @@ def _changed_ns(file: str) -> int:
 
 
 if __name__ == "__main__":
-    # The second descriptor stays open as long as this process lives: the daemon sees its end.
+    # The second descriptor stays open until this process ends. That is how the daemon notices the end.
     os.set_inheritable(int(sys.argv[2]), False)
     serve(socket.socket(fileno=int(sys.argv[1])))

@@ -63,8 +63,8 @@ def _with_declared(old: etree._Element | None, new: etree._Element | None) -> et
     """
     if old is None or new is None:
         return new
-    # Only the few that have such a failure. Looking for each of 10,000 resources among all others held the event loop
-    # for 18 s.
+    # Search only the few resources with such a failure. Searching for each of 10,000 resources would block the event
+    # loop for 18 s.
     for before in cast("list[etree._Element]", _WITH_DECLARED(old)):
         resource = child_with_id(new.find("lrm_resources"), before.get("id", ""))
         for entry in before.iterchildren("lrm_rsc_op"):

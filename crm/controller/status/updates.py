@@ -185,7 +185,7 @@ def pending(action: Action, transition_key: str) -> Operation | None:
         "rc-code": str(PENDING_RC),
         "op-status": str(PENDING_STATUS),
         "interval": str(action.interval_ms),
-        # Without it the next DC would take what is under way for something that was started with other parameters.
+        # Without the digest, the next DC would conclude that the pending operation has other parameters.
         "op-digest": operation_digest(digested_parameters(action.parameters, action.interval_ms)),
     }
     for name in ("migrate_source", "migrate_target"):

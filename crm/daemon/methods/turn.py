@@ -77,5 +77,5 @@ class Turn:
             return error.code == errors.TIMEOUT  # Otherwise the leader is no longer a member.
 
     def ticket(self, node_id: int) -> list[Any]:
-        """Return what `admit` needs to know about the change that this node leads."""
+        """Return the leader's id and token that `admit` needs for the change that this node leads."""
         return [node_id, self._own]

@@ -143,7 +143,7 @@ class Stream(asyncio.Protocol):
         self._wake()
 
     def _reassure(self) -> None:
-        """Give a sign of life now and then while a large object arrives.
+        """Send a heartbeat now and then while a large object arrives.
 
         The other end's pings wait behind that object, so this end would seem to be silent.
         """
