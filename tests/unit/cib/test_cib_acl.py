@@ -1,4 +1,4 @@
-"""Access control lists. What is expected was found by trying Pacemaker's cibadmin with the same documents."""
+"""Access control lists. The expected results come from running Pacemaker's cibadmin on the same documents."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def _cib(*permissions: tuple[str, str], enabled: str = "true") -> etree._Element
 
 
 def _shape(document: etree._Element) -> dict[str, str]:
-    """Effective access by id, for the resources."""
+    """Return the effective access to each resource, by id."""
     permissions = acl.Permissions(document, "tony")
     return {e.get("id", ""): str(permissions.of(e)) for e in document.iterfind("configuration/resources//*[@id]")}
 
@@ -68,7 +68,7 @@ def _seen(document: etree._Element, user: str = "tony", groups: tuple[str, ...] 
     return None if found is None else xml.to_text(found, pretty=False)
 
 
-def test_what_may_not_be_read_is_left_out_and_what_leads_to_the_rest_keeps_its_id_only() -> None:
+def test_unreadable_elements_are_omitted_and_ancestors_of_readable_ones_keep_only_their_id() -> None:
     assert _seen(_cib(("write", 'reference="am1"'))) == (
         '<cib><configuration><resources><primitive id="a"><meta_attributes id="am"><nvpair id="am1" name="target-role" '
         'value="Started"/></meta_attributes></primitive></resources></configuration></cib>'
@@ -82,7 +82,7 @@ def test_what_may_not_be_read_is_left_out_and_what_leads_to_the_rest_keeps_its_i
 @pytest.mark.parametrize(
     ("user", "enabled"), [("root", "true"), ("hacluster", "true"), ("", "true"), ("tony", "false")]
 )
-def test_lists_do_not_concern_root_and_the_cluster_nor_anybody_when_they_are_off(user: str, enabled: str) -> None:
+def test_acls_exempt_root_and_the_cluster_and_apply_only_when_enabled(user: str, enabled: str) -> None:
     document = _cib(enabled=enabled)
     assert acl.readable(document, user) is document
     assert isinstance(apply(document, Operation(Kind.BUMP, user=user)), Applied)
@@ -147,7 +147,7 @@ def test_a_change_needs_permission_to_write_everything_that_it_changes(
         assert xml.to_bytes(document) == before
 
 
-def test_an_operation_that_changes_the_lists_is_judged_by_the_old_ones() -> None:
+def test_an_operation_that_changes_the_acls_is_checked_against_the_old_ones() -> None:
     document = _cib(_READ_ALL, ("write", 'xpath="//acls"'))
     steps = (
         Operation(Kind.MODIFY, xml='<acl_permission id="p0" kind="write"/>'),
@@ -167,7 +167,7 @@ def test_nobody_gains_permissions_by_moving_things_within_one_operation() -> Non
     assert isinstance(apply(document, Operation(Kind.TRANSACTION, steps=steps, user="tony")), Refusal)
 
 
-def test_the_lists_of_the_first_schemas_are_understood() -> None:
+def test_acls_of_the_first_schemas_are_understood() -> None:
     old = '<acl_user id="tony"><read id="p" xpath="/cib"/><write id="q" ref="am1"/></acl_user>'
     document = xml.parse(
         CIB.format(permissions="", enabled="true").replace('<acl_target id="tony"><role id="r"/></acl_target>', old)
@@ -178,9 +178,7 @@ def test_the_lists_of_the_first_schemas_are_understood() -> None:
 
 @pytest.mark.parametrize("kind", [Kind.CREATE, Kind.MODIFY, Kind.REPLACE, Kind.DELETE])
 @pytest.mark.parametrize("inside_a_transaction", [False, True])
-def test_an_xpath_of_a_change_cannot_be_used_to_guess_what_may_not_be_read(
-    kind: Kind, inside_a_transaction: bool
-) -> None:
+def test_the_xpath_of_a_change_cannot_reveal_unreadable_content(kind: Kind, inside_a_transaction: bool) -> None:
     document = _cib(_READ_ALL, ("write", 'reference="b"'), ("deny", 'reference="am1"'))
     before = xml.to_bytes(document)
     secret = document.find(".//nvpair[@id='am1']")
@@ -196,7 +194,7 @@ def test_an_xpath_of_a_change_cannot_be_used_to_guess_what_may_not_be_read(
     assert xml.to_bytes(document) == before
 
 
-def test_an_xpath_changes_what_may_be_read_and_written() -> None:
+def test_an_xpath_changes_readable_and_writable_elements() -> None:
     document = _cib(_READ_ALL, ("write", 'reference="a"'), ("deny", 'reference="am2"'))
     changed = apply(
         document, Operation(Kind.DELETE, xpath="//primitive[@id='a']/meta_attributes/nvpair[@id='am1']", user="tony")
@@ -224,7 +222,7 @@ def test_an_xpath_changes_what_may_be_read_and_written() -> None:
         (" | ".join(["//a"] * 9), False),
     ],
 )
-def test_who_is_under_lists_asks_only_xpaths_whose_cost_is_bounded(expression: str, allowed: bool) -> None:
+def test_a_user_under_acls_may_use_only_xpaths_of_bounded_cost(expression: str, allowed: bool) -> None:
     assert (acl.too_costly(expression) == "") == allowed
     if not allowed:
         answer = apply(_cib(_READ_ALL), Operation(Kind.DELETE, xpath=expression, user="tony"))
@@ -250,7 +248,7 @@ _FIRST_VALUE = '<primitive id="b"><meta_attributes id="bm"><nvpair id="b1" name=
         ([_READ_ALL], "target-role", "", False),
     ],
 )
-def test_who_may_write_a_value_may_add_the_set_around_it(
+def test_permission_to_write_a_value_allows_adding_its_set(
     permissions: list[tuple[str, str]], name: str, more: str, allowed: bool
 ) -> None:
     change = Operation(Kind.MODIFY, xml=_FIRST_VALUE.format(name=name, more=more), allow_create=True, user="tony")

@@ -62,7 +62,7 @@ def test_equal_configurations_need_nothing() -> None:
     assert steps(_cib(), _cib()) == []
 
 
-def test_what_moves_into_a_group_leaves_its_place_first() -> None:
+def test_a_resource_is_removed_from_its_old_place_before_it_joins_a_group() -> None:
     new = _cib()
     _first(new, "g").append(_first(new, "a"))
     found = steps(_cib(), new)
@@ -72,7 +72,7 @@ def test_what_moves_into_a_group_leaves_its_place_first() -> None:
     assert [child.get("id") for child in _first(document, "g")] == ["b", "c", "a"]
 
 
-def test_another_order_of_members_replaces_their_group_only() -> None:
+def test_reordering_members_replaces_only_their_group() -> None:
     new = _cib()
     group = _first(new, "g")
     group.append(group[0])
@@ -88,8 +88,8 @@ def test_a_section_that_is_missing_gets_its_usual_place() -> None:
     assert xml.to_bytes(document.find("configuration")) == xml.to_bytes(new.find("configuration"))
 
 
-def test_who_may_write_one_value_and_not_read_another_can_still_commit_an_edit() -> None:
-    """The edit began with what the user sees: the password is not in it, and must not be lost."""
+def test_a_user_who_cannot_read_every_value_can_still_commit_an_edit() -> None:
+    """The edit starts from the user's view, which lacks the password. The password must not be lost."""
     from crm.cib import acl
 
     seen = acl.readable(_cib(), "tony")
@@ -113,7 +113,7 @@ EDITS = st.lists(
 
 @given(EDITS)
 @settings(max_examples=150)
-def test_the_steps_lead_to_what_was_made(edits: list[tuple[str, int, int]]) -> None:
+def test_the_steps_lead_to_the_edited_configuration(edits: list[tuple[str, int, int]]) -> None:
     new = _cib()
     for kind, place, number in edits:
         configuration = new.find("configuration")
@@ -146,7 +146,7 @@ def test_the_steps_lead_to_what_was_made(edits: list[tuple[str, int, int]]) -> N
 
 
 def _plain(document: etree._Element) -> bytes:
-    """Attributes in one order: what counts is what is there."""
+    """Serialize the document with sorted attributes, so that their order does not matter."""
     copy = deepcopy(document.find("configuration"))
     assert copy is not None
     for element in copy.iter("*"):

@@ -65,7 +65,7 @@ def test_a_copy_contains_another_when_it_has_its_last_change(mine: str, other: s
         ("1.1q:5 2.2m:50", "1.1q:6"),
     ],
 )
-def test_a_quorate_view_stands_above_a_minority_and_the_later_above_the_earlier(loser: str, winner: str) -> None:
+def test_a_quorate_view_outranks_a_minority_and_a_later_view_an_earlier_one(loser: str, winner: str) -> None:
     assert Lineage.parse(winner).standing > Lineage.parse(loser).standing
 
 
@@ -78,6 +78,6 @@ def test_only_the_latest_views_are_remembered() -> None:
 
 
 @pytest.mark.parametrize("text", ["x", "1.1:3", "1.1q:5 2.1q:4", "1.1q:-1"])
-def test_what_is_no_lineage_is_refused(text: str) -> None:
+def test_an_invalid_lineage_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match="lineage"):
         Lineage.parse(text)

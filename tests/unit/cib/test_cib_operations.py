@@ -1,4 +1,4 @@
-"""What each operation does to a document, to its version, and that a refused one does nothing at all."""
+"""The effect of each operation on a document and its version. A refused operation changes nothing."""
 
 from __future__ import annotations
 
@@ -96,7 +96,7 @@ def test_create_below_an_xpath() -> None:
     assert [e.get("id") for e in xml.elements(xml.xpath(document, "//group")[0])] == ["b", "c", "d"]
 
 
-def test_create_refuses_what_exists_and_names_all_of_it() -> None:
+def test_create_refuses_existing_objects_and_names_them_all() -> None:
     text = '<resources><primitive id="a" class="lsb" type="x"/><primitive id="b" class="lsb" type="x"/></resources>'
     refusal = _refused(_base(), Operation(Kind.CREATE, xml=text))
     assert refusal.code is Code.EXISTS
@@ -131,7 +131,7 @@ def test_modify_finds_an_object_inside_a_group() -> None:
     assert xml.xpath(document, "//primitive[@id='c']")[0].get("type") == "Stateful"
 
 
-def test_modify_of_what_is_missing_is_refused_unless_creating_is_allowed() -> None:
+def test_modify_of_a_missing_object_is_refused_unless_creating_is_allowed() -> None:
     operation = Operation(Kind.MODIFY, xml='<primitive id="z" class="lsb" type="x"/>')
     assert _refused(_base(), operation).code is Code.NOT_FOUND
     document = _base()
@@ -139,7 +139,7 @@ def test_modify_of_what_is_missing_is_refused_unless_creating_is_allowed() -> No
     assert xml.xpath(document, "//resources/primitive[@id='z']")
 
 
-def test_an_element_without_an_id_must_leave_no_doubt() -> None:
+def test_an_element_without_an_id_must_be_unambiguous() -> None:
     refusal = _refused(_base(), Operation(Kind.MODIFY, xml='<primitive type="Stateful"/>'))
     assert refusal.code is Code.BAD_REQUEST
     assert "3 elements" in refusal.message
@@ -167,7 +167,7 @@ def test_replace_puts_one_element_in_the_place_of_another() -> None:
     assert _refused(document, Operation(Kind.REPLACE, xml='<primitive id="b"/>')).code is Code.NOT_FOUND
 
 
-def test_replacing_the_document_keeps_the_status_it_does_not_mention_and_never_goes_back() -> None:
+def test_replacing_the_document_keeps_the_status_and_refuses_older_versions() -> None:
     document = _base()
     new = (
         '<cib validate-with="pacemaker-3.9" admin_epoch="0" epoch="{}" num_updates="0">'
@@ -257,14 +257,15 @@ def test_compare_and_swap_refuses_when_the_document_has_moved_on() -> None:
     operation = Operation(Kind.DELETE, xml='<primitive id="a"/>', if_version=Version(0, 5, 1))
     assert _refused(document, Operation(Kind.BUMP, if_version=Version(0, 4, 3))).code is Code.CONFLICT
     assert _refused(document, Operation(Kind.BUMP, if_version=Version(1, 5, 3))).code is Code.CONFLICT
-    # What happened in the status section meanwhile (num_updates is 3) is no conflict.
+    # A concurrent change of the status section (num_updates is 3) is no conflict.
     _apply(document, operation)
     assert _refused(document, operation).code is Code.CONFLICT
 
 
 def test_an_edit_of_another_configuration_of_the_same_version_is_a_conflict() -> None:
-    """Both sides of a partition may have come to the same epoch; an edit begun on the side that lost is none of the
-    winner's configuration.
+    """Both sides of a partition may reach the same epoch.
+
+    An edit that began on the losing side must not be applied to the winner's configuration.
     """
     read, winner = _base(), _base()
     _apply(read, Operation(Kind.MODIFY, xml='<primitive id="b" type="loser"/>'))
@@ -330,7 +331,7 @@ def test_a_malformed_operation_is_refused(operation: Operation, code: Code) -> N
     assert _refused(_base(), operation).code is code
 
 
-def test_who_changed_the_configuration_is_written_on_the_root() -> None:
+def test_the_author_of_a_configuration_change_is_recorded_on_the_root() -> None:
     document = _base()
     stamp = (("cib-last-written", "Fri Nov 21 12:00:00 2025"), ("update-origin", "n1"))
     _apply(document, Operation(Kind.MODIFY, xml='<node_state id="1" crmd="online"/>', stamp=stamp))
@@ -340,7 +341,7 @@ def test_who_changed_the_configuration_is_written_on_the_root() -> None:
     assert document.get("update-origin") == "n1"
 
 
-def test_a_check_sees_the_change_and_its_errors_take_it_back() -> None:
+def test_errors_of_a_check_roll_the_change_back() -> None:
     def check(editor: Editor) -> Sequence[ReportItem]:
         names = [element.get("id") for element in editor.touched]
         return [
@@ -433,8 +434,8 @@ def test_every_member_gets_the_same_bytes_refusals_change_nothing_and_the_index_
         assert all(sorted(map(str, ids.referrers(i))) == sorted(map(str, rebuilt.referrers(i))) for i in every)
 
 
-def test_the_feature_set_of_the_document_is_the_clusters_own() -> None:
-    """A configuration of another cluster, or of a newer program, must not lock the members out that are there."""
+def test_a_client_cannot_change_the_feature_set() -> None:
+    """A configuration from another cluster or a newer version must not lock out the current members."""
     document = _base()
     document.set(xml.FEATURES, "3.20.5")
     foreign = xml.parse(xml.to_bytes(document))

@@ -1,4 +1,4 @@
-"""Patches: what leads from one document to another leads there to the byte, or is refused."""
+"""Patches: a patch reproduces its target document byte for byte, or is refused."""
 
 from __future__ import annotations
 
@@ -200,8 +200,8 @@ def test_a_patch_that_does_not_fit_is_refused(text: str, message: str) -> None:
     assert xml.to_bytes(document) == before
 
 
-def test_what_ended_meanwhile_need_not_be_deleted() -> None:
-    """crmsh's patches also name operations that were pending when it looked; they are for no certain version."""
+def test_a_patch_without_a_version_may_delete_a_missing_status_entry() -> None:
+    """crmsh's patches name no source version. They also delete operations that were pending when crmsh read the CIB."""
     document = xml.empty()
     text = '<diff format="2">{}<change operation="delete" path="/cib/status/node_state[@id=\'1\']"/></diff>'
     patched = patchset.apply(etree.fromstring(text.format("")), document)

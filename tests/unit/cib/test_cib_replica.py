@@ -1,4 +1,4 @@
-"""Replication: who is told what and when, and what a world of partitions, crashes and slow disks does to it."""
+"""Replication of the CIB: replies and their timing, also under partitions, crashes and slow disks."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def _only(effects: Sequence[Effect], kind: type[Any]) -> list[Any]:
 # One member
 
 
-def test_a_change_is_persisted_before_the_client_hears_of_it() -> None:
+def test_a_change_is_persisted_before_the_client_gets_its_reply() -> None:
     replica = _replica()
     effects = replica.on_delivered(1, 1, _payload(replica.request(7, _create("a"))))
     assert effects == [Changed(Version(0, 1, 0), frozenset({"resources"}), 1)]
@@ -78,7 +78,7 @@ def test_a_status_change_is_answered_at_once_and_not_written() -> None:
     assert replica.flush() == []
 
 
-def test_a_refused_change_is_answered_with_what_is_wrong() -> None:
+def test_a_refused_change_is_answered_with_the_reason() -> None:
     replica = _replica()
     (reply,) = replica.on_delivered(
         1, 1, _payload(replica.request(7, Operation(Kind.DELETE, xml='<primitive id="z"/>')))
@@ -88,7 +88,7 @@ def test_a_refused_change_is_answered_with_what_is_wrong() -> None:
     assert replica.pending == 0
 
 
-def test_warnings_of_a_change_reach_the_client_with_the_good_news() -> None:
+def test_a_successful_reply_carries_the_warnings() -> None:
     replica = _replica()
     typo = '<rsc_defaults><meta_attributes id="m"><nvpair id="n" name="prioritty" value="1"/></meta_attributes></rsc_defaults>'
     replica.on_delivered(1, 1, _payload(replica.request(7, Operation(Kind.CREATE, xml=typo))))
@@ -119,7 +119,7 @@ def test_without_a_view_a_change_is_refused() -> None:
     assert reply.error == "unavailable"
 
 
-def test_a_client_hears_that_the_disk_refuses_its_change_which_is_in_effect() -> None:
+def test_a_client_learns_that_its_change_is_in_effect_but_unsaved() -> None:
     replica = _replica()
     replica.on_delivered(1, 1, _payload(replica.request(7, _create("a"))))
     (persist,) = replica.flush()
@@ -130,7 +130,7 @@ def test_a_client_hears_that_the_disk_refuses_its_change_which_is_in_effect() ->
     assert "in effect" in reply.message
     assert "n1 has no space left" in reply.message
     assert replica.unsaved == ("n1 has no space left",)
-    assert replica.flush() == []  # not again and again: whoever owns the disk says when
+    assert replica.flush() == []  # no retry loop: the owner of the disk triggers the next attempt
     (again,) = replica.disk_again()
     assert isinstance(again, Persist)
     assert f'id="{"a"}"'.encode() in again.document
@@ -141,7 +141,7 @@ def test_a_client_hears_that_the_disk_refuses_its_change_which_is_in_effect() ->
 # Several members
 
 
-def test_a_member_whose_disk_refuses_stays_and_every_client_hears_of_it_until_the_disk_works() -> None:
+def test_a_member_with_a_failing_disk_stays_and_clients_are_warned_until_it_works() -> None:
     one, two = _replica(1, 1, 2), _replica(2, 1, 2)
     for number, first in ((7, True), (8, False)):
         payload = _payload(one.request(number, _create(f"r{number}")))
@@ -186,9 +186,11 @@ def _persist(replica: CibReplica) -> list[Effect]:
     return replica.on_persisted(persist.ticket)
 
 
-def test_a_member_that_is_done_before_the_asker_has_applied_its_own_change_is_not_waited_for() -> None:
-    """Seed 43 of the cluster simulator: the multicast was on its way to the asker when another's disk had it; its
-    client waited for ever.
+def test_an_acknowledgement_may_arrive_before_the_sender_has_applied_its_change() -> None:
+    """Seed 43 of the cluster simulator.
+
+    Another member can have the change on disk before the multicast reaches its sender. The client must still get its
+    reply.
     """
     asker, quick = _replica(1, 1, 2), _replica(2, 1, 2)
     payload = _payload(asker.request(7, _create("a")))
@@ -199,7 +201,7 @@ def test_a_member_that_is_done_before_the_asker_has_applied_its_own_change_is_no
     assert _only(_persist(asker), Reply) == [Reply(7, Version(0, 1, 0))]
 
 
-def test_what_a_member_had_on_its_disk_in_an_earlier_view_says_nothing_about_this_one() -> None:
+def test_an_acknowledgement_from_an_earlier_view_does_not_count() -> None:
     asker, other = _replica(1, 1, 2), _replica(2, 1, 2)
     first = _payload(asker.request(7, _create("a")))
     other.on_delivered(5, 1, first)
@@ -212,7 +214,7 @@ def test_what_a_member_had_on_its_disk_in_an_earlier_view_says_nothing_about_thi
     assert _only(_persist(asker), Reply) == []
 
 
-def test_the_client_hears_ok_when_every_member_of_the_view_has_the_change_on_disk() -> None:
+def test_the_client_gets_ok_when_every_member_has_the_change_on_disk() -> None:
     one, two, three = (_replica(me, 1, 2, 3) for me in (1, 2, 3))
     payload = _payload(one.request(7, _create("a")))
     for replica in (one, two, three):
@@ -250,7 +252,7 @@ def test_a_member_that_joins_must_have_written_the_agreed_document_first() -> No
     assert one.on_direct(3, sent[0].payload) == [Reply(7, Version(0, 1, 0))]
 
 
-def test_a_change_that_the_agreed_document_lacks_is_not_called_done() -> None:
+def test_a_change_missing_from_the_agreed_document_is_reported_as_not_applied() -> None:
     one = _replica(1, 1, 2)
     one.on_delivered(1, 1, _payload(one.request(7, _create("a"))))
     one.on_view(GroupView(2, 3, frozenset({1, 2, 3}), True, frozenset({3})))
@@ -286,7 +288,7 @@ def test_a_change_whose_view_ends_before_it_was_applied_is_multicast_again_a_few
     assert one.on_undelivered(7) == []
 
 
-def test_what_peers_send_by_mistake_is_noticed_and_does_nothing() -> None:
+def test_stray_messages_of_peers_are_noticed_and_ignored() -> None:
     one = _replica(1, 1, 2)
     before = xml.to_bytes(one.document)
     durable = wire.encode(Durable(Mark(1, 1, 1), Version(), "x"))
@@ -321,7 +323,7 @@ def test_a_copy_that_differs_at_the_same_version_makes_that_member_withdraw() ->
 # After a partition
 
 
-def test_what_was_accepted_without_quorum_is_kept_aside_when_the_cluster_takes_another() -> None:
+def test_changes_made_without_quorum_are_kept_aside_when_another_copy_wins() -> None:
     one = _replica(1, 1, quorate=False)
     one.on_delivered(1, 1, _payload(one.request(7, _create("mine"))))
     (persist,) = one.flush()
@@ -353,7 +355,7 @@ def test_a_client_is_warned_that_a_change_without_quorum_may_be_lost(quorate: bo
     assert [item.code for item in reply.items] == ([] if quorate else ["no-quorum"])
 
 
-def test_an_older_copy_is_replaced_without_ceremony_and_an_equal_one_is_not_kept() -> None:
+def test_an_older_or_equal_copy_is_not_kept_aside() -> None:
     one = _replica(1, 1)
     same = xml.parse(xml.to_bytes(one.document))
     xml.set_version(same, Version(0, 0, 9))
@@ -363,7 +365,7 @@ def test_an_older_copy_is_replaced_without_ceremony_and_an_equal_one_is_not_kept
     assert _only(one.adopt(xml.to_bytes(newer)), KeepAside) == []
 
 
-def test_a_copy_that_is_not_older_than_the_one_taken_is_kept_aside() -> None:
+def test_a_copy_that_is_not_older_than_the_adopted_one_is_kept_aside() -> None:
     one = _replica(1, 1)
     one.on_delivered(1, 1, _payload(one.request(7, _create("mine"))))
     other = xml.empty("demo")
@@ -372,7 +374,7 @@ def test_a_copy_that_is_not_older_than_the_one_taken_is_kept_aside() -> None:
     assert "changes made on this side that are not in version 0.1.0" in aside.why
 
 
-def test_a_copy_whose_changes_are_all_in_the_one_taken_is_not_kept_whatever_its_version() -> None:
+def test_a_copy_contained_in_the_adopted_one_is_not_kept_whatever_its_version() -> None:
     one, two = _replica(1, 1, 2), _replica(2, 1, 2)
     payload = _payload(one.request(1, _create("a")))
     for replica in (one, two):
@@ -393,14 +395,14 @@ def test_changes_of_a_minority_that_a_quorate_view_takes_over_are_confirmed_on_d
     assert persist.lineage == "3.1q:2 4.1m:5 9.2q:5"
 
 
-def test_what_the_cluster_changes_itself_gives_a_copy_no_standing() -> None:
+def test_automatic_changes_do_not_raise_the_standing_of_a_copy() -> None:
     one = _replica()
     effects = one.on_delivered(1, 1, _payload(one.request(1, _create("node"), automatic=True)))
     assert _only(effects, Changed)[0].automatic
     assert one.standing == (0, 0, 0, 0)
 
 
-def test_a_document_that_is_none_is_not_adopted() -> None:
+def test_an_invalid_document_is_not_adopted() -> None:
     one = _replica(1, 1)
     before = xml.to_bytes(one.document)
     with pytest.raises(xml.CibSyntaxError):
@@ -541,7 +543,7 @@ class _World:
         self.partition([side - {me} for side in self.sides])
 
     def let_go(self) -> None:
-        """Let those leave that cannot save a configuration which they took over. They come back later."""
+        """Remove the members that cannot save an adopted configuration. They come back later."""
         while self.withdrawn:
             me = self.withdrawn.pop()
             if me in self.place:
@@ -560,7 +562,7 @@ class _World:
         self.perform(me, self.nodes[me].replica.request(self.requests, _create(name)))
 
     def step(self, me: int) -> bool:
-        """Delivers one message to a member. False when there is none."""
+        """Deliver one message to a member. Return False if there is none."""
         node = self.nodes[me]
         if self.directs[me]:
             self.perform(me, node.replica.on_direct(*self.directs[me].pop(0)))
@@ -574,7 +576,7 @@ class _World:
         return True
 
     def write(self, me: int) -> None:
-        """The member's disk finishes what it has, and the daemon flushes."""
+        """Complete the member's pending writes, and flush as the daemon does."""
         node = self.nodes[me]
         if node.writing is not None:
             persist, node.writing = node.writing, None
@@ -613,7 +615,7 @@ class _World:
                     self.withdrawn.add(me)
 
     def _check_durable(self, name: str, me: int) -> None:
-        """The promise: at this moment every member of the view has it on disk."""
+        """Check that every member of the view has the change on disk at this moment."""
         side = self.sides[self.place[me][0]]
         for member in side:
             disk = self.nodes[member].disk
@@ -622,7 +624,7 @@ class _World:
         self.acknowledged[name] = frozenset(side)
 
     def _check_refused(self, name: str, me: int) -> None:
-        """A client hears that a disk refuses its change only when that is so, and all others have it on disk."""
+        """Check a reply that the change is unsaved: a disk really refuses it, and all other members have it on disk."""
         lacking = [
             member
             for member in self.sides[self.place[me][0]]

@@ -1,4 +1,4 @@
-"""Old syntax becomes what it meant, in current syntax; what has no meaning any more is dropped with a warning."""
+"""Old syntax is upgraded to its current equivalent. Settings without an equivalent are dropped with a warning."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def _document(since: str, **sections: str) -> etree._Element:
 
 
 def _upgraded(since: str, **sections: str) -> etree._Element:
-    """The upgraded configuration; it verifies without an error or old syntax."""
+    """Return the upgraded configuration. Check that it has no errors and no old syntax."""
     document = _document(since, **sections)
     before = xml.to_bytes(document)
     upgraded = schema.upgrade(document)
@@ -100,7 +100,7 @@ def test_cluster_properties_of_the_first_schemas_move_to_where_they_belong() -> 
     assert _names(configuration, "op_defaults") == {"timeout": "30s"}
 
 
-def test_options_of_operations_find_their_place() -> None:
+def test_options_of_operations_move_to_their_current_place() -> None:
     resource = PRIMITIVE.replace(
         "/>",
         '><operations><op id="s" name="start" interval="0" requires="quorum"/><op id="m" name="monitor" interval="5">'
@@ -169,7 +169,7 @@ def test_a_lifetime_becomes_a_condition_of_the_rule() -> None:
     ]
 
 
-def test_unsupported_agents_go_and_what_concerned_them_too() -> None:
+def test_unsupported_agents_are_dropped_with_their_references() -> None:
     old = '<group id="g"><primitive id="n" class="nagios" type="x"/></group>' + PRIMITIVE
     constraints = (
         '<rsc_location id="l" rsc="g" node="n1" score="1"/>'
@@ -194,7 +194,7 @@ def test_unsupported_agents_go_and_what_concerned_them_too() -> None:
     ],
 )
 @pytest.mark.parametrize("agent", ["nagios", "upstart"])
-def test_a_constraint_goes_with_the_last_resource_that_it_concerned(constraint: str, agent: str) -> None:
+def test_a_constraint_is_dropped_with_its_last_resource(constraint: str, agent: str) -> None:
     resources = f'<primitive id="n" class="{agent}" type="x"/>' + PRIMITIVE
     role = '<acl_role id="r"><acl_permission id="a" kind="deny" reference="c"/><acl_permission id="b" kind="read" reference="p"/></acl_role>'
     upgraded = _upgraded("pacemaker-3.9", resources=resources, constraints=constraint, acls=role)
@@ -202,14 +202,14 @@ def test_a_constraint_goes_with_the_last_resource_that_it_concerned(constraint: 
     assert [each.get("id") for each in upgraded.iter("acl_permission")] == ["b"]
 
 
-def test_what_a_dropped_resource_had_defined_for_others_stays() -> None:
+def test_shared_sets_of_a_dropped_resource_stay() -> None:
     dropped = '<primitive id="n" class="nagios" type="x"><instance_attributes id="i"><nvpair id="v" name="port" value="1"/></instance_attributes></primitive>'
     user = PRIMITIVE.replace("/>", '><instance_attributes id-ref="i"/></primitive>')
     configuration = _upgraded("pacemaker-3.9", resources=dropped + user)
     assert _names(configuration, "resources/primitive/instance_attributes") == {"port": "1"}
 
 
-def test_a_permission_for_a_constraint_covers_all_that_it_became() -> None:
+def test_a_permission_for_a_constraint_covers_all_constraints_made_from_it() -> None:
     rules = "".join(
         f'<rule id="r{number}" score="1"><expression id="e{number}" attribute="a" operation="defined"/></rule>'
         for number in (1, 2, 3)
@@ -228,7 +228,7 @@ def test_a_permission_for_a_constraint_covers_all_that_it_became() -> None:
     )
 
 
-def test_pairs_that_never_counted_go() -> None:
+def test_pairs_without_effect_are_dropped() -> None:
     resource = PRIMITIVE.replace(
         "/>",
         '><instance_attributes id="i"><nvpair id="1a" name="a" value="1"/><nvpair id="2a" name="a" value="2"/>'

@@ -46,7 +46,7 @@ def test_an_empty_folder_is_fresh_and_nothing_is_reported(tmp_path: Path) -> Non
     assert (loaded.document, loaded.fresh, loaded.reports) == (None, True, ())
 
 
-def test_what_was_saved_is_loaded_with_its_flags(tmp_path: Path) -> None:
+def test_a_saved_document_is_loaded_with_its_flags(tmp_path: Path) -> None:
     store = _filled(tmp_path, 1)
     _save(store, 2, "1.1q:1 2.1m:2")
     loaded = CibStore(tmp_path).load()
@@ -69,7 +69,7 @@ _STEPS = 7
 def test_a_power_cut_at_any_step_leaves_the_old_or_the_new_version_whole(
     tmp_path: Path, first: bool, steps: int, cut: str
 ) -> None:
-    """`cut` is what happens to the file that the next step was writing: not yet there, half of it, or empty."""
+    """`cut` is the state of the file that the next step was writing: missing, half written, or empty."""
     store = _filled(tmp_path, *(() if first else (1, 2)))
     data = _document(3)
     saving = store.save_steps(data, Version(0, 3, 0), xml.digest(data))
@@ -84,7 +84,7 @@ def test_a_power_cut_at_any_step_leaves_the_old_or_the_new_version_whole(
     epoch = None if loaded.document is None else xml.version(loaded.document).epoch
     assert epoch == (3 if new_is_whole else old)
     assert all(item.severity is Severity.NOTICE for item in loaded.reports)
-    # Life goes on from there.
+    # The store still works afterwards.
     again = CibStore(tmp_path)
     again.load()
     _save(again, 9)
@@ -139,14 +139,14 @@ def test_with_several_damaged_versions_the_newest_good_one_is_found_and_all_are_
     ]
 
 
-def test_when_nothing_is_usable_it_is_not_taken_for_a_fresh_start(tmp_path: Path) -> None:
+def test_a_store_without_a_usable_version_is_not_a_fresh_start(tmp_path: Path) -> None:
     _filled(tmp_path, 1)
     (tmp_path / "cib.xml").write_bytes(b"x")
     loaded = CibStore(tmp_path).load()
     assert (loaded.document, loaded.fresh) == (None, False)
     assert [item.code for item in loaded.reports] == ["cib-damaged", "cib-lost"]
     again = CibStore(tmp_path).load()
-    assert (again.document, again.fresh) == (None, False), "nor at the next start"
+    assert (again.document, again.fresh) == (None, False), "the next start is not fresh either"
     assert [item.code for item in again.reports] == ["cib-lost"]
 
 
@@ -156,12 +156,12 @@ def test_a_document_without_a_signature_is_an_import(tmp_path: Path) -> None:
     loaded = store.load()
     assert loaded.document is not None
     assert [item.code for item in loaded.reports] == ["cib-unsigned"]
-    assert loaded.lineage.standing > Lineage().standing, "it counts for more than an empty one"
+    assert loaded.lineage.standing > Lineage().standing, "an import outranks an empty document"
     _save(store, 8)
     assert [entry.version.epoch for entry in store.history()] == [8, 7]
 
 
-def test_what_the_shell_has_saved_can_be_put_there_too(tmp_path: Path) -> None:
+def test_a_file_saved_by_the_shell_can_be_imported(tmp_path: Path) -> None:
     (tmp_path / "cib.xml").write_text(
         '<configuration><crm_config/><resources><primitive id="a"/></resources></configuration>'
     )
@@ -193,7 +193,7 @@ def test_serials_go_on_after_a_restart_and_after_a_fallback(tmp_path: Path) -> N
 
 
 def test_a_version_may_go_back_and_the_newest_write_still_wins(tmp_path: Path) -> None:
-    """After a partition a copy with a lower version may be the one that the cluster took."""
+    """After a partition, the cluster may adopt a copy with a lower version."""
     _filled(tmp_path, 50, 45)
     assert _epoch(tmp_path) == 45
     (tmp_path / "cib.xml").unlink()
@@ -220,7 +220,7 @@ def test_configurations_that_were_not_taken_are_kept_with_the_reason(tmp_path: P
     assert one.read_bytes() == b"<cib/>"
 
 
-def test_what_cannot_even_be_read_is_put_aside_like_what_is_damaged(tmp_path: Path) -> None:
+def test_an_unreadable_file_is_put_aside_like_a_damaged_one(tmp_path: Path) -> None:
     _filled(tmp_path, 1, 2)
     (tmp_path / "cib.xml").unlink()
     (tmp_path / "cib.xml").mkdir()
@@ -233,8 +233,8 @@ def test_what_cannot_even_be_read_is_put_aside_like_what_is_damaged(tmp_path: Pa
 
 
 @pytest.mark.parametrize(("theirs", "ours"), [("99.0", xml.FEATURE_SET), ("3.0.14", "3.0.14")])
-def test_an_import_of_something_newer_does_not_lock_this_version_out(tmp_path: Path, theirs: str, ours: str) -> None:
-    """As a cib.xml of a newer Pacemaker; nobody older than this node's version is to be let in on its account."""
+def test_an_import_from_a_newer_version_does_not_lock_this_version_out(tmp_path: Path, theirs: str, ours: str) -> None:
+    """The cib.xml of a newer Pacemaker is an example. The import must not admit nodes older than this one, either."""
     document = xml.parse(_document(7))
     document.set(xml.FEATURES, theirs)
     (tmp_path / "cib.xml").write_bytes(xml.to_bytes(document))
@@ -256,7 +256,7 @@ def fill_disk(monkeypatch: pytest.MonkeyPatch, *, overwriting_works: bool) -> No
     monkeypatch.setattr(os, "open", full)
 
 
-def test_on_a_full_disk_the_oldest_versions_give_their_space(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_on_a_full_disk_the_oldest_versions_make_room(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     store = _filled(tmp_path, *range(1, 6))
     before = [entry.version.epoch for entry in store.history()]
     fill_disk(monkeypatch, overwriting_works=True)

@@ -1,5 +1,6 @@
-"""What a running cluster cannot carry out yet is refused when a client brings it, with a sentence that names it; what
-is there already stays.
+"""A client's change is refused if it needs a feature that the running cluster does not support yet.
+
+The refusal names the feature. Existing objects stay.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ def told(document: str, operation: Operation) -> list[str]:
     ],
 )
 def test_remote_nodes_wait_until_every_member_knows_them(what: str, node: str, brought: str) -> None:
-    """The documents of these tests come from before feature sets: some member is old."""
+    """The documents of these tests have no feature set, so some member counts as old."""
     bring = Operation(Kind.CREATE, xml=brought, scope="resources")
     (problem,) = told("", bring)
     assert problem.startswith(f"{what} need feature set 3.20.5.1")
@@ -55,7 +56,7 @@ def test_remote_nodes_wait_until_every_member_knows_them(what: str, node: str, b
     assert remote_nodes(xml.parse(CIB.format(brought))) == [node]
 
 
-def test_it_is_found_however_it_comes() -> None:
+def test_an_unsupported_feature_is_found_in_every_kind_of_operation() -> None:
     plain, wanted = CIB.format(""), CIB.format(primitive("r1", "remote")).replace('epoch="1"', 'epoch="2"')
     assert told("", Operation(Kind.REPLACE, xml=wanted))
     assert told("", Operation(Kind.PATCH, xml=xml.to_text(diff(xml.parse(plain), xml.parse(wanted)))))
@@ -68,7 +69,7 @@ def test_it_is_found_however_it_comes() -> None:
     assert told("", Operation(Kind.CREATE, xml=f'<resources>{template}<primitive id="r2" template="t"/></resources>'))
 
 
-def test_what_is_there_already_can_be_changed_and_deleted() -> None:
+def test_existing_objects_can_be_changed_and_deleted() -> None:
     there = primitive("r1", "remote") + primitive("vm", "VirtualDomain", GUEST) + bundle(primitive("in"))
     again = Operation(Kind.REPLACE, xml=CIB.format(there))
     assert told(there, again) == []
@@ -77,14 +78,14 @@ def test_what_is_there_already_can_be_changed_and_deleted() -> None:
     assert told(there, Operation(Kind.DELETE, xml='<primitive id="r1" type="remote"/>')) == []
 
 
-def test_a_bundle_without_a_resource_and_files_are_not_judged() -> None:
+def test_empty_bundles_and_offline_files_are_not_refused() -> None:
     assert told("", Operation(Kind.CREATE, xml=bundle())) == []
     document = xml.parse(CIB.format(""))
     applied = apply(document, Operation(Kind.CREATE, xml=primitive("r1", "remote")))
     assert applied.sections  # type: ignore[union-attr]
 
 
-def test_a_node_is_reached_where_its_resource_says() -> None:
+def test_the_address_of_a_remote_node_comes_from_its_resource() -> None:
     place = '<instance_attributes id="i"><nvpair id="is" name="server" value="10.0.0.7"/></instance_attributes>'
     guest = GUEST.replace("</meta", '<nvpair id="ma" name="remote-addr" value="10.0.0.8"/></meta')
     resources = primitive("r1", "remote", place) + primitive("r2", "remote") + primitive("vm", "VirtualDomain", guest)

@@ -31,7 +31,7 @@ def upgraded() -> tuple[str, list[str]]:
     return xml.to_text(document), [note.message for note in (*notes, *result.warnings)]
 
 
-def test_it_stops_where_the_machines_grammars_end(grammars: Path) -> None:
+def test_the_upgrade_stops_at_the_newest_installed_grammar(grammars: Path) -> None:
     for name in (
         "pacemaker-2.10.rng",
         "pacemaker-3.9.rng",
@@ -44,7 +44,7 @@ def test_it_stops_where_the_machines_grammars_end(grammars: Path) -> None:
     text, notes = upgraded()
     assert 'validate-with="pacemaker-3.9"' in text
     assert "<acl_target" in text and "<acl_user" not in text
-    assert "<master " in text and "stonith-enabled" in text, "both are still right there"
+    assert "<master " in text and "stonith-enabled" in text, "both are still valid in that schema"
     assert notes
 
 

@@ -1,4 +1,4 @@
-"""What is wrong with a configuration is said all at once, with the place and what was expected."""
+"""All mistakes in a configuration are reported at once, each with its place and the expected value."""
 
 from __future__ import annotations
 
@@ -155,7 +155,7 @@ def test_an_id_used_twice_is_reported_with_both_places() -> None:
          "ignored", "needs ip-range-start or control-port"),
     ],
 )  # fmt: skip
-def test_what_is_accepted_but_probably_not_meant_is_a_warning(old: str, new: str, code: str, message: str) -> None:
+def test_a_valid_but_unlikely_setting_is_a_warning(old: str, new: str, code: str, message: str) -> None:
     (item,) = _with(old, new)
     assert (item.severity, item.code) == (Severity.WARNING, code)
     assert message in item.message
@@ -222,7 +222,7 @@ def _refused(operation: Operation) -> Refusal:
     return result
 
 
-def test_removing_what_others_refer_to_is_refused_and_all_of_them_are_named() -> None:
+def test_removing_a_referenced_object_is_refused_and_names_all_references() -> None:
     refusal = _refused(Operation(Kind.DELETE, xml='<primitive id="a"/>'))
     assert {item.element for item in refusal.items} == {
         "rsc_location l1", "rsc_colocation c1", "rsc_order o", "resource_set s", "tag tag",
@@ -230,7 +230,7 @@ def test_removing_what_others_refer_to_is_refused_and_all_of_them_are_named() ->
     assert all("it refers to a, which does not exist any more" in item.message for item in refusal.items)
 
 
-def test_removing_it_together_with_what_refers_to_it_is_accepted() -> None:
+def test_an_object_can_be_removed_together_with_its_references() -> None:
     document = xml.parse(GOOD)
     steps = (
         Operation(Kind.DELETE, xml='<primitive id="a"/>'),
@@ -245,7 +245,7 @@ def test_a_group_may_not_lose_its_last_member() -> None:
     assert "group g" in [item.element for item in refusal.items]
 
 
-def test_a_mistake_elsewhere_does_not_stop_a_change_here() -> None:
+def test_a_mistake_in_another_object_does_not_block_a_change() -> None:
     document = xml.parse(GOOD.replace('class="lsb"', 'class="lsbb"'))
     change = Operation(Kind.MODIFY, xml='<primitive id="a" description="d"/>')
     assert isinstance(apply(document, change, check=check_changes), Applied)
@@ -297,7 +297,7 @@ def _changes(draw: st.DrawFn) -> Operation:
 
 @settings(max_examples=120)
 @given(st.lists(_changes(), max_size=6))
-def test_looking_only_at_what_changed_misses_nothing(changes: list[Operation]) -> None:
+def test_checking_only_the_changes_misses_nothing(changes: list[Operation]) -> None:
     document = xml.parse(GOOD)
     ids = IdIndex(document)
     for change in changes:
@@ -319,9 +319,7 @@ def test_looking_only_at_what_changed_misses_nothing(changes: list[Operation]) -
     ],
 )
 def test_a_permission_that_could_never_select_anything_is_not_accepted(xpath: str, message: str) -> None:
-    """`deny xpath://nvpair[@name='passwd']` without quotes around all of it loses those within, and would
-    deny nothing.
-    """
+    """Without outer quotes, `deny xpath://nvpair[@name='passwd']` loses its inner quotes and would deny nothing."""
     lists = f'<acls><acl_role id="role"><acl_permission id="perm" kind="deny" xpath="{xpath}"/></acl_role></acls></configuration>'
     found = _with("</configuration>", lists)
     assert [item.attribute for item in found] == (["xpath"] if message else [])
@@ -341,7 +339,7 @@ USED = '<resource_set id-ref="s"/>'
         '<rsc_location id="c" rsc="a"><rule id-ref="r"/></rsc_location>',
     ],
 )
-def test_what_is_used_by_reference_needs_no_content(constraint: str) -> None:
+def test_an_element_used_by_reference_needs_no_content(constraint: str) -> None:
     rule = '<rule id="r" score="1"><expression id="e" attribute="x" operation="defined"/></rule>'
     primitives = "".join(f'<primitive id="{each}" class="ocf" provider="heartbeat" type="Dummy"/>' for each in "ab")
     document = xml.parse(

@@ -1,4 +1,4 @@
-"""Text becomes a tree and back: canonical, bounded, and with nothing hostile inside."""
+"""Parsing and serializing XML: the output is canonical, the size is bounded, and hostile input is refused."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ def test_attributes_survive_in_their_order_whatever_they_hold(attributes: dict[s
         try:
             document.set(name, value)
         except ValueError:
-            continue  # no XML character
+            continue  # not a valid XML character
     for text in (xml.to_text(document), xml.to_bytes(document)):
         assert list(xml.parse(text).attrib.items()) == list(document.attrib.items())
 
@@ -61,14 +61,14 @@ def test_comments_are_kept_unless_they_are_not_wanted_and_processing_instruction
         ("<cib/><cib/>", "Extra content"),
     ],
 )
-def test_what_is_no_cib_is_refused_with_the_place(data: str | bytes, message: str) -> None:
+def test_an_invalid_cib_is_refused_with_the_place(data: str | bytes, message: str) -> None:
     with pytest.raises(CibSyntaxError) as refused:
         xml.parse(data, source="cib.xml")
     assert message in str(refused.value)
     assert str(refused.value).startswith("cib.xml: ")
 
 
-def test_laughs_do_not_grow_and_other_encodings_do_not_hide_them() -> None:
+def test_entity_expansion_is_refused_in_any_encoding() -> None:
     declarations = "".join(f'<!ENTITY l{n + 1} "{f"&l{n};" * 10}">' for n in range(9))
     bomb = f'<?xml version="1.0"?><!DOCTYPE cib [<!ENTITY l0 "ha">{declarations}]><cib a="&l9;"/>'
     for data in (bomb, bomb.encode(), bomb.encode("utf-16"), bomb.encode("utf-16-be")):
@@ -103,7 +103,7 @@ def test_versions_compare_by_their_parts_and_survive_as_text(
 
 
 @pytest.mark.parametrize("text", ["", "1.2", "1.2.3.4", "a.b.c", "1.-2.3", "1.2.+3", "1.2.²"])
-def test_what_is_no_version_is_refused(text: str) -> None:
+def test_an_invalid_version_is_refused(text: str) -> None:
     with pytest.raises(ValueError, match=r"expected admin_epoch\.epoch\.num_updates"):
         Version.parse(text)
 

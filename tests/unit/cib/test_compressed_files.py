@@ -40,7 +40,7 @@ def test_a_damaged_file_is_refused_by_name(compress: Callable[[bytes], bytes], t
         xml.read(path)
 
 
-def test_what_grows_beyond_the_limit_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_file_that_expands_beyond_the_limit_is_refused(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(xml, "MAX_BYTES", 10_000)
     path = tmp_path / "bomb"
     path.write_bytes(bz2.compress(b"<cib>" + b" " * 1_000_000))

@@ -1,4 +1,4 @@
-"""One change may add many resources of the same shape: each is judged as if it were alone."""
+"""One change may add many resources of the same shape. Each is verified as if it were alone."""
 
 from __future__ import annotations
 

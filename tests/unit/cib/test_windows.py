@@ -1,4 +1,4 @@
-"""Maintenance windows: written by the verb, obeyed by the policy engine until their end, read by alerts and checks."""
+"""Maintenance windows: the command writes them, the policy engine obeys them, and alerts and checks read them."""
 
 from __future__ import annotations
 
@@ -63,14 +63,14 @@ def test_a_new_window_replaces_the_old_one_and_lasting_maintenance_replaces_both
     assert "db" in left_alone(document, NOW + 3600)
 
 
-def test_alerts_are_muted_for_what_is_in_the_window_only() -> None:
+def test_a_window_mutes_alerts_only_for_its_own_scope() -> None:
     cluster, node, web = (Configuration(cib_with(name)) for name in (None, "n1", "web"))
     assert cluster.mutes("n2", "db", NOW - 1) and not cluster.mutes("n2", "db", NOW)
     assert node.mutes("n1", "db", NOW - 1) and not node.mutes("n2", "db", NOW - 1)
     assert web.mutes("n2", "web:1", NOW - 1) and not web.mutes("n2", "db", NOW - 1) and not web.mutes("n2", "", NOW - 1)
 
 
-def test_a_window_whose_date_somebody_has_damaged_mutes_nothing() -> None:
+def test_a_window_with_a_damaged_date_mutes_nothing() -> None:
     document = cib_with(None)
     next(document.iter("date_expression")).set("end", "soon")
     assert windows.windows(document) == ()

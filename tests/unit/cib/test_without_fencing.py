@@ -48,7 +48,7 @@ def test_a_change_that_disables_fencing_is_seen_wherever_it_stands(name: str, va
     assert without_fencing.is_disabled(document) == disabled
 
 
-def test_other_changes_are_none_of_it() -> None:
+def test_other_changes_do_not_count_as_disabling_fencing() -> None:
     assert not without_fencing.is_disabled_by(Operation(Kind.MODIFY, xml=option("no-quorum-policy", "stop")))
     assert not without_fencing.is_disabled_by(Operation(Kind.DELETE, xpath="//nvpair[@name='stonith-enabled']"))
     assert not without_fencing.is_disabled(etree.fromstring("<cib/>"))
@@ -69,7 +69,7 @@ def test_which_tie_breakers_need_fencing(tmp_path: Path, tie_breaker: str, needs
     assert settings.from_document(resolved).needs_fencing == needs
 
 
-def test_accepting_what_cannot_happen_is_a_misunderstanding(tmp_path: Path) -> None:
+def test_accept_without_fencing_is_refused_where_it_is_not_needed(tmp_path: Path) -> None:
     with pytest.raises(config.ConfigError, match="accept_without_fencing"):
         config.load(file(tmp_path, "accept_without_fencing = true\n"))
 
