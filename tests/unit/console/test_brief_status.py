@@ -1,4 +1,4 @@
-"""A status from a short CIB, of everything or of some resources, is that of the whole one."""
+"""A status made from a shortened CIB equals the status made from the full CIB, for all or some resources."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ GROUPS = 6
 
 
 def cluster(places: dict[str, tuple[int, str, int]]) -> xml.etree._Element:
-    """Groups of two. `places`: node, last operation and result of a primitive; elsewhere it was probed."""
+    """Return a CIB with groups of two primitives.
+
+    `places` gives a primitive's node, last operation and result. On the other nodes it was only probed.
+    """
     resources = "".join(
         f'<group id="g{group}">'
         + "".join(f'<primitive id="{name}" class="ocf" provider="heartbeat" type="Dummy"/>' for name in (f"a{group}", f"b{group}"))
@@ -64,7 +67,7 @@ def test_some_resources_are_read_alone() -> None:
 
 
 def test_a_remote_node_is_known_when_only_its_services_are_read() -> None:
-    """Its connection is a resource itself: without it, what runs there would look stopped."""
+    """The connection is a resource itself. Without it, the services on the remote node would look stopped."""
     whole = cluster({"a1": (2, "start", 0)})
     resources = whole.find("configuration/resources")
     assert resources is not None

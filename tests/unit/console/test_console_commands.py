@@ -1,4 +1,4 @@
-"""Commands behind buttons: understood, tried on paper, and refused when they are others."""
+"""The commands behind buttons are parsed and simulated. All other commands are refused."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ operation="{1}" transition-key="1:1:{2}:a" transition-magic="0:{2};1:1:{2}:a" ca
 
 
 def cluster() -> xml.etree._Element:
-    """`web` runs on n1 of two nodes."""
+    """Return a CIB of two nodes in which `web` runs on n1."""
     return xml.parse(CIB.format(STATE.format(1, "start", 0) + STATE.format(2, "monitor", 7)))
 
 
@@ -81,6 +81,6 @@ def test_the_plan_is_what_the_policy_engine_decides(text: str, steps: list[tuple
     assert xml.to_text(cib) == before, "a plan changes nothing"
 
 
-def test_what_would_be_refused_has_no_plan() -> None:
+def test_a_refused_command_has_no_plan() -> None:
     with pytest.raises(ApiError, match="not found"):
         consequences(understand("crm resource stop nothing"), cluster())

@@ -26,7 +26,7 @@ op-status="0" transition-key="1:1:7:x" transition-magic="0:{1};1:1:7:x"/></lrm_r
 
 
 def cluster(score: int) -> xml.etree._Element:
-    """n1 is promoted. n2 has all data if its score is 10000."""
+    """Return a CIB in which n1 is promoted. n2 has all data if its score is 10000."""
     return xml.parse(CIB.format(STATE.format(1, 8, 10000), STATE.format(2, 0, score)))
 
 
@@ -40,7 +40,7 @@ def by_configuration(cib: xml.etree._Element, lose: bool) -> None:
 
 
 @pytest.mark.parametrize("change", [by_button, by_configuration])
-def test_nobody_loses_data_without_having_agreed(change: Callable[[xml.etree._Element, bool], None]) -> None:
+def test_losing_data_needs_consent(change: Callable[[xml.etree._Element, bool], None]) -> None:
     behind = cluster(1000)
     before = xml.to_text(behind)
     with pytest.raises(ApiError, match=r"datas: n2 is not connected .* agree there"):

@@ -1,4 +1,4 @@
-"""Pages without a cluster: who is let in, and what the answers forbid."""
+"""Pages without a cluster: access control and security headers."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ FRIEND = "https://other.example.com:5414"
 
 
 def ask(folder: Path, question: Callable[[ClientSession], Awaitable[ClientResponse]]) -> tuple[ClientResponse, str]:
-    """Ask a console whose daemon is away."""
+    """Send a request to a console whose daemon is not running."""
 
     async def run() -> tuple[ClientResponse, str]:
         runner = web.AppRunner(application(Console(Daemon(str(folder)), "http://c", "shop", clusters=(FRIEND,))))
@@ -39,7 +39,7 @@ def ask(folder: Path, question: Callable[[ClientSession], Awaitable[ClientRespon
     return asyncio.run(run())
 
 
-def test_nothing_from_elsewhere_is_allowed(tmp_path: Path) -> None:
+def test_the_content_security_policy_forbids_foreign_sources(tmp_path: Path) -> None:
     answer, _ = ask(tmp_path, lambda session: session.get("http://c/login"))
     policy = answer.headers["Content-Security-Policy"]
     assert "default-src 'none'" in policy
@@ -71,12 +71,12 @@ def test_after_a_session_the_login_page_says_that_it_has_ended(
     assert "Your session has ended" in text and told in text
 
 
-def test_a_daemon_that_is_away_is_said_in_a_page(tmp_path: Path) -> None:
+def test_an_absent_daemon_gives_an_error_page(tmp_path: Path) -> None:
     cookies = {cookie_of("shop"): f"session.1.1.{b'root'.hex()}-.1"}
     answer, text = ask(tmp_path, lambda session: session.get("http://c/history", cookies=cookies))
     assert answer.status == 503
     assert "The cluster does not answer on this node" in text
-    assert "Log out" not in text, "nobody has accepted this session"
+    assert "Log out" not in text, "the session has not been verified"
 
 
 def test_only_known_clusters_may_read_the_summary(tmp_path: Path) -> None:
@@ -88,12 +88,12 @@ def test_only_known_clusters_may_read_the_summary(tmp_path: Path) -> None:
         assert answer.status == 401
 
 
-def test_all_addresses_are_those_of_ipv4_too() -> None:
+def test_the_ipv6_wildcard_also_accepts_ipv4() -> None:
     with listener("::", 0) as waiting, socket.create_connection(("127.0.0.1", waiting.getsockname()[1])) as browser:
         assert browser.getpeername()[0] == "127.0.0.1"
 
 
-def test_one_address_is_no_other() -> None:
+def test_a_specific_address_is_bound_as_given() -> None:
     with listener("127.0.0.1", 0) as waiting:
         assert waiting.getsockname()[0] == "127.0.0.1"
 
@@ -112,7 +112,7 @@ def test_a_login_leads_to_no_other_site(address: str) -> None:
 
 
 def test_a_form_waits_for_a_daemon_that_restarts(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """What somebody has typed is not lost: the form is answered when the daemon is back."""
+    """The user's input is not lost: the form is answered when the daemon is back."""
     asked: list[str] = []
 
     async def check(daemon: Daemon, session: str) -> None:
@@ -128,10 +128,10 @@ def test_a_form_waits_for_a_daemon_that_restarts(monkeypatch: pytest.MonkeyPatch
     assert "from an earlier login" in text
 
 
-def test_a_fault_of_the_console_is_no_fault_of_the_services(
+def test_an_error_of_the_console_is_not_shown_as_a_failure_of_services(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """The templates may be the cause, so the page needs none."""
+    """The templates may be the cause, so the error page uses none."""
 
     def broken(*arguments: object, **values: object) -> None:
         raise RuntimeError("a template is missing")

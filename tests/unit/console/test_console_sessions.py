@@ -1,4 +1,4 @@
-"""Tokens of the web console: genuine, of one kind, for a limited time, and over when somebody says so."""
+"""Tokens of the web console are signed, have one purpose, expire, and can be revoked."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def test_no_changed_token_is_accepted() -> None:
             sessions.check(RING, Kind.SESSION, text, NOW)
 
 
-def test_another_clusters_session_is_worthless() -> None:
+def test_a_session_of_another_cluster_is_refused() -> None:
     other = keyring.parse(keyring.generate(), "keys")
     with pytest.raises(InvalidTokenError):
         Sessions().check(RING, Kind.SESSION, Sessions().issue(other, Kind.SESSION, "root", NOW), NOW)
@@ -71,4 +71,4 @@ def test_a_session_that_was_logged_out_is_over() -> None:
     with pytest.raises(InvalidTokenError, match="logged out"):
         sessions.check(RING, Kind.SESSION, token, NOW)
     sessions.end("another", found.until + 99, found.until + 1)
-    assert set(sessions.ended) == {"another"}, "what has expired needs no memory"
+    assert set(sessions.ended) == {"another"}, "expired sessions are forgotten"

@@ -25,7 +25,7 @@ operation="start" transition-key="1:1:0:a" transition-magic="0:0;1:1:0:a" call-i
 
 
 def with_a_lost_node() -> xml.etree._Element:
-    """`web` may still run on n3, and the cluster waits for fencing."""
+    """Return a CIB in which `web` may still run on n3, and the cluster waits for fencing."""
     cib = cluster()
     cib.find("configuration/nodes").append(xml.parse_fragment('<node id="3" uname="n3"/>'))
     for state in list(cib.iterfind("status/node_state/lrm/lrm_resources")):
@@ -44,7 +44,9 @@ def test_a_change_without_quorum_may_be_lost(quorate: str) -> None:
     found = consequences(understand("crm resource stop web"), cib).warnings
     assert any(each.startswith(text) for each in found) is expected
     assert any(text in each for each in examine(DocumentTarget(cib), cib, Draft(delete="l1")).warnings) is expected
-    assert consequences(understand("crm resource restart web"), cib).warnings == (), "it changes nothing"
+    assert consequences(understand("crm resource restart web"), cib).warnings == (), (
+        "a restart does not change the configuration"
+    )
 
 
 def test_the_warnings_of_the_daemon_are_on_the_page_of_the_action() -> None:
@@ -69,7 +71,7 @@ def test_no_button_removes_a_safeguard_that_is_in_use(command: str) -> None:
     with pytest.raises(ApiError, match=r"n3 is lost and may still run web.*crm --force configure") as refused:
         consequences(understand(command), cib)
     assert refused.value.code == "unsafe"
-    if "set" in command:  # the other one is refused by the verb, on a live cluster only
+    if "set" in command:  # the other command refuses by itself, but only on a live cluster
         with pytest.raises(ApiError, match="n3 is lost"):
             run(understand(command), DocumentTarget(cib), lose=False)
         assert xml.to_text(cib) == before
@@ -90,7 +92,7 @@ class Live(DocumentTarget):
         }
 
 
-def test_the_fencing_of_a_node_says_that_quorum_goes() -> None:
+def test_fencing_a_node_warns_of_the_loss_of_quorum() -> None:
     cib = cluster()
     (warning,) = consequences(understand("crm node fence n2"), cib, Live(cib)).warnings
     assert warning.startswith("Without n2 the rest (n1) has no quorum (")

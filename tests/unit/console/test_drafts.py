@@ -36,7 +36,7 @@ def parameters(root: etree._Element) -> dict[str, str]:
     return {pair.get("name", ""): pair.get("value", "") for pair in root.iterfind(".//instance_attributes/nvpair")}
 
 
-def test_a_form_changes_only_the_fields_that_somebody_has_changed() -> None:
+def test_a_form_changes_only_the_edited_fields() -> None:
     form = {
         "resource": "db",
         "p.state": "/run/b",
@@ -57,14 +57,14 @@ def test_an_empty_field_returns_to_the_default() -> None:
     assert parameters(changed(DocumentTarget(cib()), cib(), draft).root) == {"password": "old"}
 
 
-def test_a_changed_password_is_seen_as_a_change_and_not_read() -> None:
+def test_a_changed_password_is_shown_as_a_change_without_its_value() -> None:
     draft = Draft(resource="db", parameters=(("password", "much newer"),))
     found = examine(DocumentTarget(cib()), cib(), draft)
     assert found.lines == ("+password of db gets a new value, which stays hidden",)
 
 
-def test_a_form_sent_again_says_the_same() -> None:
-    """The plan's own form has no earlier values: what it names is to change."""
+def test_a_resubmitted_form_gives_the_same_changes() -> None:
+    """The form on the plan page has no earlier values, so every field in it is a change."""
     assert changes({"resource": "db", "p.state": ""}) == (("state", ""),)
 
 

@@ -1,4 +1,4 @@
-"""The sentence at the top: what runs, or what is down, since when and why."""
+"""The headline says which services run. For a service that is down, it says since when and why."""
 
 from __future__ import annotations
 
@@ -35,12 +35,12 @@ def cluster(*resources: ResourceStatus, **more: object) -> ClusterStatus:
     return replace(plain, resources=(POWER, *resources), **more)
 
 
-def test_all_services_run_and_fence_devices_are_none() -> None:
+def test_all_services_run_and_fence_devices_are_not_counted() -> None:
     found = headline(cluster(service("web", State.STARTED, "n1"), service("db", State.STARTED, "n2")))
     assert (found.health, found.text) == (Health.GOOD, "All 2 services run")
 
 
-def test_one_service_has_its_name() -> None:
+def test_a_single_service_is_named() -> None:
     assert headline(cluster(service("web", State.STARTED, "n1"))).text == "web runs"
 
 
@@ -48,7 +48,7 @@ def test_a_new_cluster_has_no_service() -> None:
     assert headline(cluster()).text == "No service is configured yet"
 
 
-def test_what_is_down_comes_with_time_reason_and_command() -> None:
+def test_a_service_that_is_down_has_time_reason_and_command() -> None:
     status = cluster(
         service("web", State.STOPPED),
         service("db", State.STARTED, "n1"),
@@ -65,12 +65,12 @@ def test_what_is_down_comes_with_time_reason_and_command() -> None:
     assert found.steps == ("On n1: Free the port", "Then:  crm resource cleanup web")
 
 
-def test_what_somebody_has_stopped_is_no_alarm() -> None:
+def test_a_service_stopped_on_purpose_is_no_alarm() -> None:
     found = headline(cluster(service("web", State.STOPPED, flags=("disabled",)), service("db", State.STARTED, "n1")))
     assert (found.health, found.text) == (Health.GOOD, "db runs; web is stopped on purpose")
 
 
-def test_many_that_are_down_are_counted() -> None:
+def test_many_failed_services_are_counted() -> None:
     found = headline(cluster(*(service(f"s{number}", State.STOPPED) for number in range(6))))
     assert found.text == "s0, s1, s2 and 3 more are down"
 
@@ -90,7 +90,7 @@ def test_without_quorum_that_is_the_reason() -> None:
 
 
 def test_a_service_on_a_lost_node_is_down_and_the_notice_has_the_steps() -> None:
-    """Nobody can use it, although the CIB still has it as started."""
+    """The service is unavailable, although the CIB still lists it as started."""
     hint = "Only if you have made sure that n2 is off:  crm node clearstate n2"
     text = f"{WAITS}n2 must be fenced, and 5 attempts have failed: power: refused."
     notice = Notice(Level.ERROR, text, f"{REPAIR_FENCING}\n{hint}", Effect.WAITS, ("n2",))
@@ -117,7 +117,7 @@ def test_a_forgotten_ban_is_named_with_the_command_that_ends_it() -> None:
     assert found.steps == ("Somebody has kept it off n1 and n2. Allow it there again:  crm resource clear web",)
 
 
-def test_a_danger_elsewhere_is_no_reason_for_a_failure() -> None:
+def test_an_unrelated_notice_is_not_given_as_the_reason_for_a_failure() -> None:
     risk = Notice(
         Level.ERROR,
         "n3 is listed in vigil.toml and has never joined.",
@@ -148,7 +148,7 @@ def test_a_lost_node_is_a_warning_while_everything_runs() -> None:
     assert (found.health, found.reason) == (Health.WARNING, "n2 is offline: it fell silent and was fenced")
 
 
-def test_a_fencing_by_word_was_none() -> None:
+def test_a_manual_confirmation_is_not_shown_as_fencing() -> None:
     said = Fencing("n2", "off", "done", "peer is gone", "", "n2 is off on the word of root", 930, 931)
     nodes = (NODES[0], replace(NODES[1], state="offline"))
     found = headline(cluster(service("web", State.STARTED, "n1"), nodes=nodes, fencing=(said,)))

@@ -1,4 +1,4 @@
-"""Secrets that somebody has typed do not come back in a page, and are not lost on the way."""
+"""Secrets that a user has typed never appear in a page, and are not lost on submission."""
 
 from __future__ import annotations
 
@@ -27,19 +27,19 @@ SESSION = "session.1.2.726f6f74.aa"
         "params login=SECRET ip=10.0.0.1",
     ],
 )
-def test_a_secret_is_marked_and_comes_back(text: str) -> None:
+def test_a_secret_is_replaced_by_a_mark_and_restored(text: str) -> None:
     cover = Cover(["login"])
     shown = cover.text(text)
     assert "SECRET" not in shown and "ip=10.0.0.1" in shown
     assert restored(shown, cover.values) == text
 
 
-def test_what_is_no_secret_or_hidden_already_stays() -> None:
+def test_other_values_and_hidden_secrets_stay_unchanged() -> None:
     text = "params passwd=****** passwd_script=/usr/bin/pw password=lrm:// token_file=/etc/t bypass=yes ip=1"
     assert Cover().text(text) == text
 
 
-def test_a_mark_belongs_to_its_secret_after_other_lines_were_typed_before_it() -> None:
+def test_a_mark_keeps_its_secret_when_lines_are_added_or_moved() -> None:
     cover = Cover()
     shown = cover.text("primitive a X params passwd=first\nprimitive b X params passwd=second\n")
     lines = shown.splitlines()
@@ -78,7 +78,7 @@ def test_messages_name_no_secret() -> None:
     assert cover.message("line 3: unexpected 'SECRET', passwd=other") == "line 3: unexpected '******', passwd=******"
 
 
-def test_long_words_are_read_once() -> None:
-    """A search that begins anew at each letter would keep the console busy for minutes."""
+def test_long_words_are_scanned_in_linear_time() -> None:
+    """A search that restarts at each letter would keep the console busy for minutes."""
     text = "x" * 300_000 + " " + "secret" * 50_000 + "<nvpair " * 50_000
     assert Cover().text(text) == text

@@ -1,4 +1,4 @@
-"""Which resources a page reads again: all whose results have come, on any node."""
+"""A page reloads each resource that has a new result on any node."""
 
 from __future__ import annotations
 
@@ -16,9 +16,9 @@ def test_results_of_all_nodes_name_their_resources() -> None:
     assert resources_of([*updates, Attributes("2", "n2", {"x": "1"})]) == []
 
 
-def test_a_result_elsewhere_is_read_beside_the_own_ones() -> None:
+def test_results_of_other_nodes_are_reloaded_with_local_ones() -> None:
     changed = Changed()
-    assert changed.taken() == frozenset(), "at first everything"
+    assert changed.taken() == frozenset(), "the first read covers everything"
     changed.on_event({"event": "action_result", "resource": "web"})
     changed.on_change(["mail"])
     assert changed.taken() == {"web", "mail"}

@@ -106,15 +106,15 @@ def test_the_overview_says_what_standby_means() -> None:
     assert "DC" not in shown["columns"]
 
 
-def test_a_node_out_of_service_is_named_while_all_is_well() -> None:
+def test_a_node_out_of_service_is_named_even_if_all_services_run() -> None:
     """The next fault would stop the service."""
     shown = Overview(Html()).parts(Snapshot(status(group(State.STARTED))), DocumentTarget(None, check=False))
     assert "n1 is in standby, so no service may run there" in shown["notices"]
     assert "Let n1 run services again" in shown["notices"]
 
 
-def test_what_is_stopped_on_purpose_can_be_started_on_the_overview() -> None:
-    """Somebody may have forgotten it. Without its fence device, a cluster cannot replace a lost node."""
+def test_a_resource_stopped_on_purpose_can_be_started_on_the_overview() -> None:
+    """The stop may have been forgotten. Without its fence device, a cluster cannot recover from a lost node."""
     power = ResourceStatus("power", "primitive", "stonith:fence_ipmilan", State.STOPPED, flags=("disabled",))
     shop = replace(group(State.STOPPED), flags=("disabled",))
     shown = Overview(Html()).parts(Snapshot(status(power, shop)), DocumentTarget(None, check=False))
@@ -125,7 +125,7 @@ def test_what_is_stopped_on_purpose_can_be_started_on_the_overview() -> None:
     assert {(row.text, str(row.health)) for row in service.rows} == {("Stopped on purpose", "off")}
 
 
-def test_a_healthy_cluster_says_what_was_off_lately() -> None:
+def test_a_healthy_cluster_shows_recently_fenced_nodes() -> None:
     events = [Fencing("n2", "reboot", "done", "peer is gone", "power", "", at, at + 1) for at in (900, 950)]
     events.append(Fencing("n3", "reboot", "failed", "peer is gone", "power", "", 900, 901))
     found = replace(status(group(State.STARTED)), fencing=tuple(events))
@@ -145,7 +145,7 @@ def test_terms_are_explained_where_they_appear() -> None:
     assert not explained("n1 cannot start it: port in use")
 
 
-def test_failures_with_the_same_reason_are_one() -> None:
+def test_failures_with_the_same_reason_are_merged() -> None:
     failures = [
         Failure("web", node, "start", 0, 1, "error", "port in use", when) for node, when in (("n2", 5), ("n1", 9))
     ]
@@ -156,7 +156,7 @@ def test_failures_with_the_same_reason_are_one() -> None:
     ]
 
 
-def test_what_only_a_person_can_check_is_asked_before_the_command() -> None:
+def test_a_manual_check_must_be_confirmed_before_the_command() -> None:
     command = understand("crm site ticket grant site-b")
     page = PlanPage(Html(), command, "x").body({"plan": ""})
     assert "<code>crm site ticket show site-b</code>" in page
@@ -171,7 +171,7 @@ def test_the_button_that_deletes_stands_apart_from_those_that_repair() -> None:
 
 
 def test_a_node_shows_its_capacity_and_hides_its_secrets() -> None:
-    """Without the capacity, nobody finds out why a service has no room there."""
+    """Without the capacity, the user cannot see why a service does not fit on the node."""
     cib = xml.parse(
         '<cib admin_epoch="0" epoch="1" num_updates="0" validate-with="pacemaker-3.9"><configuration><crm_config/><nodes><node id="1" uname="n1">'
         '<instance_attributes id="a"><nvpair id="a1" name="password" value="horse"/></instance_attributes><utilization id="u">'

@@ -44,7 +44,7 @@ def test_an_action_that_helped_is_done() -> None:
 
 
 def test_two_logins_of_a_user_share_no_form() -> None:
-    """Pages with the same address are made once for all browsers."""
+    """Pages with the same address are rendered once for all browsers."""
     first, second = (PlanPage(Html(), understand("crm resource stop web"), csrf) for csrf in ("one", "two"))
     assert first.address != second.address
     assert 'value="two"' in second.body({"plan": ""})

@@ -1,4 +1,4 @@
-"""Who may log in: certificates of this cluster with their keys, and not too many attempts."""
+"""A login needs a certificate of this cluster and its key. Failed attempts are limited."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def key_file(tmp_path: Path) -> Path:
 
 
 def proof(made: Credentials, key_file: Path, challenge: str = "text", signed: str = "text") -> dict[str, str]:
-    """As the login page's script sends it."""
+    """Return a proof as the script of the login page sends it."""
     key = serialization.load_pem_private_key(made.key, None)
     assert isinstance(key, ec.EllipticCurvePrivateKey)
     numbers = decode_dss_signature(key.sign(signed.encode(), ec.ECDSA(hashes.SHA256())))
@@ -32,7 +32,7 @@ def proof(made: Credentials, key_file: Path, challenge: str = "text", signed: st
     return {"certificate": own, "challenge": challenge, "signature": signature, "key_file": str(key_file)}
 
 
-def test_a_user_with_his_key_is_known(key_file: Path) -> None:
+def test_a_user_with_the_right_key_is_recognized(key_file: Path) -> None:
     made = Authorities(keyring.load(key_file)).issue("alice", Role.USER)
     found = check(proof(made, key_file))
     assert found is not None
@@ -48,11 +48,11 @@ def test_a_certificate_without_its_key_proves_nothing(key_file: Path) -> None:
 
 
 @pytest.mark.parametrize("role", [role for role in Role if role is not Role.USER])
-def test_no_machine_logs_in(key_file: Path, role: Role) -> None:
+def test_machine_certificates_cannot_log_in(key_file: Path, role: Role) -> None:
     assert check(proof(Authorities(keyring.load(key_file)).issue("n1", role), key_file)) is None
 
 
-def test_another_clusters_user_is_nobody(key_file: Path) -> None:
+def test_a_user_of_another_cluster_is_refused(key_file: Path) -> None:
     other = keyring.parse(keyring.generate(), "keys")
     assert check(proof(Authorities(other).issue("alice", Role.USER), key_file)) is None
 
@@ -64,13 +64,13 @@ def test_nonsense_is_refused(key_file: Path, part: str, text: str) -> None:
     assert check({**proof(made, key_file), part: text}) is None
 
 
-def test_after_some_failures_only_time_helps() -> None:
+def test_repeated_failures_block_logins_for_a_while() -> None:
     attempts = Attempts()
     for second in range(MAX_FAILED):
         assert attempts.allowed("alice", "10.0.0.9", second)
         attempts.failed("alice", "10.0.0.9", second)
     assert not attempts.allowed("alice", "10.0.0.9", MAX_FAILED)
-    assert attempts.allowed("alice", "10.0.0.8", MAX_FAILED), "nobody locks alice out of her own desk"
+    assert attempts.allowed("alice", "10.0.0.8", MAX_FAILED), "failures from another address do not lock alice out"
     assert attempts.allowed("bob", "10.0.0.9", MAX_FAILED)
     assert attempts.allowed("alice", "10.0.0.9", WINDOW_S + MAX_FAILED)
 

@@ -1,4 +1,7 @@
-"""Records of all nodes as stories: one title, one order, and how long services were away."""
+"""The records of all nodes are grouped into stories.
+
+A story has a title, ordered steps, and the downtime of services.
+"""
 
 from __future__ import annotations
 
@@ -35,12 +38,12 @@ def test_a_failover_is_one_story_from_the_last_sign_of_life_on() -> None:
     assert story.steps[-1].took_ms == 300
 
 
-def test_what_several_nodes_say_is_one_step() -> None:
+def test_the_same_record_from_several_nodes_is_one_step() -> None:
     (story,) = stories(FAILOVER)
     assert story.steps[1].nodes == ("n1", "n3")
 
 
-def test_newest_first_and_what_the_cluster_writes_itself_is_no_story() -> None:
+def test_stories_are_newest_first_and_omit_automatic_changes() -> None:
     changed = {"version": "0.2.0", "sections": ["nodes"], "on": "n1"}
     records = [
         record("cib_changed", 10, "cib-1", by="the cluster", **changed),
@@ -55,7 +58,7 @@ def test_records_without_a_cause_or_a_time_to_tell_are_left_out() -> None:
     assert stories([record("dc", 1, "", dc="n1"), record("dc", 1, VIEW, dc="n1")]) == []
 
 
-def test_changes_of_a_version_are_words() -> None:
+def test_changes_of_a_version_are_shown_in_words() -> None:
     changes = ["+web", "-db", "a-b", "cib-bootstrap-options"]
     assert [in_words(each) for each in changes] == [
         "web added",
