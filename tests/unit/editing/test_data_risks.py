@@ -1,4 +1,4 @@
-"""Valid configurations that lose data on the first bad day are named; those of the textbooks are not."""
+"""Valid configurations that would lose data at the first failure get a warning. Textbook configurations get none."""
 
 from __future__ import annotations
 
@@ -112,11 +112,11 @@ def test_a_risk_is_named(text: str, code: str) -> None:
         f"property symmetric-cluster=false\n{NODES}primitive w ocf:vigil:Dummy {M}\ntag t w f\nlocation l t 0: n1",
     ],
 )
-def test_textbook_configurations_are_left_in_peace(text: str) -> None:
+def test_textbook_configurations_get_no_warning(text: str) -> None:
     assert codes(text) == []
 
 
-def test_a_commit_names_only_what_the_edit_brings_in() -> None:
+def test_a_commit_names_only_new_risks() -> None:
     configuration = Configuration(xml.empty())
     configuration.apply(parse(NODES + "primitive old ocf:vigil:Dummy"), Mode.CREATE)
     edited = Configuration(configuration.root)
@@ -125,7 +125,7 @@ def test_a_commit_names_only_what_the_edit_brings_in() -> None:
 
 
 def test_a_device_has_several_names(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
-    """udev's links tell which ones."""
+    """udev's links show which names belong to one device."""
     (tmp_path / "sdb1").touch()
     for name in ("dead-beef", "scsi-1"):
         (tmp_path / name).symlink_to("sdb1")

@@ -1,6 +1,4 @@
-"""Editing a configuration as statements: what is created, updated, replaced, deleted and renamed, and what stays as it
-was.
-"""
+"""Editing a configuration with statements: create, update, replace, delete and rename. Other objects stay unchanged."""
 
 from __future__ import annotations
 
@@ -59,7 +57,7 @@ def test_members_move_into_their_group_and_clone(base: etree._Element) -> None:
     assert base.find(".//clone[@id='dbs']/primitive[@id='db']") is not None
 
 
-def test_creating_what_exists_is_refused_and_changes_nothing(base: etree._Element) -> None:
+def test_creating_an_existing_object_is_refused_and_changes_nothing(base: etree._Element) -> None:
     configuration = Configuration(base)
     with pytest.raises(ConfigurationError, match="primitive web exists already"):
         configuration.apply(parse("primitive new ocf:vigil:Dummy\nprimitive web ocf:vigil:Dummy"), Mode.CREATE)
@@ -82,7 +80,7 @@ def test_node_attributes_are_merged_by_the_nodes_name(base: etree._Element) -> N
     assert len(configuration.root.findall(".//node")) == 2
 
 
-def test_an_update_keeps_the_ids_of_what_stays(base: etree._Element) -> None:
+def test_an_update_keeps_the_ids_of_remaining_elements(base: etree._Element) -> None:
     operation = base.find(".//primitive[@id='ip']/operations/op")
     assert operation is not None
     operation.set("id", "chosen-by-hand")
@@ -136,13 +134,13 @@ def test_members_come_in_the_order_in_which_they_are_named(base: etree._Element)
         ("primitive web-instance_attributes ocf:vigil:Dummy", "is in use already, in group front"),
     ],
 )  # fmt: skip
-def test_what_cannot_be_is_refused_with_the_reason(base: etree._Element, text: str, problem: str) -> None:
+def test_an_impossible_edit_is_refused_with_the_reason(base: etree._Element, text: str, problem: str) -> None:
     with pytest.raises(ConfigurationError) as caught:
         edited(base, text, Mode.CREATE)
     assert any(problem in each for each in caught.value.problems)
 
 
-def test_all_problems_of_a_text_are_told_at_once(base: etree._Element) -> None:
+def test_all_problems_of_a_text_are_reported_at_once(base: etree._Element) -> None:
     with pytest.raises(ConfigurationError) as caught:
         edited(base, "group g nothing\nclone c nobody", Mode.CREATE)
     assert len(caught.value.problems) == 2
@@ -153,7 +151,7 @@ def test_an_object_of_another_kind_with_the_same_id_is_refused(base: etree._Elem
         edited(base, "group extra web", Mode.UPDATE)
 
 
-def test_replacing_leaves_what_was_named_the_nodes_and_what_the_cluster_wrote(base: etree._Element) -> None:
+def test_replacing_keeps_only_named_objects_nodes_and_automatic_properties(base: etree._Element) -> None:
     configuration = edited(base, "primitive only ocf:vigil:Dummy\nproperty no-quorum-policy=stop", Mode.REPLACE)
     shown = {f"{item.keyword} {item.identity}" for item in configuration.objects()}
     assert shown == {"node 1", "node 2", "primitive only", "property cib-bootstrap-options"}
@@ -169,18 +167,18 @@ def test_replacing_frees_a_member_whose_group_is_gone(base: etree._Element) -> N
     assert configuration.root.find(".//group") is None
 
 
-def test_constraints_of_a_clone_that_is_deleted_go_on_with_its_member(base: etree._Element) -> None:
+def test_constraints_of_a_deleted_clone_move_to_its_member(base: etree._Element) -> None:
     configuration = Configuration(base)
     assert configuration.delete(["dbs"]) == []
     assert sorted(configuration.followed) == ["colocation near", "order first"]
     order = configuration.root.find(".//rsc_order[@id='all']")
     assert order is not None
-    assert (order.get("first"), order.get("then")) == ("extra", "front"), "what is left of the set is a pair"
+    assert (order.get("first"), order.get("then")) == ("extra", "front"), "the rest of the set becomes a pair"
     assert configuration.root.find("configuration/resources/primitive[@id='db']") is not None
     assert [item for item in verify(configuration.root) if item.severity == "error"] == []
 
 
-def test_with_the_last_member_its_clone_goes_and_the_constraints(base: etree._Element) -> None:
+def test_deleting_the_last_member_deletes_its_clone_and_constraints(base: etree._Element) -> None:
     configuration = Configuration(base)
     assert sorted(configuration.delete(["db"])) == ["clone dbs", "colocation near", "order first"]
     assert configuration.find("db") is None
@@ -194,7 +192,7 @@ def test_a_template_in_use_is_not_deleted(base: etree._Element) -> None:
         configuration.delete(["t"])
 
 
-def test_deleting_what_is_not_there_names_each(base: etree._Element) -> None:
+def test_deleting_missing_objects_names_each(base: etree._Element) -> None:
     with pytest.raises(ConfigurationError) as caught:
         Configuration(base).delete(["x", "y"])
     assert len(caught.value.problems) == 2

@@ -77,7 +77,7 @@ def forms(root: etree._Element) -> dict[str, canonical.Form]:
 
 
 @pytest.mark.parametrize("text", TEXTS)
-def test_what_is_written_is_printed_as_it_was_written(text: str) -> None:
+def test_a_statement_is_printed_as_it_was_written(text: str) -> None:
     assert show.show(configured(text).root) == text
 
 
@@ -91,7 +91,7 @@ def test_every_element_gets_an_id_and_no_two_the_same(text: str) -> None:
 
 
 @pytest.mark.parametrize("text", TEXTS)
-def test_loading_again_what_was_shown_changes_nothing(text: str) -> None:
+def test_loading_the_shown_text_changes_nothing(text: str) -> None:
     root = configured(text).root
     assert not configured(show.show(root), Mode.UPDATE, root).changed
     assert not configured(show.show(root), Mode.REPLACE, root).changed
@@ -123,7 +123,7 @@ def test_a_statement_means_this_element(text: str, expected: str) -> None:
     assert canonical.form(element_of(text)) == canonical.form(etree.fromstring(expected))
 
 
-def test_parameters_may_follow_the_agent_without_a_word() -> None:
+def test_parameters_may_follow_the_agent_without_a_keyword() -> None:
     bare = element_of("primitive a Dummy ip=1 meta x=2")
     assert canonical.form(bare) == canonical.form(element_of("primitive a Dummy params ip=1 meta x=2"))
 
@@ -168,7 +168,7 @@ def test_a_quoted_value_may_run_over_lines_and_comes_back_whole() -> None:
     assert configured(show.show(root)).root.find(".//nvpair").get("value") == value  # type: ignore[union-attr]
 
 
-# What the language has no words for
+# Elements that the language cannot express
 
 
 @pytest.mark.parametrize(
@@ -180,7 +180,7 @@ def test_a_quoted_value_may_run_over_lines_and_comes_back_whole() -> None:
         '<clone id="c"><primitive id="a" class="ocf" provider="vigil" type="Dummy" more="1"/></clone>',
     ],
 )  # fmt: skip
-def test_what_has_no_words_is_shown_as_xml_and_read_back_whole(element: str) -> None:
+def test_an_element_without_syntax_is_shown_as_xml_and_read_back_whole(element: str) -> None:
     root = xml.empty()
     xml.ensure_section(root, "resources").append(etree.fromstring(element))
     text = show.show(root)
@@ -311,7 +311,7 @@ def test_any_words_of_the_language_are_parsed_or_refused(words: list[str]) -> No
     assert all(item.element.tag for item in objects)
 
 
-# Round trips of what nobody wrote by hand
+# Round trips of generated configurations
 
 NAMES = st.from_regex(r"[A-Za-z_][A-Za-z0-9_.-]{0,8}", fullmatch=True)
 VALUES = st.text(st.characters(blacklist_categories=("Cs", "Cc"), blacklist_characters="\ufffe\uffff"), max_size=12)
@@ -390,7 +390,7 @@ def constraints(draw: st.DrawFn) -> etree._Element:
 
 @given(st.one_of(primitives(), constraints()))
 @settings(max_examples=150)
-def test_the_parse_of_what_is_printed_is_the_same_configuration(element: etree._Element) -> None:
+def test_printing_and_parsing_gives_the_same_configuration(element: etree._Element) -> None:
     root = xml.empty()
     xml.ensure_section(root, "resources" if element.tag == "primitive" else "constraints").append(element)
     text = show.show(root)
@@ -414,7 +414,7 @@ def test_a_shortcut_of_a_role_stands_for_an_xpath(shortcut: str, xpath: str) -> 
 
 
 @pytest.mark.parametrize("shortcut", ["meta:web:a:b", "meta:", "meta:we'b", "cib:x", "metal:web"])
-def test_what_is_no_shortcut_is_refused(shortcut: str) -> None:
+def test_an_invalid_shortcut_is_refused(shortcut: str) -> None:
     with pytest.raises(LanguageError, match="names no target"):
         parse(f'role ops write "{shortcut}"')
 
@@ -429,7 +429,7 @@ def test_a_value_in_a_rule_that_looks_like_something_else_is_quoted(value: str) 
 @pytest.mark.parametrize(
     "following", ["commit", "quit\n", "property a=b", "rsc_defaults x=1", "primitive b ocf:vigil:Dummy"]
 )
-def test_a_backslash_that_a_guide_left_at_the_end_does_not_swallow_what_follows(following: str) -> None:
+def test_a_stray_trailing_backslash_does_not_swallow_the_next_statement(following: str) -> None:
     statements, problems = lexer.split(f'primitive a ocf:vigil:Dummy \\\n  meta priority="1" \\ \n{following}')
     assert not problems
     assert [statement.words[0].text for statement in statements] == ["primitive", following.split()[0]]

@@ -1,4 +1,4 @@
-"""A move or ban is a lease: it says who made it and when it ends, and is gone when it is over."""
+"""A move or ban is a lease. It records its owner and its end, and is removed after it has expired."""
 
 from __future__ import annotations
 
@@ -50,7 +50,7 @@ def test_a_lease_names_its_owner_and_its_end(path: Path, capsys: pytest.CaptureF
     assert "# by alice on n1\nlocation cli-ban-web-on-n1 web" in capsys.readouterr().out
 
 
-def test_a_lease_that_is_over_is_not_shown_has_no_effect_and_goes_with_the_next(
+def test_an_expired_lease_is_hidden_ignored_and_removed_by_the_next_change(
     path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     crm(path, "resource ban web n1 --until 2020-01-01")

@@ -65,7 +65,7 @@ def test_the_units_of_a_machine_that_is_no_node_do_not_count(tmp_path: Path) -> 
     assert list(self_starting.find(configuration.root)) == []
 
 
-def test_a_machine_without_systemd_has_nothing_to_say(tmp_path: Path) -> None:
+def test_a_machine_without_systemd_gets_no_warning(tmp_path: Path) -> None:
     (tmp_path / "systemctl").write_text("#!/bin/sh\necho 'System has not been booted with systemd' >&2; exit 1\n")
     configuration = Configuration(xml.empty())
     configuration.apply(parse("primitive d systemd:docker"), Mode.CREATE)

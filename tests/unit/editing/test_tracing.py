@@ -25,7 +25,7 @@ def configuration() -> Configuration:
     return made
 
 
-def test_all_operations_are_traced_and_what_was_added_for_it_goes_again(configuration: Configuration) -> None:
+def test_all_operations_are_traced_and_untrace_removes_the_additions(configuration: Configuration) -> None:
     before = configuration.text()
     done = tracing.trace(configuration, "web", None, None, "")
     assert done == ["monitor every 10s", "monitor every 30s", "stop", "start"]
@@ -48,7 +48,7 @@ def test_a_promotable_clone_is_traced_in_all_it_does(configuration: Configuratio
     ]
 
 
-def test_what_cannot_be_traced_is_told(configuration: Configuration) -> None:
+def test_an_impossible_trace_is_reported(configuration: Configuration) -> None:
     for resource, operation, interval, message in (
         ("web", "migrate_to", "5s", "no operation migrate_to with interval 5s"),
         ("power", None, None, "no OCF agent"),
@@ -59,6 +59,6 @@ def test_what_cannot_be_traced_is_told(configuration: Configuration) -> None:
             tracing.trace(configuration, resource, operation, interval, "")
 
 
-def test_tracing_is_no_change_of_a_resource_and_one_of_a_monitor() -> None:
+def test_tracing_changes_the_digest_of_a_monitor_but_not_of_a_resource() -> None:
     assert digested_parameters({"a": "1", "trace_ra": "1"}) == {"a": "1"}
     assert digested_parameters({"a": "1", "trace_ra": "1"}, 10_000) == {"a": "1", "trace_ra": "1"}

@@ -1,4 +1,4 @@
-"""Advice names who would suffer, which the policy engine confirms, and what is better does away with the advice."""
+"""Advice names the affected resources, and the policy engine confirms them. The suggested fix removes the advice."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def configured(text: str) -> etree._Element:
 
 
 def with_better(cib: etree._Element, advice: traps.Advice) -> etree._Element:
-    """What follows the advice."""
+    """Return the configuration after the suggested fix."""
     if advice.better.startswith("crm resource meta "):
         _, _, _, name, _, option, value = advice.better.split()
         copy = deepcopy(cib)
@@ -69,7 +69,7 @@ def with_better(cib: etree._Element, advice: traps.Advice) -> etree._Element:
         ),
     ],
 )  # fmt: skip
-def test_each_trap_is_named_with_what_to_write_instead(text: str, code: str, says: str, better: str) -> None:
+def test_each_trap_is_named_with_its_fix(text: str, code: str, says: str, better: str) -> None:
     cib = configured(text)
     (advice,) = traps.advise(cib)
     assert (advice.code, advice.better) == (code, better)
@@ -84,7 +84,7 @@ def test_a_location_of_one_member_binds_the_whole_group() -> None:
     assert {placement[name] for name in "abc"} == {(Place("n3"),)}
 
 
-def test_without_interleave_all_instances_suffer_when_one_stops_elsewhere() -> None:
+def test_without_interleave_stopping_one_instance_affects_all() -> None:
     for interleave, expected in (("false", True), ("true", False)):
         cib = configured(CLONES.replace("clone files b", f"clone files b meta interleave={interleave}"))
         assumed.all_is_well(cib)
@@ -96,7 +96,7 @@ def test_without_interleave_all_instances_suffer_when_one_stops_elsewhere() -> N
         assert ({"b:1_stop_0@n2", "b_stop_0@n2"} & restarted != set()) is expected
 
 
-def test_a_timeout_that_is_nearly_used_up_is_named_with_what_follows() -> None:
+def test_a_nearly_exhausted_timeout_is_named_with_its_consequence() -> None:
     cib = configured(NODES + "primitive db ocf:vigil:Dummy op start timeout=60s op stop timeout=30s")
     assumed.all_is_well(cib)
     rest(cib, NOW, frozenset())
@@ -107,7 +107,7 @@ def test_a_timeout_that_is_nearly_used_up_is_named_with_what_follows() -> None:
     assert advice.better == "crm configure set db.start.timeout 110s"
 
 
-def test_two_nodes_need_something_that_decides_between_them() -> None:
+def test_two_nodes_need_a_tie_breaker() -> None:
     two = NODES.replace("node n3\n", "") + "primitive db ocf:vigil:Dummy"
     (advice,) = traps.advise(configured(two))
     assert "n1 and n2 cannot hear each other" in advice.message
@@ -166,7 +166,7 @@ primitive far ocf:pacemaker:remote
         ("clone c a meta globally-unique=true clone-max=256 clone-node-max=128", ""),
     ],
 )
-def test_what_would_be_passed_over_is_told(statement: str, told: str) -> None:
+def test_settings_that_would_be_ignored_are_reported(statement: str, told: str) -> None:
     configuration = Configuration(xml.empty())
     configuration.apply(parse(OVERLOOKED), Mode.CREATE)
     configuration = Configuration(configuration.root)
