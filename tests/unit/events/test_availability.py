@@ -1,4 +1,4 @@
-"""Availability from records: what ends a service, what does not, and what nobody can know."""
+"""Availability computed from event records: when a service is up, down, or in an unknown state."""
 
 from __future__ import annotations
 
@@ -24,14 +24,14 @@ class Log:
         self.records: list[dict[str, Any]] = []
 
     def add(self, at: int, node: str, event: str, cause: str = "", **fields: Any) -> Log:
-        """`at`: seconds after noon."""
+        """Add a record `at` seconds after noon."""
         at_ms = NOON + at * 1000
         order = at_ms * 1000 + len(self.records)
         self.records.append({"event": event, "node": node, "time_ms": at_ms, "order": order, "cause": cause, **fields})
         return self
 
     def result(self, at: int, node: str, operation: str, rc: int = 0, **fields: Any) -> Log:
-        """A result for the resource `web`, unless another is named."""
+        """Add a result for the resource `web`, unless another resource is named."""
         recurring = fields.setdefault("interval_ms", 0)
         fields = {"resource": "web", "ok": rc == 0 or not recurring, "status": 0, "exec_ms": 0, "text": "", **fields}
         return self.add(at, node, "action_result", operation=operation, rc=rc, **fields)
@@ -42,7 +42,7 @@ class Log:
 
 
 def spans(log: Log, service: str = "web") -> list[tuple[int, int, str]]:
-    """Each span of a service, in seconds after noon."""
+    """Return the spans of a service, in seconds after noon."""
     (row,) = [row for row in report(log.records, (DAY,)) if row.service == service]
     return [((s.begin_ms - NOON) // 1000, (s.end_ms - NOON) // 1000, str(s.state)) for s in row.spans]
 
@@ -67,7 +67,7 @@ def test_a_fenced_node_is_down_since_its_last_heartbeat() -> None:
     assert reasons(log) == [(Kind.NODE, "n1 was lost and fenced")]
 
 
-def test_a_node_that_was_cut_off_for_a_moment_has_served_on() -> None:
+def test_a_briefly_cut_off_node_counts_as_still_serving() -> None:
     log = Log().result(0, "n1", "start").view(30, "n2", left="n1").view(31, "n2", joined="n1")
     assert spans(log) == [(0, 100, "up")]
 
@@ -161,7 +161,7 @@ def _must_fill(row: Row) -> None:
 
 
 def _random_records(dice: random.Random) -> Iterator[dict[str, Any]]:
-    """Records that no cluster would write in this order, with clocks that jump."""
+    """Generate records in an order that no cluster would write, with clocks that jump."""
     nodes = ["n1", "n2", "n3"]
     log = Log()
     for at in range(dice.randrange(5, 200)):
@@ -186,9 +186,10 @@ def _random_records(dice: random.Random) -> Iterator[dict[str, Any]]:
     yield from log.records
 
 
-def test_the_logs_of_a_lab_tell_its_faults() -> None:
-    """Two nodes of `crm lab`: web failed, its node lost power, somebody stopped web, and at last both nodes
-    lost power.
+def test_the_logs_of_a_lab_show_its_faults() -> None:
+    """The logs come from two nodes of `crm lab`.
+
+    web failed, its node lost power, a user stopped web, and finally both nodes lost power.
     """
     folder = Path(__file__).parent / "availability"
     records = files.query([str(folder / "n1.jsonl"), str(folder / "n2.jsonl")], {"limit": 10_000})

@@ -1,4 +1,4 @@
-"""Following a cause: what led to it and what came of it, on all nodes, in an order that no clock can spoil."""
+"""Following a causal id finds its causes and consequences on all nodes. Clock skew does not change their order."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def test_the_same_story_is_found_from_its_beginning() -> None:
     assert search("late-n2.5") == [1, 2, 3, 4, 5, 6, 7, 8]
 
 
-def test_what_else_led_to_a_consequence_is_another_story() -> None:
+def test_other_causes_of_a_consequence_are_not_followed() -> None:
     assert 9 not in search("view-7.1")
     assert search("op-n3.1") == [6, 7, 8, 9]
 
@@ -52,7 +52,7 @@ def test_an_unknown_id_finds_nothing() -> None:
     assert search("view-9.9") == []
 
 
-def test_what_several_nodes_noticed_alike_is_told_once() -> None:
+def test_the_same_observation_of_several_nodes_is_shown_once() -> None:
     told = [(each["event"], nodes) for each, nodes in follow.condensed(FAILOVER[:3])]
     assert told == [("peer_late", ["n1", "n3"]), ("peer_lost", ["n1"])]
 
@@ -67,23 +67,23 @@ def test_a_consequence_sorts_after_its_cause_whatever_the_clocks_say() -> None:
     assert ahead.tell(5_000_001) > later
 
 
-def test_equal_clocks_give_the_time_itself_and_never_the_same_twice() -> None:
+def test_with_equal_clocks_stamps_are_the_real_time_and_unique() -> None:
     clock = HybridClock()
     assert [clock.tell(100), clock.tell(100), clock.tell(50), clock.tell(200)] == [100, 101, 102, 200]
 
 
-def test_a_clock_that_is_mad_is_not_followed() -> None:
+def test_a_wildly_wrong_clock_is_not_followed() -> None:
     clock = HybridClock()
     clock.hear(1000 + MAX_AHEAD_US + 1, 1000)
     assert clock.tell(1000) == 1000
 
 
-def test_causes_are_kept_in_their_order_once_and_bounded() -> None:
+def test_causes_are_ordered_unique_and_bounded() -> None:
     assert joined(("a", "b"), ("", "a", "c")) == ("a", "b", "c")
     assert len(joined([str(number) for number in range(100)])) == MAX_CAUSES
 
 
-def test_every_record_has_words_and_one_of_another_version_is_shown_as_it_is() -> None:
+def test_every_record_has_a_text_and_unknown_records_are_shown_raw() -> None:
     assert words.line(FAILOVER[4]) == "start of web ok in 12 ms [view-7.1]"
     failed = record("n3", 9, "action_result", "", operation="monitor", resource="db", interval_ms=5000, rc=7, ok=False)
     assert words.sentence(failed) == "monitor every 5 s of db failed: not running"

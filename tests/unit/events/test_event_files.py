@@ -1,4 +1,4 @@
-"""Copied event logs answer as the nodes would, and keep no more than is shown."""
+"""Queries on copied event logs give the same answers as the nodes. Only the records to be shown stay in memory."""
 
 from __future__ import annotations
 
@@ -39,7 +39,7 @@ def test_a_cause_is_followed_through_files_whatever_their_order(tmp_path: Path) 
     assert [each["order"] for each in files.query([late, early], asked(cause="c1"))] == [1, 2, 3]
 
 
-def test_what_is_kept_does_not_grow_with_the_file(tmp_path: Path) -> None:
+def test_memory_does_not_grow_with_the_file(tmp_path: Path) -> None:
     path = write(tmp_path / "long", *(record(number, text="x" * 200) for number in range(20_000)))
     tracemalloc.start()
     try:

@@ -1,4 +1,4 @@
-"""The event log: whole lines in order, bounded, never waited for; and found again by cause."""
+"""The event log has whole lines in order, is bounded, and never blocks its writer. Records can be found by cause."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def test_nothing_older_is_kept_when_none_is_wanted(tmp_path: Path) -> None:
     assert {path.name for path in tmp_path.iterdir()} <= {"events.jsonl"}
 
 
-def test_a_line_that_a_power_cut_has_cut_costs_only_itself(tmp_path: Path) -> None:
+def test_a_power_cut_loses_only_the_line_being_written(tmp_path: Path) -> None:
     files = Files(tmp_path, 1 << 20, 1)
     asyncio.run(written(files, 3))
     with files.path.open("ab") as file:
@@ -80,7 +80,10 @@ def test_reading_is_by_cause_by_time_and_bounded(tmp_path: Path) -> None:
 
 
 def test_a_clock_that_was_set_hides_nothing_that_happened_since(tmp_path: Path) -> None:
-    """Set back by an hour at the fourth record, then forward again: each node writes the time that its clock has."""
+    """The clock is set back by an hour at the fourth record, then forward again.
+
+    Each node records its own clock's time.
+    """
     files = Files(tmp_path, 1 << 20, 1)
     times = [9000, 9001, 9002, 5400, 5401, 9003]
     asyncio.run(_append(files, [{**record(number), "time_ms": at} for number, at in enumerate(times)]))
@@ -150,7 +153,7 @@ def test_a_long_list_is_cut_and_says_so(tmp_path: Path) -> None:
     assert len(found["values"]) == MAX_ITEMS and found["values_left_out"] == 7
 
 
-def test_what_is_kept_in_memory_does_not_grow_with_what_happened() -> None:
+def test_records_in_memory_are_bounded_in_size() -> None:
     journal = Journal("n1")
     heard: list[dict[str, Any]] = []
     journal.listeners.append(heard.append)
@@ -158,7 +161,7 @@ def test_what_is_kept_in_memory_does_not_grow_with_what_happened() -> None:
     (kept,) = journal.recent()
     assert len(kept["values"]) == MAX_ITEMS and kept["values_left_out"] == 5000 - MAX_ITEMS
     assert len(kept["text"]) == MAX_TEXT
-    assert len(heard[0]["values"]) == 5000, "who alerts them gets all"
+    assert len(heard[0]["values"]) == 5000, "listeners such as alerts get the full record"
     small = {"a": [1], "b": "x"}
     assert shortened(small) is small
 
@@ -175,7 +178,7 @@ class Unwilling(Files):
         super().write(lines)
 
 
-def test_what_the_disk_refused_is_counted_and_told_when_it_takes_again(tmp_path: Path) -> None:
+def test_records_that_the_disk_refused_are_counted_and_reported_when_it_recovers(tmp_path: Path) -> None:
     told: list[tuple[int, str]] = []
 
     async def course() -> None:
@@ -188,7 +191,7 @@ def test_what_the_disk_refused_is_counted_and_told_when_it_takes_again(tmp_path:
     assert len(told) == 1 and told[0][0] == 2 and "No space" in told[0][1]
 
 
-def test_a_disk_that_hangs_costs_records_but_no_memory_without_bound(tmp_path: Path) -> None:
+def test_a_hanging_disk_loses_records_but_memory_stays_bounded(tmp_path: Path) -> None:
     told: list[int] = []
 
     async def course() -> None:
@@ -202,7 +205,7 @@ def test_a_disk_that_hangs_costs_records_but_no_memory_without_bound(tmp_path: P
     assert told == [100]
 
 
-def test_a_file_that_somebody_moved_away_is_begun_anew_for_the_same_readers(tmp_path: Path) -> None:
+def test_a_moved_file_is_recreated_for_the_same_readers(tmp_path: Path) -> None:
     files = Files(tmp_path, 1 << 20, 1)
     asyncio.run(written(files, 2))
     files.path.rename(tmp_path / "elsewhere")

@@ -1,4 +1,4 @@
-"""What the documentation says of records and metrics is what the code has, and nothing less."""
+"""The documentation lists exactly the records and metrics that the code has."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def test_the_reference_names_every_record_and_no_other() -> None:
 
 def test_every_record_has_a_sentence() -> None:
     assert recorded() - words.SENTENCES.keys() <= {"quorum_changed"}, (
-        "its fields say it: which they are depends on the change"
+        "quorum_changed is shown by its fields, which depend on the change"
     )
 
 

@@ -1,4 +1,4 @@
-"""Which records are shown: by time, kind, and whom they are about."""
+"""Records are selected by time, by kind, and by resource or node."""
 
 from __future__ import annotations
 
@@ -60,7 +60,7 @@ def test_a_record_is_about_the_resources_and_nodes_that_it_names(name: str, expe
     assert all(hint.may_be(json.dumps(EVERY[each]).encode()) for each in expected)
 
 
-def test_kinds_are_records_or_groups_of_them_and_nonsense_is_refused_with_what_there_is() -> None:
+def test_kinds_are_records_or_groups_and_an_unknown_kind_lists_the_valid_ones() -> None:
     assert taken(kinds=["fencing"]) == {"fenced"} and taken(kinds=["fenced", "view"]) == {"fenced", "view"}
     assert taken(kinds=["resource"], about="web") == {"start", "probe", "lost"}
     with pytest.raises(
@@ -78,7 +78,7 @@ def test_kinds_are_records_or_groups_of_them_and_nonsense_is_refused_with_what_t
         Selection(frozenset(("view-7.1",)), kinds=frozenset(("view",))),
     ],
 )
-def test_the_look_at_the_bytes_of_a_line_leaves_nothing_out(selection: Selection) -> None:
+def test_the_byte_prefilter_drops_no_matching_line(selection: Selection) -> None:
     hint = selection.hint()
     nasty = record("change", reason='"event":"decide" says "fenced"', cause="view-7.1")
     for each in [*EVERY.values(), nasty, {**VIEW, "cause": "view-7.1"}]:
@@ -86,14 +86,14 @@ def test_the_look_at_the_bytes_of_a_line_leaves_nothing_out(selection: Selection
             assert hint.may_be(text.encode()) or not selection.takes(each), text
 
 
-def test_details_and_what_is_out_of_time_are_left_out() -> None:
+def test_details_and_records_outside_the_period_are_left_out() -> None:
     assert "probe" not in taken(details=False) and "start" in taken(details=False)
     assert taken(since_ms=1001) == set() == taken(until_ms=999) and len(taken(since_ms=1000, until_ms=1000)) == len(
         EVERY
     )
 
 
-def test_the_last_minute_is_counted_from_the_clock_of_whoever_reads() -> None:
+def test_the_last_minute_is_counted_by_the_readers_clock() -> None:
     assert select.from_params({"last_ms": 60_000, "since_ms": 5}, 100_000).since_ms == 40_000
     assert select.from_params({"last_ms": 60_000, "since_ms": 50_000}, 100_000).since_ms == 50_000
 
@@ -102,14 +102,14 @@ def test_a_node_that_is_newer_may_ask_for_records_that_are_not_known_here() -> N
     assert taken(kinds=["fenced", "of_tomorrow"]) == {"fenced"}
 
 
-def test_a_selection_travels_as_it_is() -> None:
+def test_a_selection_survives_the_wire() -> None:
     one = Selection(frozenset("ab"), 1, 2, GROUPS["fencing"], "web", False)
     assert select.from_params(one.to_params(), 0) == one
     assert select.from_params({}, 0) == Selection()
 
 
 @pytest.mark.parametrize("asked", [{"kinds": "fenced"}, {"kinds": [1]}, {"since_ms": "soon"}])
-def test_what_is_no_selection_is_refused(asked: dict[str, Any]) -> None:
+def test_an_invalid_selection_is_refused(asked: dict[str, Any]) -> None:
     with pytest.raises(ValueError):
         select.from_params(asked, 0)
 
