@@ -1,4 +1,4 @@
-"""Node attributes among controllers whose views change: what waits, what is private, what was promised."""
+"""Node attributes across view changes: delayed values, private values, and answers to clients."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def three() -> World:
 
 
 def ask(world: World, by: int, node: int, name: str, value: str | None, deliver: bool = True, **how: Any) -> int:
-    """The ticket whose answer the client waits for."""
+    """Request a change of an attribute, and return the ticket of the client's answer."""
     sender = world.nodes[by]
     word = sender.controller.attributes.wish(str(node), f"n{node}", name, value, **how)
     ticket, effects = sender.controller.promise(Changes(reason=f"{name} was set", words=(word,)))
@@ -44,7 +44,7 @@ def test_a_value_without_delay_is_everywhere_when_it_is_delivered() -> None:
     assert world.equal()
 
 
-def test_the_values_of_all_nodes_are_written_together_when_the_time_has_come() -> None:
+def test_the_values_of_all_nodes_are_written_together_after_the_delay() -> None:
     world = three()
     ask(world, 1, 1, "ping", "100", delay_ms=DELAY)
     world.pass_time(DELAY - 1000)
@@ -54,11 +54,13 @@ def test_the_values_of_all_nodes_are_written_together_when_the_time_has_come() -
     world.pass_time(1100)
     assert written(world.nodes[2], 1) == {"ping": "100"} and written(world.nodes[2], 3) == {"ping": "300"}
     decided = [record for record in world.dc().records[decisions:] if record.name == "attributes"]
-    assert [record.fields["values"] for record in decided] == [[["n1", "ping", "100"], ["n3", "ping", "300"]]], "once"
+    assert [record.fields["values"] for record in decided] == [[["n1", "ping", "100"], ["n3", "ping", "300"]]], (
+        "one decision for both values"
+    )
     assert world.equal()
 
 
-def test_the_dc_dies_and_the_next_one_writes_what_waits() -> None:
+def test_the_next_dc_writes_delayed_values_after_the_dc_dies() -> None:
     world = three()
     first = world.dc()
     others = [number for number in (1, 2, 3) if number != first.node_id]
@@ -68,10 +70,12 @@ def test_the_dc_dies_and_the_next_one_writes_what_waits() -> None:
     world.pass_time(DELAY + 100)
     for number in others:
         assert written(world.nodes[number], others[0]) == {"ping": "1"}
-    assert world.nodes[others[0]].controller.attributes.unwritten(str(first.node_id)) == {}, "it took its own with it"
+    assert world.nodes[others[0]].controller.attributes.unwritten(str(first.node_id)) == {}, (
+        "the dead DC's own values are gone"
+    )
 
 
-def test_a_release_that_died_with_its_view_is_made_again() -> None:
+def test_a_release_lost_with_its_view_is_repeated() -> None:
     world = three()
     ask(world, 2, 2, "ping", "1", delay_ms=DELAY)
     dc = world.dc()
@@ -82,26 +86,26 @@ def test_a_release_that_died_with_its_view_is_made_again() -> None:
     assert written(world.nodes[1], 2) == {"ping": "1"} and written(world.nodes[2], 2) == {"ping": "1"}
 
 
-def test_what_a_client_asked_for_another_node_survives_the_end_of_the_view() -> None:
+def test_a_request_for_another_node_survives_the_end_of_the_view() -> None:
     world = three()
     ticket = ask(world, 1, 2, "speed", "5", deliver=False)
-    assert world.nodes[1].answers == {}, "the client is not told yet that it is done"
+    assert world.nodes[1].answers == {}, "the client has no answer yet"
     world.install(1, 2)
     assert world.nodes[1].answers == {ticket: ""}
     assert written(world.nodes[1], 2) == {"speed": "5"}
 
 
-def test_a_client_is_told_when_every_member_has_it_and_not_before() -> None:
+def test_a_client_is_answered_only_when_every_member_has_the_value() -> None:
     world = three()
     world.silent = {3}
     ticket = ask(world, 1, 2, "speed", "5")
     assert written(world.nodes[1], 2) == {"speed": "5"} and world.nodes[1].answers == {}
     world.silent = set()
     later = ask(world, 1, 2, "speed", "6")
-    assert world.nodes[1].answers == {ticket: "", later: ""}, "one word is good for all before it"
+    assert world.nodes[1].answers == {ticket: "", later: ""}, "an acknowledgement also covers earlier changes"
 
 
-def test_a_member_that_dies_is_waited_for_no_longer_than_until_the_next_view() -> None:
+def test_a_dead_member_is_waited_for_only_until_the_next_view() -> None:
     world = three()
     world.silent = {3}
     ticket = ask(world, 1, 2, "speed", "5")
@@ -112,7 +116,7 @@ def test_a_member_that_dies_is_waited_for_no_longer_than_until_the_next_view() -
     assert written(world.nodes[2], 2) == {"speed": "5", "tries": "1"}, "counted once"
 
 
-def test_who_is_cut_off_alone_promises_nothing_about_the_others() -> None:
+def test_an_isolated_node_confirms_only_its_own_attributes() -> None:
     world = three()
     world.silent = {2, 3}
     other = ask(world, 1, 2, "speed", "5")
@@ -120,17 +124,17 @@ def test_who_is_cut_off_alone_promises_nothing_about_the_others() -> None:
     world.install(1, quorate=False)
     answers = world.nodes[1].answers
     assert "no quorum" in answers[other]
-    assert answers[own] == "", "its own it keeps as long as it lives"
+    assert answers[own] == "", "a node keeps its own attributes as long as it runs"
     late = ask(world, 1, 2, "speed", "7")
     assert "no quorum" in answers[late]
 
 
-def test_what_went_with_a_document_that_was_not_taken_is_asked_for_again_and_what_counts_is_not() -> None:
+def test_a_change_lost_with_a_discarded_cib_is_repeated_unless_it_is_an_increment() -> None:
     world = three()
     world.silent = {2, 3}
     plain = ask(world, 1, 2, "speed", "5")
     counted = ask(world, 1, 2, "tries", "value++")
-    # The others never had it, and went on without it.
+    # The other members never received the changes, and went on without them.
     for number in (2, 3):
         world.nodes[number].replica.document = world.nodes[number].replica.document.__copy__()
         for pair in world.nodes[number].replica.document.xpath("//transient_attributes"):
@@ -145,7 +149,7 @@ def test_what_went_with_a_document_that_was_not_taken_is_asked_for_again_and_wha
     assert world.equal()
 
 
-def test_a_node_that_is_back_as_a_new_one_is_told_again_what_it_may_not_know() -> None:
+def test_a_new_incarnation_receives_unacknowledged_values_again() -> None:
     world = three()
     world.silent = {2, 3}
     ticket = ask(world, 1, 2, "own", "x", private=True)
@@ -157,7 +161,7 @@ def test_a_node_that_is_back_as_a_new_one_is_told_again_what_it_may_not_know() -
     assert [node.controller.attributes.unwritten("2") for node in world.nodes.values()] == [{"own": "x"}] * 3
 
 
-def test_who_joins_knows_what_is_private_and_what_waits() -> None:
+def test_a_joining_node_receives_private_and_delayed_values() -> None:
     world = World(lambda document: NOTHING)
     world.add(1)
     world.add(2)
@@ -175,7 +179,7 @@ def test_who_joins_knows_what_is_private_and_what_waits() -> None:
     assert world.equal() and all(written(node, 1) == {} for node in world.nodes.values())
 
 
-def test_both_sides_of_a_partition_know_of_each_other_again() -> None:
+def test_both_sides_of_a_partition_exchange_their_values_again() -> None:
     world = three()
     ask(world, 1, 1, "own", "a", private=True)
     ask(world, 3, 3, "own", "c", private=True)
@@ -187,7 +191,7 @@ def test_both_sides_of_a_partition_know_of_each_other_again() -> None:
         assert node.controller.attributes.unwritten("3") == {"own": "c"}
 
 
-def test_a_crm_that_restarts_goes_on_with_what_it_had_kept() -> None:
+def test_a_restarted_crm_keeps_its_stored_attributes() -> None:
     world = three()
     ask(world, 2, 2, "own", "b", private=True)
     ask(world, 2, 2, "ping", "1", delay_ms=DELAY)
@@ -201,7 +205,7 @@ def test_a_crm_that_restarts_goes_on_with_what_it_had_kept() -> None:
 
 
 def without_crm_of_2(world: World) -> None:
-    """The crm of n2 is being restarted; its machine and its messaging go on."""
+    """Start a restart of the crm of n2. Its machine and its messaging keep running."""
     ask(world, 1, 2, "x", "1")
     ask(world, 1, 2, "y", "1")
     world.install(1, 2, 3, group=(1, 3))
@@ -210,7 +214,7 @@ def without_crm_of_2(world: World) -> None:
     ask(world, 3, 2, "tries", "value++")
 
 
-def test_what_was_set_for_a_node_while_its_crm_was_away_is_there_when_it_is_back() -> None:
+def test_attributes_set_while_a_crm_was_away_survive_its_return() -> None:
     world = three()
     without_crm_of_2(world)
     world.add(2, settings=Settings(attributes={"x": "1", "y": "1"}, resumes=True), life=2)
@@ -219,10 +223,10 @@ def test_what_was_set_for_a_node_while_its_crm_was_away_is_there_when_it_is_back
     assert world.equal()
     ask(world, 2, 2, "x", "3")
     world.install(1, 2, 3)
-    assert written(world.nodes[1], 2) == {"x": "3", "tries": "1"}, "and is not set again for ever"
+    assert written(world.nodes[1], 2) == {"x": "3", "tries": "1"}, "the values are set again only once"
 
 
-def test_a_machine_that_was_restarted_has_no_attributes_whoever_set_them_meanwhile() -> None:
+def test_a_rebooted_node_loses_attributes_set_during_its_absence() -> None:
     world = three()
     without_crm_of_2(world)
     world.add(2, life=2)
@@ -232,7 +236,7 @@ def test_a_machine_that_was_restarted_has_no_attributes_whoever_set_them_meanwhi
     assert written(world.nodes[1], 2) == {}
 
 
-def test_the_dc_dies_before_it_has_set_again_what_an_absent_node_was_to_have() -> None:
+def test_the_dc_dies_before_it_has_restored_the_attributes_of_an_absent_node() -> None:
     world = three()
     without_crm_of_2(world)
     world.add(2, settings=Settings(attributes={"x": "1", "y": "1"}, resumes=True), life=2)
@@ -246,7 +250,7 @@ def test_the_dc_dies_before_it_has_set_again_what_an_absent_node_was_to_have() -
     assert written(world.nodes[others[0]], 2) == {"x": "2", "tries": "1"}
 
 
-def test_a_part_without_quorum_sets_nothing_again() -> None:
+def test_a_partition_without_quorum_restores_no_attributes() -> None:
     world = three()
     ask(world, 1, 2, "x", "1")
     world.install(1, quorate=False)

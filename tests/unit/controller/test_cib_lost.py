@@ -1,4 +1,4 @@
-"""A node on whose disk every copy of the CIB is damaged: it takes the others' and never gives its own."""
+"""A node has only damaged copies of the CIB. It adopts the copy of the other members and never offers its own."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def idle(document: etree._Element) -> Any:
     return graph()
 
 
-def test_it_takes_the_others_copy_even_if_its_own_empty_one_would_have_been_chosen() -> None:
+def test_the_node_adopts_another_copy_even_if_its_empty_one_would_win() -> None:
     world = World(idle)
     world.add(1, settings=LOST)
     world.add(2, REAL).replica.stands = (1, 2, 3, 3)
@@ -27,7 +27,7 @@ def test_it_takes_the_others_copy_even_if_its_own_empty_one_would_have_been_chos
     assert world.nodes[1].controller.without_cib() == ()
 
 
-def test_alone_it_decides_nothing_and_says_so_until_somebody_comes_who_has_one() -> None:
+def test_the_node_decides_nothing_until_a_member_with_a_cib_joins() -> None:
     world = World(idle)
     node = world.add(1, settings=LOST)
     world.install(1)
@@ -38,10 +38,10 @@ def test_alone_it_decides_nothing_and_says_so_until_somebody_comes_who_has_one()
     world.install(1, 2)
     assert world.equal() and node.controller.without_cib() == ()
     world.install(1)
-    assert node.controller.dc == 1, "it has a copy now"
+    assert node.controller.dc == 1, "the node has a copy now"
 
 
-def test_beside_a_node_that_never_had_a_configuration_it_waits_too() -> None:
+def test_the_node_also_waits_beside_a_node_that_never_had_a_configuration() -> None:
     world = World(idle)
     world.add(1, settings=LOST)
     world.add(2)
@@ -50,7 +50,7 @@ def test_beside_a_node_that_never_had_a_configuration_it_waits_too() -> None:
     assert world.nodes[2].controller.without_cib() == ("n1",), "each member can tell"
 
 
-def test_a_running_cluster_takes_it_in_even_if_nobody_ever_changed_anything_there() -> None:
+def test_a_running_cluster_admits_the_node_even_if_its_cib_was_never_changed() -> None:
     world = World(idle)
     world.add(2)
     world.install(2)

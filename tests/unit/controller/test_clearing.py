@@ -1,4 +1,4 @@
-"""What a clean-up or refresh makes the cluster forget, and what it must not forget meanwhile."""
+"""The history that a cleanup or refresh removes, and the history that it must keep."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ REMOTE = 'class="ocf" provider="pacemaker" type="remote"'
 def _document(
     history: Sequence[tuple[str, str, int, int, int]], count: str = "", connected: str = "true"
 ) -> etree._Element:
-    """`vm` contains a guest; each entry: id, operation, interval, result, call."""
+    """Return a CIB in which `vm` contains a guest. Each entry is (id, operation, interval, result, call)."""
     entries = "".join(
         f'<lrm_rsc_op id="{name}" operation="{task}" interval="{interval}" rc-code="{rc}" op-status="0" call-id="{call}" transition-key="1:1:0:x"/>'
         for name, task, interval, rc, call in history
@@ -38,21 +38,21 @@ def _forgotten(document: etree._Element, resource: str) -> list[object]:
     return [update for each in clear(document, {resource}) for update in each.updates]
 
 
-def test_what_a_guest_or_a_remote_node_is_behind_is_monitored_at_once_and_not_forgotten() -> None:
+def test_a_guest_container_or_remote_connection_is_monitored_at_once_and_keeps_its_history() -> None:
     document = _document(RUNS)
     assert _forgotten(document, "vm") == [ForgetOperation("1", "vm", "vm_monitor_10000")]
     assert _forgotten(document, "far") == [ForgetOperation("1", "far", "far_monitor_10000")]
     assert _forgotten(document, "web") == [ForgetResource("1", "web")]
 
 
-def test_a_failure_from_which_it_has_recovered_is_forgotten_with_its_count() -> None:
+def test_a_recovered_failure_is_forgotten_with_its_count() -> None:
     document = _document((("vm_last_failure_0", "monitor", 10000, 7, 3), *RUNS), "fail-count-vm#monitor_10000")
     count = Attributes("1", "n1", {"fail-count-vm#monitor_10000": None})
     failure = ForgetOperation("1", "vm", "vm_last_failure_0")
     assert _forgotten(document, "vm") == [count, failure, ForgetOperation("1", "vm", "vm_monitor_10000")]
 
 
-def test_what_does_not_run_or_has_just_failed_or_is_not_monitored_is_found_out_anew() -> None:
+def test_a_stopped_failed_or_unmonitored_resource_is_probed_again() -> None:
     failed = ("vm_last_failure_0", "monitor", 10000, 7, 9)
     stopped = ("vm_last_0", "stop", 0, 0, 9)
     not_found = ("vm_last_0", "monitor", 0, 7, 1)
@@ -61,8 +61,8 @@ def test_what_does_not_run_or_has_just_failed_or_is_not_monitored_is_found_out_a
         assert _forgotten(_document(history), "vm") == [ForgetResource("1", "vm")]
 
 
-def test_the_connection_to_a_node_that_is_gone_is_found_out_anew() -> None:
-    """Seed 902136201: it counted as there, and what was to run behind it was ordered for ever."""
+def test_the_connection_to_a_lost_node_is_probed_again() -> None:
+    """Seed 902136201: otherwise the node counts as connected, and its resources are ordered again forever."""
     document = _document(RUNS, connected="false")
     assert _forgotten(document, "far") == [ForgetResource("1", "far")]
     assert _forgotten(document, "vm") == [ForgetResource("1", "vm")]
@@ -81,10 +81,10 @@ def test_the_connection_to_a_node_that_is_gone_is_found_out_anew() -> None:
     ],
 )
 @pytest.mark.parametrize("probed", [True, False])
-def test_without_startup_probes_an_empty_history_shows_what_may_run(
+def test_without_startup_probes_a_refresh_leaves_an_empty_history(
     history: Sequence[tuple[str, str, int, int, int]], remains: bool, probed: bool
 ) -> None:
-    """The policy engine then probes the resource, which it would not do for one without any history."""
+    """The policy engine probes a resource with an empty history. It would not probe one without any history."""
     document = _document(history)
     option = f'<nvpair id="p" name="enable-startup-probes" value="{probed}"/>'
     options = f'<crm_config><cluster_property_set id="o">{option}</cluster_property_set></crm_config>'
@@ -96,8 +96,8 @@ def test_without_startup_probes_an_empty_history_shows_what_may_run(
 
 
 @pytest.mark.parametrize("absent", [{"in_ccm": "false"}, {"in_ccm": "true", "crmd": "offline"}])
-def test_an_absent_node_may_still_run_what_it_ran(absent: dict[str, str]) -> None:
-    """Vigil cannot probe it, and a node in maintenance leaves its resources running."""
+def test_an_absent_node_may_still_run_its_resources(absent: dict[str, str]) -> None:
+    """Vigil cannot probe an absent node, and a node in maintenance leaves its resources running."""
     document = _document(RUNS, "fail-count-web#monitor_10000")
     document.find("status/node_state").attrib.update(absent)  # type: ignore[union-attr]
     assert _forgotten(document, "web") == [Attributes("1", "n1", {"fail-count-web#monitor_10000": None})]
@@ -112,7 +112,7 @@ def test_an_absent_node_may_still_run_what_it_ran(absent: dict[str, str]) -> Non
         ("vm_last_0", "migrate_to", 0, 0, 9),
     ],
 )
-def test_the_history_of_an_absent_node_is_forgotten_where_nothing_ran_at_the_end(
+def test_the_history_of_a_stopped_resource_on_an_absent_node_is_forgotten(
     last: tuple[str, str, int, int, int],
 ) -> None:
     document = _document((RUNS[1], last))
@@ -133,14 +133,14 @@ def test_the_history_of_an_absent_node_is_forgotten_where_nothing_ran_at_the_end
     ],
 )
 def test_a_failure_does_not_prove_that_an_absent_node_runs_nothing(last: tuple[str, str, int, int, int]) -> None:
-    """The agent may have timed out while the service went on, and writes its data there still."""
+    """The agent may have timed out while the service kept running and writing data."""
     document = _document((RUNS[0], last))
     document.find("status/node_state").set("in_ccm", "false")  # type: ignore[union-attr]
     assert _forgotten(document, "web") == []
 
 
 @pytest.mark.parametrize("kind", ['class="stonith" type="fence_x"', REMOTE])
-def test_what_ends_with_the_daemons_of_an_absent_node_is_found_out_anew(kind: str) -> None:
+def test_resources_that_end_with_the_daemons_of_an_absent_node_are_forgotten(kind: str) -> None:
     document = _document(RUNS)
     document.find("status/node_state").set("in_ccm", "false")  # type: ignore[union-attr]
     history = document.find("status//lrm_resource[@id='web']")
@@ -149,7 +149,7 @@ def test_what_ends_with_the_daemons_of_an_absent_node_is_found_out_anew(kind: st
     assert _forgotten(document, "web") == [ForgetResource("1", "web")]
 
 
-def test_a_refresh_that_arrives_after_a_node_left_forgets_nothing_that_may_run_there() -> None:
+def test_a_late_refresh_keeps_the_history_of_active_resources_on_a_departed_node() -> None:
     stopped = ("vm_last_0", "stop", 0, 0, 9)
     forget = ForgetResource("1", "web")
     count = Attributes("1", "n1", {"fail-count-web#monitor_10000": None})
@@ -159,6 +159,6 @@ def test_a_refresh_that_arrives_after_a_node_left_forgets_nothing_that_may_run_t
     leaves = _document(RUNS, "shutdown")
     for state in leaves.iter("node_state"):
         state.set("expected", "down")
-    assert without_absent((forget,), leaves, {1, 2}) == [], "it has the order to leave"
+    assert without_absent((forget,), leaves, {1, 2}) == [], "the node has been ordered to shut down"
     elsewhere = (ForgetResource("2", "web"), ForgetResource("far", "web"), ForgetResource("1", "unknown"))
     assert without_absent(elsewhere, _document(RUNS), {2, 3}) == list(elsewhere)

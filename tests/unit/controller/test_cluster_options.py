@@ -27,14 +27,14 @@ def cluster(cib: str | None = None) -> World:
 
 
 def asked(world: World) -> list[Decide]:
-    """What the DC wants to know from here on."""
+    """Return the decisions that the DC requests from now on."""
     world.deciding = False
     dc = world.dc()
     dc.decisions.clear()
     return dc.decisions
 
 
-def test_transition_delay_gathers_what_happens_before_it_decides() -> None:
+def test_transition_delay_gathers_events_before_a_decision() -> None:
     world = cluster(with_option("transition-delay", "2s"))
     world.pass_time(3_000)
     dc, decisions = world.dc(), asked(world)
@@ -48,14 +48,14 @@ def test_transition_delay_gathers_what_happens_before_it_decides() -> None:
     assert len(decisions) == 1
 
 
-def test_without_it_the_decision_is_made_at_once() -> None:
+def test_without_transition_delay_the_decision_is_made_at_once() -> None:
     world = cluster()
     dc, decisions = world.dc(), asked(world)
     world.perform(dc, dc.controller.set_attributes("2", "n2", {"ping": "1"}, "ping"))
     assert len(decisions) == 1 and not decisions[0].panics
 
 
-def test_who_has_lost_quorum_says_so_and_who_never_had_it_does_not() -> None:
+def test_only_a_node_that_has_lost_quorum_panics() -> None:
     world = cluster()
     world.deciding = False
     world.install(1, quorate=False)
@@ -79,7 +79,7 @@ def test_durations_are_those_of_the_policy_engine(text: str | None, expected: in
     assert duration_ms(text, 5) == expected
 
 
-def test_of_several_sets_the_option_counts_that_the_policy_engine_takes() -> None:
+def test_of_several_sets_the_same_option_counts_as_in_the_policy_engine() -> None:
     def options(*sets: str) -> str | None:
         document = xml.empty()
         for each in sets:

@@ -1,8 +1,7 @@
-"""When half of a cluster takes changes of the configuration: once nobody is left to be fenced, also while agents are at
-work.
+"""Half of a cluster accepts configuration changes as soon as no node is left to fence, even while agents run.
 
-An agent that promotes a database writes which copy is the latest, and waits for that; were the configuration closed
-until the agent has ended, both would wait.
+An agent that promotes a database writes which copy is the latest, and waits for that write. If the configuration stayed
+closed until the agent ended, they would deadlock.
 """
 
 from __future__ import annotations
@@ -18,7 +17,7 @@ def starts_web(document: etree._Element) -> str:
     return graph((rsc_op(1, "start", "web", 1), ()), (rsc_op(2, "monitor", "web", 1, interval=10000), (1,)))
 
 
-def test_without_fencing_the_configuration_opens_while_the_agents_of_the_recovery_are_at_work() -> None:
+def test_without_fencing_the_configuration_opens_while_recovery_agents_run() -> None:
     world = World(starts_web)
     for number in (1, 2):
         world.add(number, settings=Settings(expected_nodes=frozenset(("n1", "n2"))))
@@ -33,7 +32,7 @@ def test_without_fencing_the_configuration_opens_while_the_agents_of_the_recover
     assert world.nodes[1].synced
 
 
-def test_members_that_an_erased_configuration_does_not_know_are_entered_again() -> None:
+def test_members_are_added_again_to_an_erased_configuration() -> None:
     world = World(lambda document: NOTHING)
     for number in (1, 2):
         world.add(number)
@@ -45,7 +44,7 @@ def test_members_that_an_erased_configuration_does_not_know_are_entered_again() 
         for number in (1, 2):
             etree.SubElement(nodes, "node", {"id": str(number), "uname": f"n{number}"})
     world.perform(dc, dc.controller.on_configuration_changed("a change", world.now_ms))
-    assert len(dc.strangers) == 1, "everybody is known"
+    assert len(dc.strangers) == 1, "all members are known"
     for node in world.nodes.values():
         xml.ensure_section(node.replica.document, "nodes").clear()
     world.perform(dc, dc.controller.on_configuration_changed("erased", world.now_ms))

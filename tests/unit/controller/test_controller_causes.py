@@ -1,6 +1,4 @@
-"""Causal ids through the controllers: everything that is done because of one happening carries its id, on
-every node.
-"""
+"""Causal ids in the controllers: every consequence of an event carries its id, on every node."""
 
 from __future__ import annotations
 
@@ -19,7 +17,7 @@ from crm.events.causes import MAX_CAUSES
 
 
 def recover_web(document: etree._Element) -> str:
-    """Fence n2 when it is lost and not known to be off; start web on n1 once it is."""
+    """Fence n2 if it is lost and not known to be off. Start web on n1 after that."""
     for state in document.iter("node_state"):
         if state.get("uname") == "n2" and state.get("in_ccm") == "false" and state.get("expected") == "member":
             return graph(
@@ -76,20 +74,20 @@ def test_the_id_travels_with_the_orders_to_the_node_that_carries_them_out() -> N
     assert of(dc, "transition_end")[-1].cause == "cib-0.7.0"
 
 
-def test_a_monitor_that_finds_a_failure_begins_a_story_of_its_own_which_the_dc_goes_on_with() -> None:
+def test_a_failed_monitor_creates_a_cause_that_the_dc_continues() -> None:
     world = world_of(start_once)
     worker, dc = world.nodes[2], world.nodes[1]
     order = worker.run("web_start_0")
     world.finish(worker, order)
     before = len(dc.records)
-    world.finish(worker, order, rc=7)  # nobody waits for this one
+    world.finish(worker, order, rc=7)  # no transition waits for this result
     cause = of(worker, "action_result")[-1].cause
     assert cause.startswith("op-n2.")
     attributes = [record for record in dc.records[before:] if record.name == "attributes"]
-    assert [record.cause for record in attributes] == [cause], "the fail count belongs to the same story"
+    assert [record.cause for record in attributes] == [cause], "the fail count has the same cause"
 
 
-def test_every_happening_has_an_id_of_its_own() -> None:
+def test_every_event_has_its_own_id() -> None:
     world = world_of(idle)
     node = world.nodes[2]
     world.perform(node, node.controller.set_attributes("2", "n2", {"pingd": "1"}, "pingd of n2 was set"))
@@ -99,7 +97,7 @@ def test_every_happening_has_an_id_of_its_own() -> None:
     assert [record.cause for record in of(world.nodes[1], "attributes")] == ids
 
 
-def test_changes_that_go_together_keep_all_their_causes() -> None:
+def test_batched_changes_keep_all_their_causes() -> None:
     world = world_of(idle)
     node, dc = world.nodes[2], world.nodes[1]
     for value in range(20):  # more than may be on the wire at once: the rest is sent together
@@ -107,8 +105,8 @@ def test_changes_that_go_together_keep_all_their_causes() -> None:
     dc.decisions.clear()
     world.deciding = False
     world.deliver()
-    assert len(dc.decisions[0].causes) == 1, "the first change asks at once"
-    world.answer(dc)  # it was overtaken by the others
+    assert len(dc.decisions[0].causes) == 1, "the first change requests a decision at once"
+    world.answer(dc)  # the other changes have made this answer outdated
     causes = dc.decisions[0].causes
     assert len(set(causes)) == MAX_CAUSES and causes[0] == of(node, "change")[0].cause
 
@@ -126,7 +124,7 @@ def test_an_interrupted_transition_hands_its_cause_to_the_next_one() -> None:
     assert worker.run("db_start_0").cause == "cib-0.7.0"
 
 
-def test_a_failed_action_and_the_decision_after_it_are_one_story() -> None:
+def test_a_failed_action_and_the_next_decision_share_a_cause() -> None:
     world = world_of(idle)
     dc, worker = world.nodes[1], world.nodes[2]
     world.policy = lambda document: graph((rsc_op(1, "start", "web", 2), ()))
@@ -171,5 +169,5 @@ def test_causes_survive_the_wire() -> None:
         ([rsc_op(n, "start", f"r{n}", 1) for n in range(12)], [*(f"start r{n} on n1" for n in range(8)), "4 more"]),
     ],
 )
-def test_a_plan_reads_as_a_person_would_say_it(steps: list[str], expected: list[str]) -> None:
+def test_a_plan_is_described_in_plain_words(steps: list[str], expected: list[str]) -> None:
     assert plan(parse(graph(*((step, ()) for step in steps)))) == expected

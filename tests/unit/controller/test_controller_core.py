@@ -24,7 +24,7 @@ WEB = ResourceDefinition("web", None, "ocf", "vigil", "Dummy")
 
 
 def start_web_on(node: int) -> Any:
-    """A policy: start `web` on the node unless its history tells that it runs somewhere."""
+    """Return a policy that starts `web` on the node, unless the history shows that it runs somewhere."""
 
     def policy(document: etree._Element) -> str:
         for entry in document.iter("lrm_rsc_op"):
@@ -61,7 +61,7 @@ def test_members_of_a_view_agree_on_a_dc_and_on_the_status() -> None:
     assert world.nodes[1].controller.state == "S_IDLE" and world.nodes[2].controller.state == "S_NOT_DC"
 
 
-def test_a_newcomer_takes_the_cib_of_those_who_are_there_even_if_its_own_has_a_higher_version() -> None:
+def test_a_joining_node_adopts_the_clusters_cib_even_if_its_own_version_is_higher() -> None:
     world = two()
     world.add(3, '<cib admin_epoch="0" epoch="99" num_updates="0"><configuration/><status/></cib>')
     world.install(1, 2, 3)
@@ -92,7 +92,7 @@ def test_the_dc_stays_when_a_node_with_a_lower_id_comes() -> None:
     assert world.dc().name == "n2"
 
 
-def test_the_quorate_side_of_a_partition_wins_and_each_node_tells_its_own_history() -> None:
+def test_the_quorate_side_of_a_partition_wins_and_each_node_reports_its_own_history() -> None:
     world = World(idle)
     for number in (1, 2, 3):
         world.add(number)
@@ -124,7 +124,7 @@ def test_a_view_that_ends_in_the_middle_of_a_join_leaves_nothing_behind() -> Non
         assert world.equal() and world.dc().controller.state == "S_IDLE"
 
 
-def test_a_restarted_crm_tells_what_its_executor_still_knows() -> None:
+def test_a_restarted_crm_reports_the_history_of_its_executor() -> None:
     world = two()
     lrm = '<lrm id="2"><lrm_resources><lrm_resource id="web" class="ocf" provider="vigil" type="Dummy"/></lrm_resources></lrm>'
     world.install(1, 2, group=[1])
@@ -170,7 +170,7 @@ def test_an_absent_crm_is_given_its_grace_before_anything_is_decided() -> None:
     assert world.nodes[1].controller.state == "S_IDLE"
 
 
-def test_a_crm_that_comes_back_within_its_grace_was_never_away() -> None:
+def test_a_crm_that_returns_within_its_grace_stays_online() -> None:
     world = two()
     world.install(1, 2, group=[1])
     world.pass_time(500)
@@ -189,7 +189,7 @@ def start_on_both(document: etree._Element) -> str:
     return graph(*((rsc_op(node, "start", f"r{node}", node), ()) for node in (1, 2) if f"n{node}" not in done))
 
 
-def test_while_a_crm_is_being_restarted_only_what_concerns_its_node_waits() -> None:
+def test_a_restarting_crm_delays_only_the_actions_of_its_node() -> None:
     world = two()
     world.policy = start_on_both
     world.install(1, 2, group=[1])
@@ -208,7 +208,7 @@ def test_without_quorum_nothing_is_decided_while_a_crm_is_being_restarted() -> N
     assert world.nodes[1].orders == []
 
 
-def test_a_node_that_vanishes_without_having_been_silent_is_being_restarted_and_gets_its_grace() -> None:
+def test_a_node_that_vanishes_abruptly_counts_as_restarting_and_gets_its_grace() -> None:
     world = two(fence_then_start)
     world.install(1, abrupt=True)
     assert world.nodes[1].fences == [] and status_of(world.nodes[1], "n2")["in_ccm"] == "true"
@@ -220,7 +220,7 @@ def test_a_node_that_vanishes_without_having_been_silent_is_being_restarted_and_
     assert status_of(world.nodes[1], "n2")["crmd"] == "online" and world.equal()
 
 
-def test_a_node_that_was_late_once_gets_its_grace_later_all_the_same() -> None:
+def test_a_node_that_was_late_earlier_still_gets_its_grace() -> None:
     world = two(fence_then_start)
     controller = world.nodes[1].controller
     controller.on_peer_late(2, 700, world.now_ms)
@@ -230,7 +230,7 @@ def test_a_node_that_was_late_once_gets_its_grace_later_all_the_same() -> None:
     assert world.nodes[1].fences == []
 
 
-def test_a_node_that_is_heard_and_does_not_hear_is_not_waited_for() -> None:
+def test_a_node_that_can_send_but_not_receive_is_not_waited_for() -> None:
     world = two(fence_then_start)
     world.nodes[1].controller.on_peer_deaf(2, world.now_ms)
     world.install(1, abrupt=True)
@@ -256,7 +256,7 @@ def trio(**kwargs: Any) -> World:
     return world
 
 
-def test_the_configuration_waits_while_half_of_two_nodes_has_no_crm_and_for_no_longer_than_the_grace() -> None:
+def test_two_nodes_with_one_crm_block_changes_only_for_the_grace() -> None:
     world = World(idle)
     for number in (1, 2):
         world.add(number, settings=Settings(expected_nodes=frozenset(("n1", "n2"))))
@@ -294,7 +294,7 @@ def test_half_of_two_nodes_accepts_changes_only_when_the_other_half_is_known_to_
     assert world.nodes[1].synced
 
 
-def test_where_fencing_fails_the_configuration_can_be_changed_all_the_same() -> None:
+def test_the_configuration_can_be_changed_when_fencing_fails() -> None:
     world = pair(fence_then_start)
     world.install(1)
     world.fenced(world.nodes[1], ok=False)
@@ -310,7 +310,7 @@ def test_fencing_that_takes_long_does_not_close_the_configuration_for_ever() -> 
     assert world.nodes[1].synced and world.nodes[1].orders == []
 
 
-def test_after_a_polite_goodbye_the_rest_goes_on_at_once() -> None:
+def test_after_a_clean_shutdown_the_other_nodes_go_on_at_once() -> None:
     world = pair(shutdown_policy)
     world.perform(world.nodes[2], world.nodes[2].controller.request_shutdown(world.epoch_s, world.now_ms))
     world.policy = fence_then_start
@@ -319,7 +319,7 @@ def test_after_a_polite_goodbye_the_rest_goes_on_at_once() -> None:
     assert world.nodes[1].synced
 
 
-def test_most_of_all_nodes_may_go_on_changing_the_configuration() -> None:
+def test_a_majority_may_keep_changing_the_configuration() -> None:
     world = trio()
     world.install(1, 2, 3, group=[1, 2])
     assert world.nodes[1].synced and world.nodes[2].synced
@@ -342,7 +342,7 @@ def test_a_cold_start_waits_for_the_other_configured_nodes_but_not_for_ever() ->
     assert [order.action.key for order in world.nodes[1].orders] == ["web_start_0"]
 
 
-def test_whoever_becomes_dc_during_a_cold_start_goes_on_waiting_for_the_same_time() -> None:
+def test_a_new_dc_keeps_the_deadline_of_a_cold_start() -> None:
     world = World(start_web_on(3))
     for number in (1, 2, 3):
         world.add(number, settings=Settings(expected_nodes=frozenset(("n1", "n2", "n3"))))
@@ -356,7 +356,7 @@ def test_whoever_becomes_dc_during_a_cold_start_goes_on_waiting_for_the_same_tim
     assert world.nodes[2].controller.state != "S_INTEGRATION"
 
 
-def test_a_member_whose_crm_has_not_come_yet_is_not_written_off_during_a_cold_start() -> None:
+def test_a_member_without_crm_is_not_declared_lost_during_a_cold_start() -> None:
     world = World(idle)
     for number in (1, 2, 3):
         world.add(number, settings=Settings(expected_nodes=frozenset(("n1", "n2", "n3"))))
@@ -367,7 +367,7 @@ def test_a_member_whose_crm_has_not_come_yet_is_not_written_off_during_a_cold_st
     assert world.nodes[2].synced and status_of(world.nodes[2], "n3")["crmd"] == "online"
 
 
-def test_a_cold_start_goes_on_at_once_when_everybody_is_there() -> None:
+def test_a_cold_start_goes_on_at_once_when_all_nodes_have_joined() -> None:
     world = World(start_web_on(1))
     for number in (1, 2):
         world.add(number, settings=Settings(expected_nodes=frozenset(("n1", "n2"))))
@@ -425,7 +425,7 @@ def test_a_recurring_monitor_that_fails_raises_its_fail_count_and_starts_a_trans
     assert len(world.nodes[1].decisions) == 1
 
 
-def test_a_change_during_a_transition_waits_for_what_is_in_flight_and_then_decides_again() -> None:
+def test_a_change_during_a_transition_waits_for_actions_in_flight() -> None:
     world = two(start_web_on(1))
     dc = world.dc()
     order = dc.run("web_start_0")
@@ -436,7 +436,7 @@ def test_a_change_during_a_transition_waits_for_what_is_in_flight_and_then_decid
     assert dc.controller.state == "S_IDLE"
 
 
-def test_a_decision_that_was_overtaken_is_made_again() -> None:
+def test_an_outdated_decision_is_made_again() -> None:
     world = two(start_web_on(1), deciding=False)
     dc = world.dc()
     for _ in range(2):
@@ -465,7 +465,7 @@ def test_an_operation_under_way_is_not_ordered_again_after_a_view_change() -> No
     assert [order.action.key for order in world.nodes[1].orders] == ["web_monitor_10000"]
 
 
-def test_a_new_dc_takes_over_what_the_old_one_had_ordered() -> None:
+def test_a_new_dc_takes_over_the_orders_of_the_old_one() -> None:
     world = two(start_web_on(2))
     order = world.nodes[2].run("web_start_0")
     world.install(2)
@@ -475,7 +475,7 @@ def test_a_new_dc_takes_over_what_the_old_one_had_ordered() -> None:
 
 
 @pytest.mark.parametrize("late_news", [False, True])
-def test_an_order_that_died_with_its_view_is_given_again(late_news: bool) -> None:
+def test_an_order_lost_with_its_view_is_sent_again(late_news: bool) -> None:
     world = World(start_web_on(2), deciding=False)
     world.add(1)
     world.add(2)
@@ -490,7 +490,7 @@ def test_an_order_that_died_with_its_view_is_given_again(late_news: bool) -> Non
 
 
 @pytest.mark.parametrize("late_news", [False, True])
-def test_a_result_that_died_with_its_view_is_told_in_the_next_one(late_news: bool) -> None:
+def test_a_result_lost_with_its_view_is_reported_in_the_next_one(late_news: bool) -> None:
     world = two(start_web_on(2))
     world.finish(world.nodes[2], world.nodes[2].run("web_start_0"), deliver=False)
     world.install(1, 2, late_news=late_news)
@@ -498,7 +498,7 @@ def test_a_result_that_died_with_its_view_is_told_in_the_next_one(late_news: boo
     assert world.equal()
 
 
-def test_an_action_without_result_is_written_down_as_timed_out() -> None:
+def test_an_action_without_result_is_recorded_as_timed_out() -> None:
     answers = [graph((rsc_op(1, "start", "web", 2, timeout="5000"), ()))]
     world = two(lambda document: answers.pop() if answers else NOTHING)
     world.nodes[2].run("web_start_0")
@@ -507,12 +507,12 @@ def test_an_action_without_result_is_written_down_as_timed_out() -> None:
     assert (entry["op-status"], entry["rc-code"]) == ("2", "1")
     assert "pending-web_start_0" not in entries(world.nodes[1], 2)
     counts = status.transient_attributes(world.nodes[1].replica.document, "2")
-    assert counts["fail-count-web#start_0"] == "INFINITY", "or it would be tried there again and again"
+    assert counts["fail-count-web#start_0"] == "INFINITY", "otherwise the start would be retried on that node forever"
     assert int(counts["last-failure-web#start_0"]) >= 1_700_000_000
     assert world.dc().controller.state == "S_IDLE"
 
 
-def test_the_time_that_the_policy_engine_names_brings_a_new_decision() -> None:
+def test_the_recheck_time_of_the_policy_engine_triggers_a_decision() -> None:
     calls: list[int] = []
 
     def policy(document: etree._Element) -> str:
@@ -527,7 +527,7 @@ def test_the_time_that_the_policy_engine_names_brings_a_new_decision() -> None:
     assert len(calls) == before + 1
 
 
-def test_the_time_that_the_policy_engine_names_is_met_to_the_second_whatever_the_fraction_of_the_decision() -> None:
+def test_the_recheck_time_is_met_to_the_second() -> None:
     world = two()
     dc = world.dc()
     coordinator = dc.controller.coordinator
@@ -572,7 +572,7 @@ def shutdown_policy(document: etree._Element) -> str:
 
 
 @pytest.mark.parametrize("leaver", [1, 2])
-def test_a_node_that_asks_to_leave_is_expected_to_be_down_before_it_goes(leaver: int) -> None:
+def test_a_leaving_node_is_marked_as_expected_down_before_it_goes(leaver: int) -> None:
     world = two(shutdown_policy)
     node = world.nodes[leaver]
     world.perform(node, node.controller.request_shutdown(world.epoch_s, world.now_ms))
@@ -583,7 +583,7 @@ def test_a_node_that_asks_to_leave_is_expected_to_be_down_before_it_goes(leaver:
     assert (state["in_ccm"], state["expected"]) == ("false", "down")
 
 
-def test_a_node_that_nobody_releases_leaves_after_the_escalation_time() -> None:
+def test_a_node_that_is_not_released_leaves_after_the_escalation_time() -> None:
     world = two(idle)
     world.perform(world.nodes[2], world.nodes[2].controller.request_shutdown(world.epoch_s, world.now_ms))
     world.pass_time(20 * 60_000 - 1)
@@ -603,7 +603,7 @@ def test_a_stop_that_takes_long_does_not_hold_up_another_nodes_shutdown() -> Non
     order = world.nodes[1].run("db_stop_0")
     world.perform(world.nodes[2], world.nodes[2].controller.request_shutdown(world.epoch_s, world.now_ms))
     world.pass_time(SLOW_STOP_MS - 10)
-    assert world.nodes[2].left is None, "how it ends may matter for what is decided next: a while is waited"
+    assert world.nodes[2].left is None, "the result of the stop may affect the next decision, so the DC waits a while"
     world.pass_time(20)
     assert world.nodes[2].left is not None and world.nodes[1].orders == [], "under way, so not ordered again"
     assert [record.name for record in world.dc().records].count("transition_left") == 1
@@ -615,7 +615,7 @@ def test_the_cluster_is_busy_while_a_resource_stops_that_no_transition_waits_for
     wanted: list[str] = []
     world = two(lambda document: graph() if wanted else graph((rsc_op(1, "stop", "db", 1, timeout="600000"), ())))
     order = world.nodes[1].run("db_stop_0")
-    wanted.append("again")  # the policy engine sees that it still runs, and has nothing to do
+    wanted.append("again")  # the policy engine sees that the resource still runs, and has nothing to do
     world.perform(world.dc(), world.dc().controller.on_configuration_changed("the ban is over", world.now_ms))
     world.pass_time(SLOW_STOP_MS + 100)
     coordinator = world.dc().controller.coordinator
@@ -625,7 +625,7 @@ def test_the_cluster_is_busy_while_a_resource_stops_that_no_transition_waits_for
     assert not world.dc().controller.busy
 
 
-def test_whatever_depends_on_a_slow_stop_waits_for_it_in_the_next_transition_too() -> None:
+def test_dependents_of_a_slow_stop_wait_for_it_in_the_next_transition_too() -> None:
     stop = (rsc_op(1, "stop", "db", 1, timeout="600000"), ())
     start = (rsc_op(2, "start", "db", 2), (1,))
     changed: list[str] = []
@@ -639,8 +639,11 @@ def test_whatever_depends_on_a_slow_stop_waits_for_it_in_the_next_transition_too
     assert [each.action.key for each in world.nodes[2].orders] == ["db_start_0"]
 
 
-def test_who_waits_for_a_slow_stop_and_for_a_write_wakes_nobody_up_before() -> None:
-    """Seed 121612244: the write was not delivered, since the network was cut, and the daemon's loop spun."""
+def test_waiting_for_a_slow_stop_and_a_write_does_not_spin() -> None:
+    """Seed 121612244: the network is cut, so the write is not delivered.
+
+    A past wake time would spin the daemon's loop.
+    """
     world = World(lambda document: graph((rsc_op(1, "stop", "db", 1, timeout="600000"), ())))
     for number in (1, 2, 3):
         world.add(number)
@@ -660,7 +663,7 @@ def test_who_waits_for_a_slow_stop_and_for_a_write_wakes_nobody_up_before() -> N
     assert wake is not None and wake > later
 
 
-def test_a_transition_waits_for_anything_else_that_is_in_flight() -> None:
+def test_a_transition_waits_for_all_other_actions_in_flight() -> None:
     start = (rsc_op(1, "start", "db", 1, timeout="600000"), ())
     world = two(lambda document: graph(start))
     world.nodes[1].run("db_start_0")
@@ -679,7 +682,7 @@ def test_a_node_without_a_cluster_and_without_resources_leaves_at_once() -> None
     assert node.left is not None
 
 
-def test_who_took_a_document_and_was_interrupted_tells_its_history_in_the_next_view() -> None:
+def test_a_node_interrupted_after_adopting_the_cib_reports_its_history_in_the_next_view() -> None:
     lrm = f'<lrm id="3"><lrm_resources>{LRM_WEB}</lrm_resources></lrm>'
     world = World(idle)
     for number in (1, 2, 3):
@@ -693,7 +696,7 @@ def test_who_took_a_document_and_was_interrupted_tells_its_history_in_the_next_v
     world.install(1, 2, 3, deliver=False)
     while world.nodes[3].replica.document.get("epoch") != "9":
         world.deliver(limit=1)
-    assert entries(world.nodes[3], on=3) == {}, "it has the document, and has not told yet what runs"
+    assert entries(world.nodes[3], on=3) == {}, "n3 has the CIB, but has not reported its history yet"
     world.install(1, 2, 3)
     assert "web_last_0" in entries(world.nodes[1], on=3)
     assert world.equal()
@@ -724,7 +727,7 @@ def test_clearing_a_fail_count_removes_the_counts_of_that_resource_only() -> Non
     assert status.transient_attributes(world.nodes[1].replica.document, "2") == {"fail-count-webby#start_0": "1"}
 
 
-def test_what_is_no_controller_message_is_recorded_and_dropped() -> None:
+def test_an_invalid_message_is_recorded_and_dropped() -> None:
     world = two()
     for payload in (b"", b"{}", b"garbage", b'{"t":"changes"}', b'{"t":"cib","digest":""}\nxxx'):
         effects = world.nodes[1].controller.on_delivered(2, payload, None, 0, world.now_ms)
@@ -741,10 +744,10 @@ def test_a_clean_up_reaches_the_executor_of_the_node_and_asks_for_a_decision() -
     assert [order.action.key for order in world.nodes[2].orders] == ["web_start_0"]
 
 
-def test_a_node_is_told_its_transient_attributes_so_that_it_can_keep_them() -> None:
+def test_a_node_stores_its_transient_attributes() -> None:
     world = two()
     for node in world.nodes.values():
-        assert node.told == [KeepAttributes()], "that there is nothing yet, is kept too"
+        assert node.told == [KeepAttributes()], "an empty set is stored too"
         node.told.clear()
     world.perform(world.nodes[1], world.nodes[1].controller.set_attributes("2", "n2", {"x": "1"}, "test"))
     assert world.nodes[2].told == [KeepAttributes()] and world.nodes[1].told == []

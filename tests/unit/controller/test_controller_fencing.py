@@ -1,4 +1,4 @@
-"""Controllers on a perfect network: what is fenced, what a confirmation is worth, and what waits for it."""
+"""Fencing by controllers on a perfect network: its targets, the scope of a confirmation, and the actions that wait."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from crm.controller import status
 from crm.controller.types import OperationReport, Settings
 
 
-def test_a_confirmation_does_not_count_for_a_life_of_the_node_that_began_after_the_device_had_acted() -> None:
+def test_a_confirmation_does_not_cover_a_later_incarnation() -> None:
     world = two(fence_then_start)
     world.install(1)
     controller = world.nodes[1].controller
@@ -24,7 +24,7 @@ def test_a_confirmation_does_not_count_for_a_life_of_the_node_that_began_after_t
     world.perform(world.nodes[1], controller.on_fenced(fence.token, True, "off and on", world.now_ms))
     assert world.nodes[1].orders == []
     world.pass_time(2000)
-    assert len(world.nodes[1].fences) == 2  # the second life must be fenced for itself
+    assert len(world.nodes[1].fences) == 2  # the second incarnation needs its own fencing
 
 
 def test_a_node_that_is_back_before_the_device_acts_is_fenced_once() -> None:
@@ -58,7 +58,7 @@ def start_many(document: etree._Element) -> str:
     ],
     ids=["what the node says", "half of it when busy", "a higher threshold", "never", "the option"],
 )
-def test_a_node_is_given_what_it_can_take_and_less_when_it_is_busy(
+def test_a_node_gets_actions_up_to_its_limit_and_fewer_when_it_is_busy(
     options: dict[str, str], load_percent: int, at_a_time: int
 ) -> None:
     pairs = "".join(f'<nvpair id="o-{name}" name="{name}" value="{value}"/>' for name, value in options.items())
@@ -93,13 +93,13 @@ def probe_on_2(document: etree._Element) -> str:
     return NOTHING if known else graph((rsc_op(1, "monitor", "web", 2, op_target_rc=7), ()))
 
 
-def test_a_dc_remembers_no_order_whose_end_may_be_told_to_others() -> None:
+def test_a_disconnected_dc_forgets_its_open_orders() -> None:
     world = two(probe_on_2)
     coordinator = world.nodes[1].controller.coordinator
     assert coordinator is not None
     memory = coordinator.memory
     assert list(memory.ordered) == [("n2", "web_monitor_0")]
-    world.nodes[1].controller.on_disconnected(world.now_ms)  # its messaging is restarted; it lives on
+    world.nodes[1].controller.on_disconnected(world.now_ms)  # its messaging restarts; the crm keeps running
     assert not memory.ordered
 
 
@@ -107,7 +107,7 @@ def fence_and_start_elsewhere(document: etree._Element) -> str:
     return graph((crm_event(1, "stonith", 2, stonith_action="reboot"), ()), (rsc_op(2, "start", "db", 1), ()))
 
 
-def test_a_failed_fencing_that_waits_for_an_operation_to_end_wakes_nobody_up_before() -> None:
+def test_a_failed_fencing_that_waits_for_an_operation_does_not_spin() -> None:
     world = two(fence_and_start_elsewhere)
     world.install(1)
     controller = world.nodes[1].controller
@@ -115,10 +115,10 @@ def test_a_failed_fencing_that_waits_for_an_operation_to_end_wakes_nobody_up_bef
     world.perform(world.nodes[1], controller.on_fenced(fence.token, False, "no answer", world.now_ms))
     world.pass_time(3000)
     wake = controller.next_wake_ms()
-    assert wake is not None and wake > world.now_ms  # once it lay in the past, and the daemon's loop spun
+    assert wake is not None and wake > world.now_ms  # a time in the past would make the daemon's loop spin
 
 
-def test_recovery_waits_until_fencing_is_confirmed_and_written_down() -> None:
+def test_recovery_waits_until_fencing_is_confirmed_and_recorded() -> None:
     world = two(fence_then_start)
     world.perform(world.nodes[2], world.nodes[2].controller.set_attributes("2", "n2", {"standby": "on"}, "test"))
     world.install(1)
@@ -145,7 +145,7 @@ def test_failed_fencing_is_tried_again_and_nothing_starts_meanwhile() -> None:
     assert [order.action.key for order in node.orders] == ["web_start_0"]
 
 
-def test_fencing_that_always_fails_is_tried_again_at_growing_intervals_and_when_something_changes() -> None:
+def test_failing_fencing_is_retried_at_growing_intervals_and_after_a_change() -> None:
     world = two(fence_then_start)
     world.install(1)
     node = world.nodes[1]
@@ -181,7 +181,7 @@ def unfence_then_start(document: etree._Element) -> str:
     return graph((crm_event(1, "stonith", 2, stonith_action="on", **meta), ()), (rsc_op(2, "start", "web", 2), (1,)))
 
 
-def test_a_node_is_unfenced_once_and_the_devices_are_written_down_with_it() -> None:
+def test_a_node_is_unfenced_once_and_its_devices_are_recorded() -> None:
     world = two(unfence_then_start)
     (fence,) = world.nodes[1].fences
     assert (fence.target, fence.action) == ("n2", "on")
@@ -213,7 +213,7 @@ def fence_the_valuable(document: etree._Element) -> str:
     return NOTHING
 
 
-def test_the_more_valuable_half_is_shot_later() -> None:
+def test_the_more_valuable_half_is_fenced_after_a_delay() -> None:
     world = two(fence_the_valuable)
     world.install(1)
     assert world.nodes[1].fences[0].delay_ms == 15_000
@@ -262,15 +262,15 @@ def test_a_node_that_was_never_seen_is_known_to_be_off_once_it_was_fenced() -> N
     assert world.nodes[1].fences == [] and world.dc().controller.state == "S_IDLE"
 
 
-def test_the_operators_word_counts_as_fencing() -> None:
+def test_a_manual_confirmation_counts_as_fencing() -> None:
     world = two(idle)
     world.install(1)
     world.perform(world.nodes[1], world.nodes[1].controller.confirmed_off("n2", "off"))
     assert status_of(world.nodes[1], "n2")["expected"] == "down"
 
 
-def test_a_fencing_that_takes_long_keeps_nobody_else_from_being_repaired() -> None:
-    """A device hangs, or waits for a person; meanwhile a service fails on a healthy node."""
+def test_slow_fencing_does_not_block_recovery_on_other_nodes() -> None:
+    """A device hangs, or waits for a person. Meanwhile a service fails on a healthy node."""
     world = two(fence_then_start)
     world.install(1)
     node = world.nodes[1]

@@ -81,7 +81,7 @@ def test_an_input_named_twice_counts_once() -> None:
     assert ids(engine.step(0)) == [2]
 
 
-def test_a_failed_action_stops_what_depends_on_it_and_what_has_not_begun() -> None:
+def test_a_failed_action_cancels_its_dependents_and_unstarted_actions() -> None:
     engine = walk(
         graph(
             synapse(0, action(1, "start", "a")),
@@ -127,7 +127,7 @@ def test_the_stronger_abort_wins_and_the_first_reason_stays() -> None:
     assert engine.aborted.reason == "third"
 
 
-def test_a_remote_node_that_connects_ends_all_but_the_connections_to_others() -> None:
+def test_after_a_remote_node_connects_only_other_connections_go_on() -> None:
     def connection(number: int) -> str:
         return action(number, "start", f"r{number}").replace(
             'provider="vigil" type="Dummy"', 'provider="pacemaker" type="remote"'
@@ -237,7 +237,7 @@ def test_probes_have_a_limit_of_their_own_so_that_no_start_waits_for_them() -> N
 
 
 def through(member: str, nodes: list[str]) -> Graph:
-    """Return a graph with one start on each of these nodes, which all get their orders from one member."""
+    """Return a graph with one start on each of these nodes. All of them get their orders from one member."""
     router = f'router_node="{member}"'
     return graph(*(synapse(i, action(i + 1, "start", f"r{i}", node, router)) for i, node in enumerate(nodes)))
 
@@ -247,7 +247,7 @@ def test_remote_machines_work_at_the_same_time_but_each_within_its_limit() -> No
     engine = walk(through("n1", ["a", "a", "b", "c", "d", "guest", "guest"]), limits)
     assert ids(engine.step(0)) == [1, 3, 4, 6]
     engine.confirm(3)
-    assert ids(engine.step(0)) == [5], "a is still at work"
+    assert ids(engine.step(0)) == [5], "a is still busy"
     engine.confirm(1)
     assert ids(engine.step(0)) == [2]
     engine.confirm(6)
@@ -288,7 +288,7 @@ def test_migrations_of_a_node_have_a_limit_of_their_own() -> None:
     assert ids(engine.step(0)) == [2]
 
 
-def test_a_migration_that_waits_for_a_hand_of_the_node_gets_the_next_free_one() -> None:
+def test_a_migration_that_waits_for_a_job_slot_gets_the_next_free_one() -> None:
     engine = walk(
         graph(synapse(0, action(1, "start", "a", "n1")), synapse(1, action(2, "migrate_to", "b", "n1"))),
         Limits(migration=1, node_actions=1),
@@ -344,7 +344,7 @@ def test_an_input_that_no_synapse_has_leaves_the_transition_incomplete() -> None
     assert [left.id for left in engine.unreachable()] == [2]
 
 
-def test_an_aborted_transition_releases_what_waited_for_a_limit() -> None:
+def test_an_aborted_transition_releases_actions_that_waited_for_a_limit() -> None:
     engine = walk(
         graph(synapse(0, action(1, "start", "a")), synapse(1, action(2, "start", "b"))), Limits(node_actions=1)
     )
@@ -378,7 +378,7 @@ def test_downed_nodes_and_the_parts_of_an_action_are_read() -> None:
         '<transition_graph><synapse id="0"><action_set><other id="1"/></action_set></synapse></transition_graph>',
     ],
 )
-def test_what_is_no_graph_is_refused(text: str) -> None:
+def test_an_invalid_graph_is_refused(text: str) -> None:
     with pytest.raises(GraphError):
         parse(text)
 
@@ -395,7 +395,7 @@ def test_a_large_chain_costs_the_same_per_action_as_a_small_one() -> None:
     assert steps == size and engine.outcome is Outcome.COMPLETE
 
 
-def test_a_node_is_let_go_when_its_own_probes_have_told_and_not_when_one_found_something() -> None:
+def test_a_shutdown_waits_for_the_nodes_own_probes_and_aborts_if_one_finds_a_resource() -> None:
     down = (
         '<crm_event id="9" operation="do_shutdown" operation_key="do_shutdown-n1" on_node="n1" on_node_uuid="n1">'
         '<attributes CRM_meta_op_no_wait="true"/></crm_event>'
@@ -413,10 +413,8 @@ def test_a_node_is_let_go_when_its_own_probes_have_told_and_not_when_one_found_s
     assert ids(engine.step(0)) == []
 
 
-def test_fencing_comes_first_and_then_whatever_tells_what_runs() -> None:
-    """Seed 460821590: the start before the probes was refused each time, so that nobody found out where the resource
-    was.
-    """
+def test_fencing_and_probes_come_before_starts() -> None:
+    """Seed 460821590: a start before the probes is refused each time, so the resource would never be found."""
     fence = '<crm_event id="4" operation="stonith" operation_key="stonith-n2" on_node="n2" on_node_uuid="2"><attributes/></crm_event>'
     steps = (
         synapse(0, action(1, "start", "a")),

@@ -1,4 +1,4 @@
-"""Without fencing, a node that was lost gets the time to notice that it is cut off, and to stop what it runs."""
+"""Without fencing, a lost node gets time to notice that it is cut off and to stop its resources."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ OFF = '<nvpair id="off" name="stonith-enabled" value="false"/>'
 
 
 def world(options: str) -> tuple[World, list[int]]:
-    """Three nodes in one view, and the times at which the policy engine was asked."""
+    """Return three nodes in one view, and a list of the times at which the policy engine is asked."""
     asked: list[int] = []
 
     def policy(document: etree._Element) -> str:
@@ -50,19 +50,19 @@ def test_a_dc_that_comes_later_knows_since_when_the_node_is_lost() -> None:
 
 
 @pytest.mark.parametrize("options", ["", OFF.replace("false", "true")], ids=["fencing by default", "fencing asked for"])
-def test_with_fencing_nobody_waits(options: str) -> None:
+def test_with_fencing_there_is_no_grace(options: str) -> None:
     made, asked = world(options)
     made.install(2, 3)
     assert asked == [made.now_ms]
 
 
-def test_the_side_without_quorum_stops_what_it_runs_at_once() -> None:
+def test_the_side_without_quorum_stops_its_resources_at_once() -> None:
     made, asked = world(OFF)
     made.install(3, quorate=False)
     assert asked == [made.now_ms]
 
 
-def test_the_time_can_be_chosen_and_a_node_that_is_back_ends_it() -> None:
+def test_the_grace_is_configurable_and_ends_when_the_node_returns() -> None:
     made, asked = world(OFF + '<nvpair id="grace" name="cut-off-grace" value="7s"/>')
     made.install(2, 3)
     lost_ms = made.now_ms

@@ -1,6 +1,4 @@
-"""Nodes of different versions: they work together while an upgrade is under way; once it is over, who is older is told
-to stay away.
-"""
+"""Nodes of different versions work together during an upgrade. After the upgrade, older nodes are refused."""
 
 from __future__ import annotations
 
@@ -35,7 +33,7 @@ def document(features: str, epoch: int = 5) -> str:
 
 
 def settle(world: World) -> None:
-    """What the daemon does with the DC's wish: every copy gets it."""
+    """Apply the feature set that the DC requested to every copy, as the daemon does."""
     wishes = {wish for node in world.nodes.values() for wish in node.wishes}
     assert len(wishes) == 1
     for node in world.nodes.values():
@@ -43,7 +41,7 @@ def settle(world: World) -> None:
         node.wishes.clear()
 
 
-def test_while_versions_are_mixed_the_oldest_member_is_the_dc_and_the_cluster_works_with_what_it_can() -> None:
+def test_with_mixed_versions_the_oldest_member_is_the_dc_and_the_feature_set_stays() -> None:
     world = World(idle)
     world.add(1, document(OLD))
     world.add(2, document(OLD), OLDER)
@@ -54,7 +52,7 @@ def test_while_versions_are_mixed_the_oldest_member_is_the_dc_and_the_cluster_wo
     assert world.dc().controller.describe()["feature_sets"] == {"n1": NEW, "n2": OLD, "n3": NEW}
 
 
-def test_a_rolling_upgrade_goes_through_node_by_node_and_then_the_cluster_moves_on() -> None:
+def test_a_rolling_upgrade_raises_the_feature_set_after_the_last_node() -> None:
     world = World(idle)
     for number in (1, 2, 3):
         world.add(number, document(OLD), OLDER)
@@ -65,12 +63,12 @@ def test_a_rolling_upgrade_goes_through_node_by_node_and_then_the_cluster_moves_
         world.add(number, xml.to_text(world.nodes[rest[0]].replica.document), life=2)
         world.install(1, 2, 3)
         assert world.equal() and not any(node.refused for node in world.nodes.values())
-        if number == 2:  # two are new: when the last one is down for its upgrade, nobody is old any more
+        if number == 2:  # two nodes are new: once the last one is down for its upgrade, no old member is left
             assert not any(node.wishes for node in world.nodes.values())
     assert world.dc().wishes[-1] == NEW
 
 
-def test_a_member_that_is_older_than_the_cluster_is_refused_and_everybody_knows_why() -> None:
+def test_a_member_older_than_the_cluster_is_refused_and_all_members_know_why() -> None:
     world = World(idle)
     world.add(1, document(NEW)).replica.stands = QUORATE
     world.add(2, document(NEW)).replica.stands = QUORATE
@@ -79,7 +77,7 @@ def test_a_member_that_is_older_than_the_cluster_is_refused_and_everybody_knows_
     world.install(1, 2, 3)
     assert "n3 has feature set 3.20.4" in late.refused and "works with 3.20.5.1" in late.refused
     assert not world.nodes[1].refused and not world.nodes[2].refused
-    assert late.replica.document.get("crm_feature_set") == OLD, "it has taken nothing"
+    assert late.replica.document.get("crm_feature_set") == OLD, "the refused node has not adopted the CIB"
     for number in (1, 2):
         node = world.nodes[number]
         assert not node.synced and node.controller.describe()["refused"] == [late.refused]
@@ -99,7 +97,7 @@ def test_a_node_alone_that_is_older_than_its_own_configuration_decides_nothing()
     assert node.refused and not node.synced and node.controller.dc is None
 
 
-def test_without_quorum_the_cluster_does_not_move_on() -> None:
+def test_without_quorum_the_feature_set_is_not_raised() -> None:
     world = World(idle)
     world.add(1, document(OLD))
     world.install(1, quorate=False)
@@ -108,8 +106,8 @@ def test_without_quorum_the_cluster_does_not_move_on() -> None:
     assert world.dc().wishes == [NEW]
 
 
-def test_the_side_with_quorum_says_what_is_needed() -> None:
-    """A minority of new ones must not have locked out the majority that went on with the older version."""
+def test_the_side_with_quorum_sets_the_required_feature_set() -> None:
+    """An upgraded minority must not lock out the majority that went on with the older version."""
     world = World(idle)
     for number, stands in ((1, (5, 1, 9, 9)), (2, (5, 1, 9, 9)), (3, (4, 1, 8, 8))):
         settings = None if number == 3 else OLDER
@@ -135,12 +133,12 @@ def test_facts_of_another_version_are_understood() -> None:
 @pytest.mark.parametrize(
     ("claimed", "used"), [("", NEW), (OLD, OLD), ("3.19", "3.19"), ("9.9.9", NEW), ("nonsense", NEW), (NEW, NEW)]
 )
-def test_a_node_may_claim_less_than_it_can_and_never_more(claimed: str, used: str) -> None:
+def test_a_node_may_claim_an_older_feature_set_but_never_a_newer_one(claimed: str, used: str) -> None:
     assert feature_set(claimed) == used
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_all_orders_of_the_same_facts_give_one_verdict(seed: int) -> None:
+def test_the_order_of_the_facts_does_not_change_the_verdict(seed: int) -> None:
     dice = random.Random(seed)
     everybody = [_facts(dice, number) for number in range(1, dice.randint(1, 5) + 1)]
     verdicts = {(too_old(order), elect(order), common_features(order)) for order in itertools.permutations(everybody)}

@@ -11,7 +11,7 @@ from crm.controller.types import Settings
 
 
 def fence_whoever_is_lost(document: etree._Element) -> str:
-    """A policy: fence each node that is not a member any more and was not fenced yet."""
+    """Fence each node that has left the membership and is not fenced yet."""
     steps = [
         (crm_event(number, "stonith", int(state.get("id", "0")), stonith_action="off"), ())
         for number, state in enumerate(document.iter("node_state"), start=1)

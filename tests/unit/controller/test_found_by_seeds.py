@@ -1,4 +1,4 @@
-"""Faults that seeds of the cluster simulator have found, as the shortest story that shows each of them."""
+"""Faults found by seeds of the cluster simulator, each reduced to its shortest scenario."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from crm.controller.status import Operation
 
 
 class Plans:
-    """A policy engine that wants one plan after the other, then nothing."""
+    """A policy engine that returns the given plans in order, and then empty ones."""
 
     def __init__(self, *plans: str) -> None:
         self.plans = list(plans)
@@ -28,9 +28,10 @@ class Plans:
 ENDS = {"migrate_source": "n1", "migrate_target": "n2"}
 
 
-def test_what_has_been_sent_away_makes_what_was_found_at_the_target_worthless() -> None:
-    """Seed 700033: the source's next stop hid the migration, and it was started once more although the target had not
-    given it up.
+def test_a_migration_invalidates_earlier_probes_of_its_target() -> None:
+    """Seed 700033: the source's next stop hides the migration.
+
+    With the old probe, the resource would start elsewhere while it may still run on the target.
     """
     world = two(Plans(graph((rsc_op(1, "monitor", "vm", 2, op_target_rc=7), ()))))
     world.finish(world.nodes[2], world.nodes[2].run("vm_monitor_0"))
@@ -42,7 +43,7 @@ def test_what_has_been_sent_away_makes_what_was_found_at_the_target_worthless() 
     assert entry is not None and entry.entry["migrate_target"] == "n2"
     _finish_migration(world)
     known = status.lrm_resource(world.nodes[1].replica.document, "2", "vm")
-    assert known is not None and len(known) == 0 and known.get(SOURCE) == "n1", "n2 is probed anew"
+    assert known is not None and len(known) == 0 and known.get(SOURCE) == "n1", "n2 is probed again"
 
 
 def _finish_migration(world: World) -> None:
@@ -64,16 +65,17 @@ def _finish_migration(world: World) -> None:
 
 
 def test_a_promotion_waits_for_every_probe_of_the_clone() -> None:
-    """Seed 161746718: the crm of a node with a promoted instance had been restarted, and another one was promoted
-    before the first was found again.
+    """Seed 161746718: the crm of a node with a promoted instance restarts.
+
+    No other instance may be promoted before a probe has found the first one again.
     """
     probe = rsc_op(1, "monitor", "db", 2, op_target_rc=7)
     made = parse(graph((probe, ()), (rsc_op(2, "promote", "db", 1), ()), (rsc_op(3, "promote", "other", 1), ())))
     assert [synapse.inputs for synapse in made.synapses] == [(), (1,), ()]
 
 
-def test_attributes_of_a_node_survive_a_second_view_while_it_takes_the_clusters_cib() -> None:
-    """Seed 951072540: the document that had just been taken, without them, counted as what the node knew of itself."""
+def test_attributes_of_a_node_survive_a_second_view_while_it_adopts_the_clusters_cib() -> None:
+    """Seed 951072540: the newly adopted CIB lacks the attributes, so it must not count as the node's own state."""
     world = two()
     node = world.nodes[2]
     world.install(2, quorate=False)
@@ -88,8 +90,8 @@ def test_attributes_of_a_node_survive_a_second_view_while_it_takes_the_clusters_
     assert status.transient_attributes(world.nodes[1].replica.document, "2") == {"mark": "1"}
 
 
-def test_a_fail_count_is_judged_again_when_a_probe_has_told_of_its_resource() -> None:
-    """Seed 7001117: whether it has expired could not be judged before, and nobody asked afterwards."""
+def test_a_fail_count_is_checked_again_after_its_resource_is_probed() -> None:
+    """Seed 7001117: expiry can be checked only after the probe, so the probe must trigger a decision."""
     world = two()
     node = world.nodes[2]
     counted = status.Attributes("2", "n2", {"fail-count-web#monitor_3": "1"})
@@ -98,12 +100,12 @@ def test_a_fail_count_is_judged_again_when_a_probe_has_told_of_its_resource() ->
     world.perform(world.dc(), world.dc().controller.on_configuration_changed("web is new", world.now_ms))
     assert plans.plans == [NOTHING]
     world.finish(node, node.run("web_monitor_0"))
-    assert plans.plans == [], "asked once more"
+    assert plans.plans == [], "the policy engine was asked again"
 
 
 @pytest.mark.parametrize("told", [False, True])
-def test_what_is_written_of_a_fenced_life_goes_also_when_the_node_is_back(told: bool) -> None:
-    """A node that was fenced and has come back is another life: until it speaks, only the old one is written down."""
+def test_the_history_of_a_fenced_incarnation_is_removed_even_if_the_node_is_back(told: bool) -> None:
+    """A fenced node returns as a new incarnation. Until it reports, the status section holds only the old history."""
     world = two()
     definition = ResourceDefinition("web", None, "ocf", "vigil", "Dummy")
     entry = {"id": "web_last_0", "operation": "start", "rc-code": "0", "op-status": "0", "interval": "0"}
@@ -119,10 +121,8 @@ def test_what_is_written_of_a_fenced_life_goes_also_when_the_node_is_back(told: 
 @pytest.mark.parametrize(
     ("name", "configured"), [("web", ""), ("web", '<primitive id="web"/>'), ("web-podman-0", '<bundle id="web"/>')]
 )
-def test_what_had_failed_and_was_removed_is_decided_about_once_more_when_it_has_stopped(
-    name: str, configured: str
-) -> None:
-    """Seed 465075810: its history stayed until something else asked for a decision."""
+def test_stopping_a_failed_and_removed_resource_triggers_another_decision(name: str, configured: str) -> None:
+    """Seed 465075810: otherwise its history stays until another event triggers a decision."""
     world = two()
     for node in world.nodes.values():
         state = status.node_state(node.replica.document, "1")

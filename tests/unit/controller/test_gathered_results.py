@@ -45,7 +45,7 @@ def test_a_result_waits_for_others_but_no_longer_than_its_time() -> None:
     assert is_known(world, "r1") and is_known(world, "r2")
 
 
-def test_the_last_result_takes_the_others_along() -> None:
+def test_the_last_result_flushes_the_others() -> None:
     world, node = starting(LARGE + 1)
     while node.orders:
         world.finish(node, node.orders.pop())

@@ -1,6 +1,4 @@
-"""The interlock among controllers: which orders are refused, what the DC makes of it, and what must never
-be refused.
-"""
+"""The interlock among controllers: refused orders, the DC's reaction, and orders that must never be refused."""
 
 from __future__ import annotations
 
@@ -17,7 +15,7 @@ from crm.controller.types import OperationReport, Settings
 
 
 class Whims:
-    """A policy engine that wants whatever a test says, once."""
+    """A policy engine that returns a test's plan once."""
 
     def __init__(self) -> None:
         self.wanted: list[str] = []
@@ -27,7 +25,7 @@ class Whims:
 
 
 def order(world: World, *steps: str) -> None:
-    """The DC decides on these actions, and sends them."""
+    """Make the DC decide on these actions and send them."""
     policy = world.policy
     assert isinstance(policy, Whims)
     policy.wanted = [graph(*((step, ()) for step in steps))]
@@ -46,22 +44,22 @@ def running_on_n1() -> World:
     return world
 
 
-def test_a_second_place_is_refused_by_the_node_that_should_take_it() -> None:
+def test_a_second_start_is_refused_by_the_node_that_receives_it() -> None:
     world = running_on_n1()
     order(world, rsc_op(1, "start", "db", 2))
     assert world.nodes[2].orders == []
     assert refusals(world.nodes[2]) == ["the interlock refuses it: db may be active on n1 already"]
-    assert world.equal(), "and all members have forgotten that it was ordered"
+    assert world.equal(), "all members have forgotten the order"
     assert status.operation_entry(world.nodes[1].replica.document, "2", "db", "pending-db_start_0") is None
 
 
-def test_two_starts_in_one_message_are_one_too_many() -> None:
+def test_of_two_starts_in_one_message_one_is_refused() -> None:
     world = two(Whims())
     order(world, rsc_op(1, "start", "db", 1), rsc_op(2, "start", "db", 2))
     assert len(world.nodes[1].orders) + len(world.nodes[2].orders) == 1
 
 
-def test_it_may_start_elsewhere_once_it_is_stopped() -> None:
+def test_a_stopped_resource_may_start_elsewhere() -> None:
     world = running_on_n1()
     order(world, rsc_op(1, "stop", "db", 1))
     world.finish(world.nodes[1], world.nodes[1].run("db_stop_0"))
@@ -69,7 +67,7 @@ def test_it_may_start_elsewhere_once_it_is_stopped() -> None:
     assert [each.action.key for each in world.nodes[2].orders] == ["db_start_0"]
 
 
-def test_a_failed_stop_gives_up_nothing_and_fencing_does() -> None:
+def test_fencing_frees_a_place_but_a_failed_stop_does_not() -> None:
     world = running_on_n1()
     order(world, rsc_op(1, "stop", "db", 1))
     world.finish(world.nodes[1], world.nodes[1].run("db_stop_0"), rc=1)
@@ -89,9 +87,10 @@ def test_a_stop_whose_failure_is_ignored_counts_as_done() -> None:
 
 
 @pytest.mark.parametrize(("rc", "op_status"), [(7, 0), (7, 4), (5, 0), (5, 4), (5, 5), (5, 7), (2, 0), (2, 4)])
-def test_a_node_without_the_resource_or_its_agent_is_in_nobodys_way(rc: int, op_status: int) -> None:
-    """A missing init script is told as rc 5 with a status of its own, a missing file often as rc 2; the resource runs
-    where they are there.
+def test_a_node_without_the_resource_or_its_agent_holds_no_place(rc: int, op_status: int) -> None:
+    """A missing init script is reported as rc 5 with its own status, a missing file often as rc 2.
+
+    The resource may run on the nodes that have these files.
     """
     world = two(Whims())
     order(world, rsc_op(1, "monitor", "db", 1, op_target_rc=7))
@@ -100,7 +99,7 @@ def test_a_node_without_the_resource_or_its_agent_is_in_nobodys_way(rc: int, op_
     assert [each.action.key for each in world.nodes[2].orders] == ["db_start_0"]
 
 
-def test_a_clean_up_makes_nobody_forget_where_it_runs() -> None:
+def test_a_clean_up_does_not_free_a_place() -> None:
     world = running_on_n1()
     forget = status.ForgetResource(None, "db")
     world.perform(world.nodes[1], world.nodes[1].controller.publish(_changes(forget)))
@@ -108,18 +107,21 @@ def test_a_clean_up_makes_nobody_forget_where_it_runs() -> None:
     assert refusals(world.nodes[2])
 
 
-def test_the_next_dc_and_a_member_that_comes_later_know_it_too() -> None:
+def test_the_next_dc_and_later_members_know_the_places_too() -> None:
     world = running_on_n1()
     world.add(3)
     world.install(1, 2, 3)
-    world.install(2, 3)  # n1 is lost, with what it runs
+    world.install(2, 3)  # n1 is lost with its resources
     order(world, rsc_op(1, "start", "db", 3))
     assert refusals(world.nodes[3]) == ["the interlock refuses it: db may be active on n1 already"]
 
 
 @pytest.mark.parametrize("heard_by_n3", [True, False])
-def test_a_lost_node_may_run_what_only_it_heard_to_be_stopped(heard_by_n3: bool) -> None:
-    """Messages are delivered on arrival. So the node that orders them may be lost with one that nobody else has."""
+def test_a_lost_node_may_run_a_resource_whose_stop_only_it_has_seen(heard_by_n3: bool) -> None:
+    """Messages are delivered on arrival.
+
+    So the node that orders messages may be lost with one that no other node has.
+    """
     world = running_on_n1()
     world.add(3)
     world.install(1, 2, 3)
@@ -140,16 +142,16 @@ def test_a_lost_node_may_run_what_only_it_heard_to_be_stopped(heard_by_n3: bool)
     )
 
 
-def test_a_crm_that_is_restarted_knows_what_it_had_kept() -> None:
+def test_a_restarted_crm_knows_its_stored_places() -> None:
     world = running_on_n1()
-    world.add(1, settings=Settings(places={"db": True}), life=2)  # its executor forgot what was in flight
+    world.add(1, settings=Settings(places={"db": True}), life=2)  # its executor forgot the operations in flight
     world.install(1, 2)
     order(world, rsc_op(1, "start", "db", 2))
     assert refusals(world.nodes[2])
 
 
-def test_a_crm_that_is_restarted_knows_what_it_had_stopped_while_nobody_heard_it() -> None:
-    """Seed 1224010165: the other half remembers that it runs here."""
+def test_a_restarted_crm_remembers_a_stop_that_no_other_member_saw() -> None:
+    """Seed 1224010165: the other half remembers that the resource runs here."""
     world = running_on_n1()
     for node in world.nodes.values():
         nodes = xml.ensure_section(node.replica.document, "nodes")
@@ -168,11 +170,10 @@ def test_a_crm_that_is_restarted_knows_what_it_had_stopped_while_nobody_heard_it
 
 
 @pytest.mark.parametrize(("last", "believed"), [("stop", True), ("monitor", False)])
-def test_a_crm_that_is_restarted_believes_its_executor_what_it_has_stopped_not_what_it_once_did_not_find(
-    last: str, believed: bool
-) -> None:
-    """Seed 587800023: a live migration had brought it while the crm was away, and the executor remembered the probe
-    before.
+def test_a_restarted_crm_trusts_its_executors_stops_but_not_its_old_probes(last: str, believed: bool) -> None:
+    """Seed 587800023: a live migration brings the resource while the crm is away.
+
+    The executor still remembers the probe from before the migration.
     """
     world = running_on_n1()
     entry = f'<lrm_rsc_op id="db_last_0" operation="{last}" rc-code="{0 if believed else 7}" call-id="3" interval="0"/>'
@@ -184,8 +185,8 @@ def test_a_crm_that_is_restarted_believes_its_executor_what_it_has_stopped_not_w
     assert [each.action.key for each in world.nodes[2].orders] == (["db_start_0"] if believed else [])
 
 
-def test_a_stop_before_a_live_migration_does_not_deny_what_has_arrived_since() -> None:
-    """It ran on n1, moved to n2, and comes back while the crm of n1 is restarted."""
+def test_a_stop_before_a_live_migration_does_not_deny_the_arrival() -> None:
+    """The resource ran on n1, moved to n2, and comes back while the crm of n1 restarts."""
     world = running_on_n1()
     for source, target in ((1, 2), (2, 1)):
         ends = {"migrate_source": f"n{source}", "migrate_target": f"n{target}"}
@@ -208,7 +209,7 @@ def test_a_stop_before_a_live_migration_does_not_deny_what_has_arrived_since() -
 
 
 @pytest.mark.parametrize("stopped", [True, False])
-def test_a_node_that_has_left_only_keeps_the_places_of_what_runs_on(stopped: bool) -> None:
+def test_a_departed_node_keeps_only_the_places_of_resources_left_running(stopped: bool) -> None:
     """A node in maintenance leaves with running resources."""
     world = running_on_n1()
     for node in world.nodes.values():
@@ -252,13 +253,14 @@ def test_a_probe_that_began_before_a_live_migration_does_not_deny_the_arrival() 
     for node in world.nodes.values():
         arrived = status.lrm_resource(node.replica.document, "2", "db")
         assert arrived is not None
-        assert (arrived.get("migrating-from"), len(arrived)) == ("n1", 0), "it has to be probed again"
+        assert (arrived.get("migrating-from"), len(arrived)) == ("n1", 0), "the resource has to be probed again"
 
 
 @pytest.mark.parametrize("stopped", [True, False])
-def test_a_guest_holds_its_places_as_long_as_the_resource_around_it_may_be_active(stopped: bool) -> None:
-    """Seed 777321175: the virtual machine had died, and the guest's connection was forgotten with all else; what ran
-    inside was never started again.
+def test_a_guest_holds_its_places_while_its_container_may_be_active(stopped: bool) -> None:
+    """Seed 777321175: the virtual machine dies, and a cleanup removes the history of the guest's connection.
+
+    The resources inside the guest must still be started again.
     """
     world = two(Whims())
     for node in world.nodes.values():
@@ -274,7 +276,7 @@ def test_a_guest_holds_its_places_as_long_as_the_resource_around_it_may_be_activ
     if stopped:
         order(world, rsc_op(1, "monitor", "vm", 1, op_target_rc=7))
         world.finish(world.nodes[1], world.nodes[1].run("vm_monitor_0"), rc=7)
-    # The policy engine takes the guest for off while the resource around it has not been probed.
+    # The policy engine considers the guest off while its container has not been probed.
     world.perform(world.nodes[1], world.nodes[1].controller.publish(_changes(status.EraseNode("guest", "guest"))))
     order(world, rsc_op(1, "start", "db", 2))
     assert bool(refusals(world.nodes[2])) is not stopped
@@ -314,8 +316,8 @@ def test_a_live_migration_is_let_through_and_seen() -> None:
     assert [each.action.key for each in world.nodes[2].orders] == ["db_migrate_from_0"]
 
 
-def test_the_target_is_told_what_may_have_arrived_there_and_nobody_else_is() -> None:
-    """Its executor takes "not installed" for "not there" otherwise, and the resource would be started a second time."""
+def test_only_the_migration_target_is_warned_of_a_possible_arrival() -> None:
+    """Otherwise its executor takes "not installed" for "not running", and the resource would start a second time."""
     world = running_on_n1()
     ends = {"migrate_source": "n1", "migrate_target": "n2"}
     order(world, rsc_op(1, "migrate_to", "db", 1, **ends))
@@ -327,7 +329,7 @@ def test_the_target_is_told_what_may_have_arrived_there_and_nobody_else_is() -> 
 
 @pytest.mark.parametrize(("rc", "free"), [("7", True), ("5", True), ("2", True), ("0", False), ("1", False)])
 def test_a_remote_node_that_lacks_the_agent_holds_no_place(rc: str, free: bool) -> None:
-    """It tells its whole history to each member that connects."""
+    """A remote node reports its whole history to each member that connects."""
     guard = Guard("n1")
     entry = f'<lrm_rsc_op id="db_last_0" operation="monitor" rc-code="{rc}" call-id="3" interval="0"/>'
     lrm = f'<lrm id="far"><lrm_resources><lrm_resource id="db">{entry}</lrm_resource></lrm_resources></lrm>'
@@ -335,7 +337,7 @@ def test_a_remote_node_that_lacks_the_agent_holds_no_place(rc: str, free: bool) 
     assert guard.is_taken("far", "db") is not free
 
 
-def test_a_plan_that_is_refused_again_has_the_place_probed_or_the_node_fenced() -> None:
+def test_a_repeated_refusal_leads_to_a_probe_or_to_fencing() -> None:
     world = running_on_n1()
     again = graph((rsc_op(1, "start", "db", 2), ()))
     world.policy = Whims()
@@ -354,7 +356,7 @@ def _changes(*updates: status.Update) -> Changes:
 
 @pytest.mark.parametrize("unheard", [True, False])
 def test_a_start_on_a_lost_remote_node_stays_recorded_if_it_may_have_run(unheard: bool) -> None:
-    """So the policy engine has the node fenced first, and the interlock is not the only protection."""
+    """The policy engine then has the node fenced first, so the interlock is not the only protection."""
     world = two(Whims())
     order(world, on_remote(rsc_op(1, "start", "db", 1), 1, "far"))
     n1 = world.nodes[1]

@@ -1,5 +1,6 @@
-"""Any member, the DC too, dies after any message of a join and of what follows it: those who are left join anew, agree,
-and repeat nothing.
+"""Any member, including the DC, dies after any message of a join or of the following transition.
+
+The survivors join again, agree, and repeat no action.
 """
 
 from __future__ import annotations
@@ -14,13 +15,13 @@ from crm.cib import xml
 from crm.controller import status
 
 TAKEN, OTHER = 7, 3
-"""Epochs: of the cluster's CIB, and of the newcomer's."""
+"""The epochs of the cluster's CIB and of the joining node's CIB."""
 LRM = '<lrm id="3"><lrm_resources><lrm_resource id="old" class="ocf" provider="vigil" type="Dummy"/></lrm_resources></lrm>'
 GRACE_MS = 6_000
-"""Longer than a member whose crm may be restarting is waited for."""
+"""Longer than the wait for a member whose crm may be restarting."""
 DC_DEADTIME_MS = 25_000
 STEPS = 9
-"""More messages than the join and the transition after it have; the last ones find all done."""
+"""More messages than the join and its transition need. In the last steps, everything is already done."""
 
 
 def _start_web_on_n2(document: etree._Element) -> Any:
@@ -37,13 +38,13 @@ def _document(epoch: int) -> str:
     for number in (1, 2, 3):
         etree.SubElement(nodes, "node", {"id": str(number), "uname": f"n{number}"})
     defaults = etree.SubElement(xml.ensure_section(document, "rsc_defaults"), "meta_attributes", {"id": "d"})
-    # This policy engine fences nobody; so what it starts is not to wait for that.
+    # This policy engine never fences, so its starts must not wait for fencing.
     etree.SubElement(defaults, "nvpair", {"id": "d-requires", "name": "requires", "value": "quorum"})
     return xml.to_text(document)
 
 
 def _about_to_join() -> World:
-    """n1 and n2 have been a cluster; n3 comes with an older CIB and something that its executor knows."""
+    """Return a cluster of n1 and n2. n3 is about to join with an older CIB and a history in its executor."""
     world = World(lambda document: NOTHING)
     for number in (1, 2):
         world.add(number, _document(TAKEN)).replica.stands = (5, 1, 4, 4)
@@ -67,7 +68,7 @@ def _check(world: World, left: list[int]) -> None:
 
 @pytest.mark.parametrize("victim", [1, 2, 3])
 @pytest.mark.parametrize("after", range(STEPS))
-def test_whoever_dies_after_whichever_message_the_rest_joins_anew(victim: int, after: int) -> None:
+def test_survivors_join_again_whenever_any_member_dies(victim: int, after: int) -> None:
     world = _about_to_join()
     world.deliver(after)
     left = [number for number in (1, 2, 3) if number != victim]
@@ -78,8 +79,8 @@ def test_whoever_dies_after_whichever_message_the_rest_joins_anew(victim: int, a
         assert status.lrm_resource(world.nodes[left[0]].replica.document, "3", "old") is not None, (
             "n3's history is known"
         )
-    # The dead one is back without anything but its old disk; then the join of its new life is cut short likewise, by
-    # the next in turn.
+    # The dead node returns with only its old disk. The next node in turn then interrupts the join of the new
+    # incarnation in the same way.
     world.add(victim, _document(OTHER), life=2)
     world.install(1, 2, 3, deliver=False)
     world.deliver(after)
@@ -90,7 +91,7 @@ def test_whoever_dies_after_whichever_message_the_rest_joins_anew(victim: int, a
 
 
 @pytest.mark.parametrize("after", range(STEPS))
-def test_the_dc_dies_and_what_it_ordered_is_done_once(after: int) -> None:
+def test_the_orders_of_a_dead_dc_run_once(after: int) -> None:
     world = _about_to_join()
     world.deliver(after)
     world.install(2, 3)

@@ -1,5 +1,6 @@
-"""With thousands of resources, joining and forgetting cost one look at each; the result is that of one update after the
-other.
+"""With thousands of resources, joining and forgetting visit each resource once.
+
+The result is the same as applying the updates one by one.
 """
 
 from __future__ import annotations
@@ -28,7 +29,7 @@ def document(count: int) -> xml.etree._Element:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_updates_together_do_what_they_do_one_by_one(seed: int) -> None:
+def test_batched_updates_equal_single_updates(seed: int) -> None:
     dice = random.Random(seed)
     updates: list[Update] = [
         History(str(node := dice.randint(1, 2)), f"n{node}", history(node, dice.randint(0, 6)))
@@ -79,7 +80,7 @@ def test_results_find_their_history_whatever_clients_did_to_the_status_meanwhile
             assert found is lrm_resource(kept, str(node), f"r{number}"), f"seed {seed}: r{number} after {update}"
 
 
-def test_the_first_result_of_each_of_many_resources_costs_no_look_at_the_others() -> None:
+def test_the_first_result_of_a_resource_does_not_scan_the_other_resources() -> None:
     cib, applier, calls = document(0), Applier(), []
 
     def count_call(*_: object) -> None:
@@ -99,7 +100,7 @@ def test_the_first_result_of_each_of_many_resources_costs_no_look_at_the_others(
 @pytest.mark.parametrize("what", ["forget", "join"])
 def test_the_work_grows_with_the_number_of_resources_not_with_its_square(what: str) -> None:
     def steps(count: int) -> int:
-        """Count calls of functions, which do not depend on the machine."""
+        """Count function calls, because their number does not depend on the machine."""
         cib, calls = document(count), 0
         updates: list[Update] = [History("1", "n1", history(1, count))]
         if what == "forget":

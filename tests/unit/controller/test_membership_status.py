@@ -25,8 +25,8 @@ def _fenced(document: etree._Element) -> list[str | None]:
     return [each.action.node for each in graph.synapses if each.action.task == "stonith"]
 
 
-def test_a_node_that_nobody_has_seen_is_fenced_although_somebody_has_set_an_attribute_of_it() -> None:
-    """Seed 145 of the cluster simulator: it ran resources in another partition."""
+def test_an_unseen_node_is_fenced_even_if_it_has_an_attribute() -> None:
+    """Seed 145 of the cluster simulator: the node ran resources in another partition."""
     document = xml.parse(CIB)
     alone = View(ViewId(3, 2), (Member(2, "n2", 1),), frozenset((2,)), True, "two_node")
     status.apply(document, [Attributes("1", "n1", {"mark": "1"})])
@@ -43,7 +43,7 @@ def test_a_node_that_nobody_has_seen_is_fenced_although_somebody_has_set_an_attr
     ids=["lost", "stopped on purpose", "startup-fencing=false"],
 )
 def test_a_node_whose_crm_never_came_is_fenced_when_it_is_lost(option: str, left: bool, fenced: bool) -> None:
-    """Seed 460820184: only its messaging had been there, and it ran resources all the time."""
+    """Seed 460820184: only the node's messaging had joined, and the node ran resources all the time."""
     properties = f'<crm_config><cluster_property_set id="o">{option}</cluster_property_set></crm_config>'
     document = xml.parse(CIB.replace(b"<crm_config/>", properties.encode()))
     both = (Member(1, "n1", 1), Member(2, "n2", 1))
@@ -62,10 +62,8 @@ def test_a_node_whose_crm_never_came_is_fenced_when_it_is_lost(option: str, left
 
 @pytest.mark.parametrize("killed", ["machine", "crm"])
 @pytest.mark.parametrize("said_goodbye", [False, True])
-def test_a_node_that_is_lost_while_it_is_about_to_leave_is_fenced_also_when_its_history_was_just_forgotten(
-    killed: str, said_goodbye: bool
-) -> None:
-    """Seed 7000439 of the cluster simulator: a refresh, a shutdown, and the node was gone."""
+def test_a_node_lost_during_shutdown_is_fenced_even_after_a_refresh(killed: str, said_goodbye: bool) -> None:
+    """Seed 7000439 of the cluster simulator: a refresh, then a shutdown request, then the loss of the node."""
     document = xml.parse(CIB)
     both = (Member(1, "n1", 1), Member(2, "n2", 1))
     together = View(ViewId(2, 1), both, frozenset((1, 2)), True, "two_node")
@@ -80,7 +78,7 @@ def test_a_node_that_is_lost_while_it_is_about_to_leave_is_fenced_also_when_its_
     assert status.transient_attributes(document, "1")["mark"] == "1"
 
 
-def test_a_group_takes_changes_at_once_when_it_has_most_of_the_votes_not_most_of_the_nodes() -> None:
+def test_accepting_changes_at_once_needs_a_majority_of_votes_not_of_nodes() -> None:
     document = xml.parse(CIB)
     members = tuple(Member(number, f"n{number}", 1) for number in (1, 2, 3))
     nodes, votes = frozenset(("n1", "n2", "n3")), {"n1": 3, "n2": 1, "n3": 1}

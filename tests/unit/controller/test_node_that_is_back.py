@@ -1,6 +1,4 @@
-"""What was said of a node before it came back, and what a node says again: being off, the wish to leave, cleared
-failures, migrations on their way.
-"""
+"""The state of a node that returns: fencing results, shutdown requests, cleared failures, and migrations in flight."""
 
 from __future__ import annotations
 
@@ -15,7 +13,7 @@ from crm.controller.types import OperationReport, Settings
 
 
 def _fence_the_lost_while_the_view_changes(world: World, life: int) -> None:
-    """n1 is told that n2 is off; before anybody hears of it, n2 is in the view again."""
+    """Confirm to n1 that n2 is off. Let n2 rejoin the view before the other members receive the confirmation."""
     world.install(1)
     controller, (fence,) = world.nodes[1].controller, world.nodes[1].fences
     controller.on_fencing_acts("n2")
@@ -27,7 +25,7 @@ def _fence_the_lost_while_the_view_changes(world: World, life: int) -> None:
 
 
 @pytest.mark.parametrize("life", [1, 2], ids=["cut off from its storage only", "restarted"])
-def test_who_is_back_is_not_written_down_as_off(life: int) -> None:
+def test_a_returned_node_is_not_recorded_as_off(life: int) -> None:
     world = two(fence_then_start)
     _fence_the_lost_while_the_view_changes(world, life)
     assert status_of(world.nodes[1], "n2")["in_ccm"] == "true"
@@ -35,14 +33,14 @@ def test_who_is_back_is_not_written_down_as_off(life: int) -> None:
     assert world.equal()
 
 
-def test_what_a_new_life_tells_outlives_the_end_of_the_old_one() -> None:
+def test_the_history_of_a_new_incarnation_survives_the_fencing_of_the_old_one() -> None:
     world = two(fence_then_start)
     world.nodes[2].executor.lrm = '<lrm id="2"><lrm_resources><lrm_resource id="new"/></lrm_resources></lrm>'
     _fence_the_lost_while_the_view_changes(world, life=2)
     assert status.lrm_resource(world.nodes[1].replica.document, "2", "new") is not None
 
 
-def test_a_wish_to_leave_that_was_lost_with_the_view_is_told_again() -> None:
+def test_a_shutdown_request_lost_with_the_view_is_sent_again() -> None:
     world = two()
     leaving = world.nodes[2]
     world.perform(leaving, leaving.controller.request_shutdown(world.epoch_s, world.now_ms))
@@ -53,7 +51,7 @@ def test_a_wish_to_leave_that_was_lost_with_the_view_is_told_again() -> None:
         assert status.transient_attributes(world.nodes[1].replica.document, "2")["shutdown"] == str(world.epoch_s)
 
 
-def test_a_wish_to_leave_that_somebody_deletes_is_told_again() -> None:
+def test_a_deleted_shutdown_request_is_sent_again() -> None:
     world = two()
     leaving = world.nodes[2]
     world.perform(leaving, leaving.controller.request_shutdown(world.epoch_s, world.now_ms))
@@ -61,7 +59,7 @@ def test_a_wish_to_leave_that_somebody_deletes_is_told_again() -> None:
     assert "shutdown" in leaving.controller.own_attributes()
 
 
-def test_a_fail_count_that_was_cleared_while_the_node_was_away_takes_its_failure_with_it() -> None:
+def test_clearing_the_fail_count_of_an_absent_node_also_clears_its_failure() -> None:
     world = World(idle)
     for number in (1, 2, 3):
         world.add(number)
@@ -83,10 +81,8 @@ def test_a_fail_count_that_was_cleared_while_the_node_was_away_takes_its_failure
     assert status.operation_entry(document, "3", "web", "web_monitor_1000") is not None
 
 
-def test_a_node_is_not_let_go_while_something_is_on_its_way_to_it() -> None:
-    """The policy engine leaves such a resource with its source, as Pacemaker's does, and has nothing to stop at the
-    target.
-    """
+def test_a_migration_target_does_not_shut_down_before_the_migration_ends() -> None:
+    """Like Pacemaker's, the policy engine counts the resource on its source, and has nothing to stop at the target."""
 
     def let_go(document: etree._Element) -> str:
         wanted = "shutdown" in status.transient_attributes(document, "2")
@@ -112,8 +108,8 @@ def test_a_node_is_not_let_go_while_something_is_on_its_way_to_it() -> None:
 
 
 @pytest.mark.parametrize("counted", [True, False])
-def test_a_failure_whose_count_was_cleared_just_before_the_crm_was_killed_is_not_told_again(counted: bool) -> None:
-    """Seed 465074351: the executor had not kept that it was forgotten."""
+def test_a_failure_cleared_just_before_the_crm_was_killed_is_not_reported_again(counted: bool) -> None:
+    """Seed 465074351: the executor has not yet stored that the failure was cleared."""
     failure = '<lrm_rsc_op id="web_last_failure_0" operation="monitor" interval="1000" rc-code="1" op-status="0"/>'
     lrm = f'<lrm id="2"><lrm_resources><lrm_resource id="web">{failure}</lrm_resource></lrm_resources></lrm>'
     world = World(idle)
@@ -128,9 +124,10 @@ def test_a_failure_whose_count_was_cleared_just_before_the_crm_was_killed_is_not
     assert (Forget("web", "web_last_failure_0") in node.told) is not counted
 
 
-def test_a_failure_whose_count_is_still_to_be_told_was_not_cleared() -> None:
-    """Seed 692400358: the executor forgot it, the cluster did not, and in maintenance its monitor was cancelled at
-    every decision.
+def test_a_failure_whose_count_is_not_yet_published_is_not_treated_as_cleared() -> None:
+    """Seed 692400358: otherwise the executor forgets the failure and the cluster keeps it.
+
+    In maintenance, every decision would then cancel the monitor.
     """
     world = two()
     node = world.nodes[2]
@@ -152,7 +149,7 @@ def test_a_failure_whose_count_is_still_to_be_told_was_not_cleared() -> None:
 
 
 def test_a_node_that_only_lost_its_storage_is_not_fenced_twice_for_one_failure() -> None:
-    """Seed 3300000191: it repeated the failed stop for which it had been fenced, 671 times."""
+    """Seed 3300000191: the node must not report again the failed stop for which it was fenced."""
     world = World(idle)
     for number in (1, 2, 3):
         world.add(number)

@@ -1,4 +1,4 @@
-"""Texts that look like numbers and are none. An exception in the controller would end the crm of every node."""
+"""Texts that look like numbers but are invalid. An exception in the controller would end the crm of every node."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def document(value: str) -> etree._Element:
 
 
 @pytest.mark.parametrize("value", ODD)
-def test_an_odd_number_counts_as_none(value: str) -> None:
+def test_an_invalid_number_counts_as_absent(value: str) -> None:
     root = document(value)
     assert properties.node_action_limit(root) == 0
     assert properties.load_threshold_percent(root) == properties.LOAD_THRESHOLD_PERCENT

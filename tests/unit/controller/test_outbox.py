@@ -1,4 +1,4 @@
-"""What waits in the outbox: what goes together, and what is sent again when its view ended."""
+"""The outbox batches changes, and sends some of them again after their view has ended."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ def test_a_burst_of_attributes_is_few_messages() -> None:
     assert len(message.words) == 400 and message.reason == "a0 was set, and others"
 
 
-def test_what_clients_wait_for_gathers_while_a_message_of_theirs_is_in_the_air() -> None:
+def test_client_changes_are_batched_while_an_earlier_one_is_in_flight() -> None:
     outbox = Outbox("1")
     outbox.add(_wish("a"))
     (first,) = outbox.flush()
@@ -43,7 +43,7 @@ def test_what_clients_wait_for_gathers_while_a_message_of_theirs_is_in_the_air()
     assert len(message.words) == 2
 
 
-def test_results_gather_while_a_message_with_results_is_in_the_air() -> None:
+def test_results_are_batched_while_earlier_results_are_in_flight() -> None:
     outbox = Outbox("1")
     for key in ("a", "b", "c"):
         outbox.add(Changes(results=(Result(key, True),)))
@@ -53,7 +53,7 @@ def test_results_gather_while_a_message_with_results_is_in_the_air() -> None:
     assert [each.transition_key for each in message.results] == ["b", "c"]
 
 
-def test_what_a_client_was_promised_is_sent_again_whatever_node_it_is_about() -> None:
+def test_a_clients_change_is_sent_again_whatever_node_it_concerns() -> None:
     outbox = Outbox("1")
     outbox.again(_wish("x"))
     outbox.again(Changes((ForgetResource("2", "web"), Attributes("2", "n2", {"f": None})), promises=(1,), reason="r"))
@@ -62,20 +62,20 @@ def test_what_a_client_was_promised_is_sent_again_whatever_node_it_is_about() ->
     assert len(first.words) == 1 and len(second.updates) == 2
 
 
-def test_what_the_next_dc_will_say_for_itself_is_not() -> None:
+def test_changes_that_the_next_dc_will_regenerate_are_not_sent_again() -> None:
     outbox = Outbox("1")
     outbox.again(Changes(words=(Release("x", ()), Told("1", "n1", {}, {}, {}))))
     outbox.again(Changes((NodeState("2", "n2", True), Attributes("2", "n2", {"f": "1"}))))
     assert outbox.empty
 
 
-def test_words_survive_the_wire_with_their_changes() -> None:
+def test_attribute_messages_survive_the_wire_with_their_changes() -> None:
     changes = Changes((), (), "x was set", words=(Wish("2", "n2", "x", "value++"), Release("x", (("2", "n2", None),))))
     assert decode(encode(changes)) == changes
 
 
-def test_what_the_dc_of_an_earlier_view_had_yet_to_say_is_not_said_in_the_next_one() -> None:
-    """Seed 465076278: it was taken for the new view's membership, and a node without quorum decided as if it had it."""
+def test_unsent_updates_of_an_earlier_dc_are_dropped_in_the_next_view() -> None:
+    """Seed 465076278: they would count as the new view's membership, and a node without quorum would act as quorate."""
     outbox = Outbox("1")
     for _ in range(MAX_IN_AIR + 1):
         outbox.add(Changes((Attributes("2", "n2", {"f": None}),), (Result("k", True),), "cleared", True))

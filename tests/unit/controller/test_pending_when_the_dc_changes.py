@@ -1,5 +1,6 @@
-"""What was ordered by a DC that is gone and is still under way: the next one decides on it as on what it is, not as on
-something foreign.
+"""Operations of a departed DC may still be in flight.
+
+The next DC recognizes them and does not treat them as changed.
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ UUID = "00000000-0000-4000-8000-000000000001"
 
 
 def _decided(document: etree._Element) -> dict[str, str]:
-    """The actions on resources that are decided, by key, with the node."""
+    """Return the node of each decided resource action, by operation key."""
     graph = etree.fromstring(schedule(document, NOW, masked=False).to_xml())
     return {str(each.get("operation_key")): str(each.get("on_node")) for each in graph.iter("rsc_op")}
 
@@ -60,8 +61,8 @@ def test_a_start_under_way_is_not_taken_for_one_with_other_parameters() -> None:
     assert "web_stop_0" in _decided(changed), "a real change is seen all the same"
 
 
-def test_a_client_that_writes_an_old_status_back_makes_nobody_wait_for_what_has_ended() -> None:
-    """pcs pushes whole CIBs; one was read while a stop was under way."""
+def test_an_old_status_written_back_by_a_client_leaves_no_operation_pending() -> None:
+    """pcs pushes whole CIBs. This one was read while a stop was in flight."""
     wanted = [graph((rsc_op(1, "stop", "web", 2), ()))]
     world = two(lambda document: wanted.pop() if wanted else NOTHING)
     for node in world.nodes.values():

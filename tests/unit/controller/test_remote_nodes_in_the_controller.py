@@ -1,6 +1,4 @@
-"""Remote nodes among controllers: what the interlock keeps apart there, and what is known of them whoever holds the
-connection.
-"""
+"""Remote nodes among controllers: their places in the interlock, and their state when the connection changes hands."""
 
 from __future__ import annotations
 
@@ -20,7 +18,7 @@ NOTHING_THERE: Final = '<lrm id="r1"><lrm_resources/></lrm>'
 
 
 def history(task: str, rc: int = 0, key: str = "9:9:0:x") -> str:
-    """What the machine knows of db."""
+    """Return the remote node's history of db."""
     return (
         '<lrm id="r1"><lrm_resources><lrm_resource id="db" class="ocf" provider="vigil" type="Dummy">'
         f'<lrm_rsc_op id="db_last_0" operation="{task}" operation_key="db_{task}_0" transition-key="{key}" transition-magic="0:{rc};{key}" '
@@ -49,7 +47,7 @@ def running_on_r1() -> World:
     return world
 
 
-def test_what_runs_on_a_remote_node_starts_on_no_member() -> None:
+def test_a_resource_active_on_a_remote_node_starts_on_no_member() -> None:
     world = running_on_r1()
     order(world, rsc_op(1, "start", "db", 2))
     assert refusals(world.nodes[2]) == ["the interlock refuses it: db may be active on r1 already"]
@@ -59,7 +57,7 @@ def test_what_runs_on_a_remote_node_starts_on_no_member() -> None:
     assert [each.action.key for each in world.nodes[2].orders] == ["db_start_0"]
 
 
-def test_what_runs_on_a_member_starts_on_no_remote_node() -> None:
+def test_a_resource_active_on_a_member_starts_on_no_remote_node() -> None:
     world = connected()
     order(world, rsc_op(1, "start", "db", 2))
     world.finish(world.nodes[2], world.nodes[2].run("db_start_0"))
@@ -68,7 +66,7 @@ def test_what_runs_on_a_member_starts_on_no_remote_node() -> None:
     assert world.nodes[1].orders == []
 
 
-def test_the_death_of_the_holder_frees_nothing_on_the_machine() -> None:
+def test_the_death_of_the_connection_host_frees_no_place_on_the_remote_node() -> None:
     world = running_on_r1()
     world.install(2)
     world.perform(world.nodes[2], world.nodes[2].controller.confirmed_off("n1", "off", "", 1))
@@ -76,17 +74,17 @@ def test_the_death_of_the_holder_frees_nothing_on_the_machine() -> None:
     assert refusals(world.nodes[2]) == ["the interlock refuses it: db may be active on r1 already"]
     connect(world, 2, history("start"))
     order(world, rsc_op(1, "start", "db", 2))
-    assert len(refusals(world.nodes[2])) == 2, "the machine says so itself"
+    assert len(refusals(world.nodes[2])) == 2, "the remote node itself reports the resource as active"
 
 
-def test_who_takes_over_hears_what_was_stopped_meanwhile() -> None:
+def test_a_new_connection_host_learns_of_stops_in_the_meantime() -> None:
     world = running_on_r1()
     connect(world, 2, history("stop"))
     order(world, rsc_op(1, "start", "db", 2))
     assert [each.action.key for each in world.nodes[2].orders] == ["db_start_0"]
 
 
-def test_a_remote_node_that_was_fenced_or_let_go_holds_nothing() -> None:
+def test_a_fenced_or_shut_down_remote_node_holds_no_place() -> None:
     world = running_on_r1()
     world.perform(world.nodes[2], world.nodes[2].controller.confirmed_off("r1", "off", "", 1))
     order(world, rsc_op(1, "start", "db", 2))
@@ -99,8 +97,8 @@ def test_a_remote_node_that_was_fenced_or_let_go_holds_nothing() -> None:
     assert [each.action.key for each in world.nodes[2].orders] == ["db_start_0"]
 
 
-def test_a_failure_that_nobody_heard_of_is_counted_once() -> None:
-    """A monitor has failed while no member was connected; two members are told of it, one after the other."""
+def test_a_failure_during_a_disconnection_is_counted_once() -> None:
+    """A monitor fails while no member is connected. Two members then receive the failure, one after the other."""
     world = running_on_r1()
     failed = history("monitor", 7).replace("db_last_0", "db_last_failure_0").replace('interval="0"', 'interval="2000"')
     for holder in (2, 1):
@@ -111,7 +109,7 @@ def test_a_failure_that_nobody_heard_of_is_counted_once() -> None:
 
 
 def test_a_slow_stop_is_recorded_also_on_a_remote_node() -> None:
-    """Its node would be fenced if it had taken a little longer, wherever it ran."""
+    """A slightly slower stop would get its node fenced, whether that is a member or a remote node."""
     world = running_on_r1()
     for took_ms, expected in ((17_000, "17000"), (200, None)):
         order(world, on_remote(rsc_op(1, "stop", "db", 1, timeout="20000"), 1, "r1"))
@@ -130,20 +128,21 @@ def test_a_slow_stop_is_recorded_also_on_a_remote_node() -> None:
     assert "slow-stop-db" not in there, "a failed stop has other consequences"
 
 
-def test_a_machine_that_was_started_again_is_looked_at_although_it_was_never_written_down_as_gone() -> None:
-    """Seed 587799678: whoever held the connection had died together with the machine."""
+def test_a_rebooted_remote_node_triggers_a_decision_even_if_its_loss_was_never_recorded() -> None:
+    """Seed 587799678: the member that held the connection died together with the remote node."""
     world = connected()
     dc = world.dc()
     world.deciding = False
     connect(world, 1, NOTHING_THERE)
-    assert dc.decisions == [], "it is known that the machine is there"
+    assert dc.decisions == [], "the remote node is already known to be up"
     connect(world, 2, NOTHING_THERE, fresh=True)
     assert [each.reason for each in dc.decisions] == ["the remote node r1 is connected"]
 
 
-def test_what_was_sent_to_a_machine_while_nobody_was_connected_is_looked_for_there() -> None:
-    """Seed 460820714: the machine had been asked before it arrived, said that it was not there, and it was started once
-    more.
+def test_a_resource_migrated_to_a_disconnected_remote_node_is_probed_there() -> None:
+    """Seed 460820714: the remote node repeats a probe from before the arrival.
+
+    Trusting that probe would start the resource a second time.
     """
     world = connected(history("monitor", rc=7))
     order(world, rsc_op(1, "start", "db", 1))
@@ -155,15 +154,13 @@ def test_what_was_sent_to_a_machine_while_nobody_was_connected_is_looked_for_the
     connect(world, 2, history("monitor", rc=7))
     document = world.nodes[1].replica.document
     known = status.lrm_resource(document, "r1", "db")
-    assert known is not None and len(known) == 0 and known.get(SOURCE) == "n1", "so that it is probed"
+    assert known is not None and len(known) == 0 and known.get(SOURCE) == "n1", "the resource will be probed"
     order(world, rsc_op(1, "start", "db", 2))
     assert refusals(world.nodes[2]) == ["the interlock refuses it: db may be active on r1 already"]
 
 
-def test_a_machine_that_is_connected_while_something_is_sent_to_it_does_not_deny_the_arrival() -> None:
-    """Seed 5577001063: the connection came back during the migration, and the machine repeated what it had found
-    before.
-    """
+def test_a_remote_node_that_reconnects_during_a_migration_does_not_deny_the_arrival() -> None:
+    """Seed 5577001063: the connection returns during the migration, and the remote node repeats its earlier probe."""
     world = connected(history("monitor", rc=7))
     order(world, rsc_op(1, "start", "db", 1))
     world.finish(world.nodes[1], world.nodes[1].run("db_start_0"))
@@ -176,13 +173,13 @@ def test_a_machine_that_is_connected_while_something_is_sent_to_it_does_not_deny
     assert refusals(world.nodes[2]) == ["the interlock refuses it: db may be active on r1 already"]
 
 
-def test_a_machine_that_was_shut_down_is_given_nothing_until_somebody_is_connected_again() -> None:
-    """What is planned there would wait for a machine that is off, for as long as each member tries to connect."""
+def test_a_shut_down_remote_node_gets_no_resources_until_it_is_connected_again() -> None:
+    """Otherwise actions planned there would wait for a machine that is off, while each member tries to connect."""
     world = connected()
     node = world.nodes[1]
     document = node.replica.document
     world.perform(node, node.controller.on_remote_gone("r1", left=True))
-    assert status.transient_attributes(document, "r1") == {}, "the connection was stopped, the machine lives"
+    assert status.transient_attributes(document, "r1") == {}, "the connection was stopped, but the machine still runs"
     connect(world, 1, NOTHING_THERE)
     world.perform(node, node.controller.set_attributes("r1", "r1", {"shutdown": "1"}, "it ends"))
     world.perform(node, node.controller.on_remote_gone("r1", left=True))
@@ -192,7 +189,7 @@ def test_a_machine_that_was_shut_down_is_given_nothing_until_somebody_is_connect
 
 
 def reconfigure(world: World, *connections: str) -> None:
-    """A client has given the cluster these remote nodes, and no others."""
+    """Configure exactly these remote nodes, as a client would."""
     for node in world.nodes.values():
         resources = xml.ensure_section(node.replica.document, "resources")
         resources[:] = [xml.parse(f"<cib>{CONNECTION.replace('r1', name)}</cib>")[0] for name in connections]
@@ -200,8 +197,8 @@ def reconfigure(world: World, *connections: str) -> None:
         world.perform(node, node.controller.on_configuration_changed("resources changed", world.now_ms))
 
 
-def test_a_remote_node_that_nobody_was_ever_connected_to_is_let_go_before_it_is_decided() -> None:
-    """The policy engine fences a node of which nothing is written."""
+def test_a_never_connected_remote_node_is_marked_down_before_the_next_decision() -> None:
+    """The policy engine fences a node that has no node_state."""
     written: list[bool] = []
 
     def policy(document: etree._Element) -> str:
@@ -214,10 +211,10 @@ def test_a_remote_node_that_nobody_was_ever_connected_to_is_let_go_before_it_is_
     written.clear()
     reconfigure(world)
     assert written, "another member has become the DC meanwhile"
-    assert all(written), "and knows it, too"
+    assert all(written), "the new DC has the node_state, too"
 
 
-def test_nobody_knows_what_runs_on_a_remote_node_that_was_configured_before_this_cluster_was_at_work() -> None:
+def test_a_remote_node_configured_before_the_cluster_started_has_an_unknown_state() -> None:
     world = World(idle)
     for number in (1, 2):
         world.add(number, f'<cib epoch="4"><configuration><resources>{CONNECTION}</resources></configuration></cib>')
@@ -226,7 +223,7 @@ def test_nobody_knows_what_runs_on_a_remote_node_that_was_configured_before_this
     assert status_of(world.nodes[1], "r1") == {}
 
 
-def test_a_remote_node_that_is_lost_when_it_is_taken_out_stays_to_be_fenced() -> None:
+def test_a_lost_remote_node_is_still_fenced_after_its_removal() -> None:
     world = two()
     reconfigure(world, "r1")
     connect(world, 1, NOTHING_THERE, fresh=True)
@@ -234,10 +231,8 @@ def test_a_remote_node_that_is_lost_when_it_is_taken_out_stays_to_be_fenced() ->
     assert status_of(world.nodes[1], "r1")["in_ccm"] == "true"
 
 
-def test_a_fencing_that_is_confirmed_late_says_nothing_of_a_machine_that_is_back() -> None:
-    """Seed 4 of the whole clusters: the device answered when the machine had started again and somebody was connected
-    to it.
-    """
+def test_a_late_fencing_confirmation_does_not_cover_a_returned_remote_node() -> None:
+    """Seed 4 of the whole clusters: the device answers after the machine has restarted and a member has connected to it."""
     world = running_on_r1()
     node = world.nodes[1]
     world.perform(node, node.controller.fence_on_request("r1", "reboot"))
@@ -263,9 +258,9 @@ def test_a_machine_that_came_back_and_went_again_has_not_been_fenced() -> None:
 
 @pytest.mark.parametrize("known", [None, history("monitor")], ids=["nothing runs there", "something runs there"])
 def test_remote_nodes_that_connect_one_after_the_other_need_one_decision(known: str | None) -> None:
-    """With 200 remote nodes, each of which ended the transition, dozens of decisions were needed.
+    """With 200 remote nodes, aborting the transition for each of them would need dozens of decisions.
 
-    The transition goes on where a remote node has nothing to tell. Otherwise only the connections go on.
+    The transition goes on if a remote node has nothing to report. Otherwise only the connections go on.
     """
     asked: list[bool] = []
 
@@ -296,7 +291,7 @@ def test_remote_nodes_that_connect_one_after_the_other_need_one_decision(known: 
 
 @pytest.mark.parametrize("fresh", [True, False])
 def test_an_order_that_a_remote_node_has_not_received_yet_stays_in_its_history(fresh: bool) -> None:
-    """The machine reports that it runs nothing, and receives the order to start it a moment later."""
+    """The machine reports that it runs nothing, and receives a start order a moment later."""
     world = connected()
     order(world, on_remote(rsc_op(1, "start", "db", 1), 1, "r1"))
     node = world.nodes[1]

@@ -1,4 +1,4 @@
-"""Where nodes have limits of capacity, one decision is not always the last word."""
+"""When nodes have limited capacity, one decision does not always place every resource."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def always_moving(asked: list[str]) -> str:
 
 
 def starts(world: World) -> int:
-    """Carry out what is ordered until nothing more is. Return how many orders there were."""
+    """Carry out orders until no more come. Return their number."""
     node, count = world.nodes[1], 0
     while node.orders:
         world.finish(node, node.orders.pop(0))
@@ -43,4 +43,4 @@ def test_there_is_one_more_decision_after_services_have_started(strategy: str, e
     for _ in range(2):
         dc = world.nodes[1]
         world.perform(dc, dc.controller.on_configuration_changed("a change", world.now_ms))
-        assert starts(world) == expected, "and not for ever"
+        assert starts(world) == expected, "the extra decisions come to an end"

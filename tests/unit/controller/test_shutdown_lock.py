@@ -1,4 +1,4 @@
-"""A resource that was stopped for its node's shutdown waits for that node: what the status section remembers."""
+"""A resource that was stopped for its node's shutdown waits for that node. The status section holds the lock."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def test_the_lock_survives_the_return_of_the_node_and_its_probe() -> None:
         status.apply(document, [History("1", "n1", lrm)])
         assert _since(document) == "1700"
         found = status.lrm_resource(document, "1", "web")
-        assert found is not None and len(found) == 0, "what ran there in its earlier life is not known any more"
+        assert found is not None and len(found) == 0, "the history of the earlier incarnation is gone"
         probe: list[Update] = [Operation("1", "n1", WEB, {"id": "web_last_0", "operation_key": "web_monitor_0"})]
         status.apply(document, probe)
         assert _since(document) == "1700"

@@ -1,4 +1,4 @@
-"""When what a group of crms accepts counts as accepted with quorum."""
+"""The conditions under which a change accepted by a group of crms counts as accepted with quorum."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ from messaging.types import Member, View, ViewId
         "one crm of three with most of the votes",
     ],
 )
-def test_a_part_of_the_crms_of_a_quorate_view_counts_only_when_it_has_most_of_all_votes(
+def test_a_subset_of_the_crms_of_a_quorate_view_needs_a_majority_of_all_votes(
     members: tuple[int, ...], group: tuple[int, ...], quorate: bool, votes: tuple[int, ...], counts: bool
 ) -> None:
     everybody = tuple(Member(number, f"n{number}", 1) for number in members)

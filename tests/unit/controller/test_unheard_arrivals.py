@@ -1,5 +1,6 @@
-"""A node that is cut off while something is sent to it by a live migration: it does not know of the arrival, and the
-others do not see it.
+"""A node is cut off while it is the target of a live migration.
+
+The node does not know of the arrival, and the other members cannot see it.
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ def facts(number: int, places: Places) -> Facts:
 def row_of_the_third(
     remembered: dict[str, list[str] | None], own: dict[str, list[str] | None], cold: bool = False
 ) -> object:
-    """What everybody keeps of n3 when it is back, after n1 remembers one thing of it and n3 says another."""
+    """Return the places of n3 after it returns, when n1 has `remembered` them and n3 reports its `own`."""
     guard = Guard("n2")
     said = {1: {"n1": {}, "n2": {}, "n3": remembered}, 2: {"n2": {}}, 3: {"n3": own}}
     told = {number: facts(number, places) for number, places in said.items()}  # type: ignore[arg-type]
@@ -40,20 +41,20 @@ def row_of_the_third(
     return guard.facts(VIEW, ())["n3"]
 
 
-def test_what_was_sent_to_a_node_keeps_its_place_until_the_node_was_looked_at() -> None:
+def test_a_migrated_resource_keeps_its_place_until_the_target_is_probed() -> None:
     arrived: dict[str, list[str] | None] = {"web": [], "web arriving": []}
     assert row_of_the_third(arrived, {}) == arrived
 
 
-def test_what_a_node_has_stopped_while_nobody_heard_it_takes_no_place() -> None:
+def test_a_resource_stopped_during_a_partition_takes_no_place() -> None:
     assert row_of_the_third({"web": []}, {}) == {}
 
 
-def test_a_restarted_crm_that_has_lost_its_files_does_not_free_what_others_remember() -> None:
+def test_a_crm_that_has_lost_its_files_does_not_free_places_that_others_remember() -> None:
     assert row_of_the_third({"web": []}, {}, cold=True) == {"web": []}
 
 
-def test_what_a_node_says_itself_stands_against_what_others_remember() -> None:
+def test_a_nodes_own_report_overrides_what_others_remember() -> None:
     assert row_of_the_third({"web": []}, {"web": None}) == {"web": None}
 
 
@@ -61,8 +62,8 @@ def test_an_order_that_never_reached_its_node_takes_no_place() -> None:
     assert row_of_the_third({"web": ["n3 7:1:0:x"]}, {}) == {}
 
 
-def test_a_configuration_of_another_part_of_the_cluster_is_read_anew_although_it_has_the_same_epoch() -> None:
-    """Otherwise the remote node r1 would count as a removed member, and what runs there could start a second time."""
+def test_the_cib_of_another_partition_is_read_again_even_with_the_same_epoch() -> None:
+    """Otherwise the remote node r1 would count as a removed member, and its resources could start a second time."""
     remote = '<primitive id="r1" class="ocf" provider="pacemaker" type="remote"/>'
     ours, theirs = (
         etree.fromstring(
@@ -86,7 +87,7 @@ def test_a_configuration_of_another_part_of_the_cluster_is_read_anew_although_it
     ("true", STOPPED, []),
     ("false", STARTED, []),
 ])  # fmt: skip
-def test_what_ran_on_a_lost_node_is_looked_for_here_when_it_may_be_migrated(
+def test_a_migratable_resource_of_a_lost_node_is_probed_here(
     migrates: str, source: dict[str, str], expected: list[ForgetResource]
 ) -> None:
     root = document((source,), (ABSENT,))
@@ -100,7 +101,10 @@ def test_what_ran_on_a_lost_node_is_looked_for_here_when_it_may_be_migrated(
     assert status.possible_arrivals(root, "1") == expected
 
 
-def test_an_order_that_never_reached_its_node_keeps_no_place_of_something_that_has_arrived() -> None:
-    """Nobody would report its end. So the resource could never start elsewhere, although probes found nothing."""
+def test_an_undelivered_order_is_dropped_from_the_place_of_an_arrived_resource() -> None:
+    """No node would report the order's end.
+
+    So the resource could never start elsewhere, although probes found nothing.
+    """
     remembered: dict[str, list[str] | None] = {"web": ["n3 7:1:0:x"], "web arriving": []}
     assert row_of_the_third(remembered, {}) == {"web": [], "web arriving": []}

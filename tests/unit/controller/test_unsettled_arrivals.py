@@ -1,5 +1,6 @@
-"""A live migration occupies its target until the target has reported, whatever becomes of the source
-(`crm.cib.live_migrations`).
+"""A live migration occupies its target until the target has reported, whatever happens to the source.
+
+The code is in `crm.cib.live_migrations`.
 """
 
 from __future__ import annotations
@@ -37,12 +38,12 @@ def document(source: tuple[dict[str, str], ...], target: tuple[dict[str, str], .
 
 
 def report(root: etree._Element, node: str, entry: dict[str, str]) -> None:
-    """A node reports an operation, or it is ordered."""
+    """Record an operation of a node, as a result or as an order."""
     status.apply(root, [Operation(node, f"n{node}", WEB, {"interval": "0", "operation_key": "web_x_0", **entry})])
 
 
 def known_at_target(root: etree._Element) -> tuple[str | None, list[str | None]]:
-    """The mark, and the operations that are recorded."""
+    """Return the target's migration mark and its recorded operations."""
     found = status.lrm_resource(root, "2", "web")
     return (None, []) if found is None else (found.get(SOURCE), [entry.get("operation") for entry in found])
 
@@ -65,11 +66,11 @@ def test_a_cleanup_does_not_free_the_target(forget: ForgetResource) -> None:
 
 
 @pytest.mark.parametrize("rc", ["7", "5", "2"])
-def test_a_target_that_repeats_what_it_had_found_before_does_not_free_itself(rc: str) -> None:
+def test_a_target_that_repeats_an_old_probe_does_not_free_itself(rc: str) -> None:
     before = {**ABSENT, "rc-code": rc}
     root = under_way()
     status.apply(root, [History("2", "n2", lrm(before))])
-    assert known_at_target(root) == ("n1", ["monitor"]), "the source still has it"
+    assert known_at_target(root) == ("n1", ["monitor"]), "the source still has the resource"
     status.apply(root, [History("1", "n1", None), History("2", "n2", lrm(before))])
     assert known_at_target(root) == ("n1", [])
     status.apply(root, [History("2", "n2", None)])
@@ -80,7 +81,7 @@ def test_a_target_that_repeats_what_it_had_found_before_does_not_free_itself(rc:
 def test_the_target_frees_itself_by_a_new_result(answer: dict[str, str]) -> None:
     root = under_way()
     report(root, "2", answer)
-    assert known_at_target(root)[0] == "n1", "this was found before the migration has ended"
+    assert known_at_target(root)[0] == "n1", "this result is from before the end of the migration"
     status.apply(root, [History("1", "n1", None)])
     report(root, "2", {**answer, "op-status": "1"})
     assert known_at_target(root)[0] == "n1", "a cancelled operation says nothing"
@@ -95,7 +96,7 @@ def test_a_target_that_is_off_is_free() -> None:
 
 
 def test_a_target_that_has_restarted_no_longer_has_the_orders_from_before() -> None:
-    """An order to a node that had died stayed in its history. The cluster waited for its result for ever."""
+    """If an order to a dead node stayed in its history, the cluster would wait forever for the result."""
     root = under_way()
     report(root, "2", {**CAME, "id": "pending-web_migrate_from_0", "rc-code": "193", "op-status": "-1"})
     assert known_at_target(root) == ("n1", ["monitor", "migrate_from"])
