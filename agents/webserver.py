@@ -47,7 +47,7 @@ NODE_HEADER: Final = "X-Vigil-Node"
 
 
 class Settings:
-    """Parameters from the environment. If one is wrong, the program ends with a reason."""
+    """Parameters from the environment. `read_socket` adds the port, and checks it and the address."""
 
     def __init__(self) -> None:
         self.resource = os.environ.get("OCF_RESOURCE_INSTANCE") or "default"
@@ -58,11 +58,15 @@ class Settings:
         folder = os.environ.get("HA_RSCTMP") or "/run/resource-agents"
         name = self.resource.replace("/", "_")
         self.pidfile = _parameter("pidfile", f"{folder}/vigil-WebServer-{name}.pid")
+        self.port = 0
+        self.family = _socket.AF_INET6 if ":" in self.address else _socket.AF_INET
+
+    def read_socket(self) -> None:
+        """Read the port. End the program with a reason if it or the address is wrong."""
         port = _parameter("port", "8080")
         if not port.isascii() or not port.isdigit() or not 0 < int(port) < 65536:
             fail(NOT_CONFIGURED, f"port is {port!r}, expected a number from 1 to 65535")
         self.port = int(port)
-        self.family = _socket.AF_INET6 if ":" in self.address else _socket.AF_INET
         try:
             _socket.inet_pton(self.family, self.address)
         except OSError:
@@ -294,7 +298,10 @@ def main(arguments: list[str]) -> int:
     if action is None:
         sys.stderr.write(f"usage: webserver.py {'|'.join(ACTIONS)}\n")
         return UNIMPLEMENTED
-    return action(Settings())
+    settings = Settings()
+    if action is not stop:  # A stop follows each failed start. If it failed too, a typing error would fence the node.
+        settings.read_socket()
+    return action(settings)
 
 
 if __name__ == "__main__":

@@ -420,6 +420,15 @@ def test_metadata_says_which_parameters_need_a_restart(paths: AgentPaths) -> Non
     assert metadata.private_parameters() == ("passwd",)
 
 
+@pytest.mark.parametrize("name", SHIPPED)
+def test_wrong_parameters_make_no_stop_fail(paths: AgentPaths, name: str) -> None:
+    """The cluster stops what has failed to start, and fences the node if that fails, too."""
+    agent = f"ocf:vigil:{name}"
+    wrong = dict.fromkeys(load(AgentId.parse(agent), paths).parameters, "no/such/value")
+    result = run(paths, agent, "stop", **wrong)
+    assert result.ok, result.exit_reason or result.stderr
+
+
 def test_all_wrong_parameters_are_reported_at_once(paths: AgentPaths) -> None:
     metadata = load(AgentId.parse("ocf:vigil:IPaddr"), paths)
     problems = check_parameters(metadata, {"cidr_mask": "24", "announce_count": "many", "check_conflict": "perhaps"})
