@@ -2,7 +2,7 @@
 
 Fence devices need most care. A device has its own name for a node, which does not change: the plug `n2` of a power
 switch stays `n2`. So `pcmk_host_map` maps the new name to the plug afterwards. This also applies to devices that list
-their plugs themselves.
+their plugs themselves. Poison pills are the exception: a node reads the mailbox that has its present name.
 
 The effective parameters of a device count, including those of a template. A changed value becomes the device's
 own value, which takes precedence, so that other devices keep theirs.
@@ -24,6 +24,7 @@ from crm.verbs.nodes import node_in
 from crm.verbs.resources import state_in
 from crm.verbs.target import edit
 from crm.verbs.values import SETS
+from fencing import sbd
 from fencing.devices import host_list, host_map
 
 if TYPE_CHECKING:
@@ -53,10 +54,16 @@ def rename(target: Target, old: str, new: str, devices: Mapping[str, str] | None
                 continue
             identity = device.config_id or device.id
             before = dict(state.operations.parameters(device, None))
-            for name, value in _plug_parameters(before, old, new, able.get(identity, "")).items():
+            plug = new if device.type in sbd.AGENTS else old
+            for name, value in _plug_parameters(before, old, new, able.get(identity, ""), plug).items():
                 _put(cib, identity, name, value)
 
     edit(target, action)
+
+
+def has_pills(cib: _Element) -> bool:
+    """Return whether a device sends poison pills. The watcher of a renamed node must then start again."""
+    return any(each.get("type") in sbd.AGENTS for each in cib.iterfind("configuration/resources//*[@class='stonith']"))
 
 
 def _put(cib: _Element, device: str, name: str, value: str) -> None:
@@ -97,10 +104,11 @@ def _rename_reference(element: _Element, old: str, new: str) -> None:
         element.set("value", ",".join(new if _same(old, word.strip()) else word for word in words))
 
 
-def _plug_parameters(before: Mapping[str, str], old: str, new: str, check: str) -> dict[str, str]:
+def _plug_parameters(before: Mapping[str, str], old: str, new: str, check: str, own: str) -> dict[str, str]:
     """Return the parameters of a fence device that must change; "" for those that must be removed.
 
-    `check`: how the device knows that it can fence the node; "": it cannot.
+    `check`: how the device knows that it can fence the node; "": it cannot. `own`: the device's name for the node
+    afterwards, unless `pcmk_host_map` has another one.
     """
     hosts = host_list(before.get(LIST, ""))
     plugs = host_map(before.get(MAP, ""), MAP, lambda *_: None)
@@ -110,9 +118,11 @@ def _plug_parameters(before: Mapping[str, str], old: str, new: str, check: str) 
     if any(_same(old, each) for each in hosts):
         fresh[LIST] = " ".join(new if _same(old, each) else each for each in hosts)
     if all(before.get(name) in (None, "", "dynamic") for name in _PLUG):
-        plug = next((plug for node, plug in plugs if _same(old, node)), old)
+        plug = next((plug for node, plug in plugs if _same(old, node) and plug != old), own)
         entries = [(node, value) for node, value in plugs if not _same(old, node)]
-        entries += [(new, plug)] if plug != new else []
+        # A map that is the device's only list of nodes needs the entry, even if both names are the same.
+        lists = bool(plugs) and not hosts and before.get(CHECK, "") in ("", "static-list")
+        entries += [(new, plug)] if plug != new or lists else []
         fresh[MAP] = ";".join(f"{_escaped(node)}:{_escaped(value)}" for node, value in entries)
         if not (hosts or plugs or before.get(CHECK)):
             fresh[CHECK] = check if entries else ""  # With a map alone, the device would only be for this node.

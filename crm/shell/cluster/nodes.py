@@ -134,6 +134,8 @@ def rename(
                 shell.warn(f"{text} still says {node}: change it if it means this node")
     shell.say(f"the nodes are now {_named(answer)}")
     _say_absent(shell, absent)
+    if renaming.has_pills(shell.session.query_cib()):
+        shell.say(f"no poison pill reaches {name} until you type there:  systemctl restart vigil-sbd")
     if answer.get("left"):
         shell.say("it has left; its own vigil.toml has the new name. Start it again, there:  crm cluster start")
     elif not _is_member(shell, name):

@@ -57,6 +57,23 @@ def test_a_device_that_could_fence_the_node_still_can_and_uses_the_same_plug(
     assert device.plug("n1") == ("3" if "pcmk_host_map" in parameters else "n1")
 
 
+@pytest.mark.parametrize("agent", ["fence_vigil_sbd", "fence_sbd", "external/sbd"])
+@pytest.mark.parametrize(
+    ("pair", "after"),
+    [
+        ('name="pcmk_host_list" value="n1 n2"', [("pcmk_host_list", "n1 m2")]),
+        ('name="pcmk_host_map" value="n1:n1;n2:n2"', [("pcmk_host_map", "n1:n1;m2:m2")]),
+        ('name="devices" value="/dev/sdb"', [("devices", "/dev/sdb")]),
+    ],
+)
+def test_poison_pills_go_to_the_mailbox_of_the_new_name(agent: str, pair: str, after: list[tuple[str, str]]) -> None:
+    root = xml.parse(CIB.format(pairs=f'<nvpair id="p" {pair}/>').replace("fence_x", agent))
+    target = DocumentTarget(root, check=False)
+    renaming.rename(target, "n2", "m2", {"power": "dynamic-list"})
+    assert values.every(target, "power") == after
+    assert renaming.has_pills(root)
+
+
 def test_a_device_for_another_node_is_left_alone() -> None:
     found = values.every(DocumentTarget(renamed(pcmk_host_list="n1"), check=False), "power")
     assert found == [("pcmk_host_list", "n1")]
