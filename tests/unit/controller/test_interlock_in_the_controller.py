@@ -258,7 +258,7 @@ def test_a_probe_that_began_before_a_live_migration_does_not_deny_the_arrival() 
 
 @pytest.mark.parametrize("stopped", [True, False])
 def test_a_guest_holds_its_places_while_its_container_may_be_active(stopped: bool) -> None:
-    """Seed 777321175: the virtual machine dies, and a cleanup removes the history of the guest's connection.
+    """Seed 777321175: the virtual machine dies, and the history of the guest's connection is erased.
 
     The resources inside the guest must still be started again.
     """

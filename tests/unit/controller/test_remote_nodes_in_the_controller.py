@@ -232,7 +232,7 @@ def test_a_lost_remote_node_is_still_fenced_after_its_removal() -> None:
 
 
 def test_a_late_fencing_confirmation_does_not_cover_a_returned_remote_node() -> None:
-    """Seed 4 of the whole clusters: the device answers after the machine has restarted and a member has connected to it."""
+    """Seed 4 of the whole clusters: the device answers after the machine has restarted and is connected again."""
     world = running_on_r1()
     node = world.nodes[1]
     world.perform(node, node.controller.fence_on_request("r1", "reboot"))
