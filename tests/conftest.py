@@ -50,8 +50,8 @@ _SHORT = pytest.StashKey[str]()
 @pytest.hookimpl(tryfirst=True)
 def pytest_configure(config: pytest.Config) -> None:
     """Choose a short temporary folder before pytest chooses its own. Workers get folders below it."""
-    # Some machines forbid Python to keep what it has compiled. Then each of some thousand processes compiles the
-    # product again.
+    # Some machines forbid Python to cache bytecode. Each of thousands of processes would then compile the product
+    # again.
     sys.dont_write_bytecode = False
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     # Servers do not set this variable. On a node that has it, callers without it cannot use the warm process.
@@ -73,7 +73,7 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 
 def pytest_collection_finish() -> None:
-    """Keep Python from searching the loaded modules and thousands of collected tests for garbage again and again."""
+    """Exclude the loaded modules and thousands of collected tests from repeated garbage collection."""
     gc.collect()
     gc.freeze()
     gc.set_threshold(50_000, 20, 20)

@@ -1,4 +1,4 @@
-"""Certificates of the cluster's own authority, proven by gRPC itself: who may talk to whom."""
+"""Certificates of the cluster's own authority, checked by gRPC itself: which peers may connect to each other."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def of(*lines: str) -> Authorities:
 
 
 class Echo(grpc.GenericRpcHandler):
-    """Answers who the client is."""
+    """Answers with the identity of the client."""
 
     def service(self, details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler:
         return grpc.unary_unary_rpc_method_handler(self._who)
@@ -77,33 +77,34 @@ def test_both_ends_know_name_and_role_of_the_other(name: str) -> None:
         "another cluster",
     ],
 )
-def test_who_is_not_the_one_expected_gets_no_connection(
-    server: Credentials, client: Credentials, expected: str
-) -> None:
+def test_an_unexpected_peer_gets_no_connection(server: Credentials, client: Credentials, expected: str) -> None:
     with served(server) as port, pytest.raises(grpc.RpcError) as refused:
         ask(port, client, expected)
     assert refused.value.code() is grpc.StatusCode.UNAVAILABLE
 
 
-def test_a_replaced_key_is_trusted_while_messaging_takes_it() -> None:
-    """A remote machine has what the old key signed; the member signs with the new one, and both accept both."""
+def test_a_replaced_key_is_trusted_while_messaging_accepts_it() -> None:
+    """A remote node has a certificate from the old key.
+
+    The member signs with the new key, and both sides accept both keys.
+    """
     before, meanwhile = of(OLD, NEW), of(NEW, OLD)
     with served(before.issue("r1", Role.REMOTE)) as port:
         assert "n1" in ask(port, meanwhile.issue("n1", Role.MEMBER), server_name(Role.REMOTE, "r1"))
 
 
-def test_every_member_makes_the_same_authority_of_the_same_key() -> None:
+def test_every_member_derives_the_same_authority_from_the_same_key() -> None:
     with served(authority(b"k" * 32).issue("r1", Role.REMOTE)) as port:
         assert "n1" in ask(port, authority(b"k" * 32).issue("n1", Role.MEMBER), server_name(Role.REMOTE))
 
 
-def test_credentials_are_one_file_and_come_back_from_it() -> None:
+def test_credentials_are_saved_to_one_file_and_loaded_from_it() -> None:
     made = of(NEW, OLD).issue("web1", Role.REMOTE)
     assert Credentials.parse(made.text()) == made
     assert made.identity == Identity("web1", Role.REMOTE)
 
 
-def test_a_file_that_is_no_such_file_is_refused_with_a_reason() -> None:
+def test_an_invalid_credentials_file_is_refused_with_a_reason() -> None:
     one, other = of(OLD).issue("web1", Role.REMOTE), of(OLD).issue("web2", Role.REMOTE)
     for text in (
         "",
@@ -116,11 +117,11 @@ def test_a_file_that_is_no_such_file_is_refused_with_a_reason() -> None:
             Credentials.parse(text)
 
 
-def test_names_that_nobody_can_have_are_refused() -> None:
+def test_invalid_names_are_refused() -> None:
     for name in ("", "n" * 121):
         with pytest.raises(ValueError, match="a name has 1 to 120 bytes"):
             of(OLD).issue(name, Role.USER)
 
 
-def test_alternative_names_of_others_are_nobody() -> None:
+def test_foreign_alternative_names_give_no_identity() -> None:
     assert identity(["example.org", "member.vigil", "61.boss.vigil"]) is None

@@ -1,8 +1,8 @@
-"""Imports go one way (docs/architecture.md): this test is where the arrows are written down for the machine.
+"""Imports go one way (docs/architecture.md). This test holds the allowed directions.
 
-Every import statement of the code counts, those inside functions too. Imports for type checkers only (`if
-TYPE_CHECKING`) may not point to a layer above either: a type that is needed below belongs below. Within a layer they
-may, since two types can name each other; they are left out where circles are looked for.
+Every import statement counts, also inside functions. Imports for type checkers only (`if TYPE_CHECKING`) may not point
+to a higher layer either: a type that a lower layer needs belongs there. Within a layer such imports may form a cycle,
+since two types can name each other. The search for cycles ignores them.
 """
 
 from __future__ import annotations
@@ -138,7 +138,7 @@ ALLOWED: dict[str, set[str]] = {
 
 
 def part_of(module: str) -> str | None:
-    """The part a module name belongs to; None for what is not ours."""
+    """Return the part that a module belongs to, or None for a foreign module."""
     for part in ALLOWED:
         if module == part or module.startswith(part + "."):
             return part
@@ -156,7 +156,7 @@ def modules() -> list[tuple[str, Path]]:
 
 @cache
 def statements(path: Path) -> tuple[tuple[ast.Import | ast.ImportFrom, bool], ...]:
-    """Every import of a file, and whether it is for type checkers only (below `if TYPE_CHECKING:`)."""
+    """Return every import of a file, and whether it is for type checkers only (below `if TYPE_CHECKING:`)."""
     found = []
     waiting: list[tuple[ast.AST, bool]] = [(ast.parse(path.read_text(encoding="utf-8")), False)]
     while waiting:
@@ -170,7 +170,7 @@ def statements(path: Path) -> tuple[tuple[ast.Import | ast.ImportFrom, bool], ..
 
 
 def imported(module: str, path: Path, *, at_run_time: bool = False) -> set[str]:
-    """Full names of everything the module imports."""
+    """Return the full names of everything that the module imports."""
     names: set[str] = set()
     package = module if path.name == "__init__.py" else module.rpartition(".")[0]
     for node, typing_only in statements(path):

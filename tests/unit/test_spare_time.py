@@ -1,4 +1,4 @@
-"""The tool that runs computing tests beside those with machines (tests/spare_time.py)."""
+"""tests/spare_time.py runs CPU-bound tests beside the tests that use lab machines."""
 
 from __future__ import annotations
 
@@ -15,14 +15,14 @@ def start(code: str) -> subprocess.Popen[str]:
     return subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
 
 
-def test_the_command_leads_a_session_that_yields_to_all_others_and_its_exit_code_is_the_tools() -> None:
+def test_the_command_leads_a_low_priority_session_and_its_exit_code_is_passed_on() -> None:
     with start("import os; print(os.nice(0), os.getsid(0) == os.getpid()); raise SystemExit(3)") as process:
         said, _ = process.communicate()
     assert said.split() == ["19", "True"]
     assert process.returncode == 3
 
 
-def test_who_ends_the_tool_ends_the_command() -> None:
+def test_ending_the_tool_ends_the_command() -> None:
     with start("import time; print('here', flush=True); time.sleep(600)") as process:
         assert process.stdout is not None
         assert process.stdout.readline() == "here\n"

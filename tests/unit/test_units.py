@@ -1,4 +1,4 @@
-"""All units that restart do so without a limit, and those that a node rests on are spared when memory is short."""
+"""Units that restart do so without a limit. The units that a node depends on survive a lack of memory."""
 
 from __future__ import annotations
 
@@ -13,16 +13,14 @@ NODE = {"vigild.service", "vigil-remote.service", "vigil-sbd.service"}
 
 @pytest.mark.parametrize("unit", UNITS, ids=lambda path: path.name)
 def test_a_unit_is_restarted_however_often_it_dies(unit: Path) -> None:
-    """By default systemd gives a unit up for good after five deaths in ten seconds: systemd.unit(5),
-    StartLimitIntervalSec=.
-    """
+    """By default systemd gives up after five deaths in ten seconds: systemd.unit(5), StartLimitIntervalSec=."""
     lines = unit.read_text(encoding="utf-8").splitlines()
     assert any(line.startswith("Restart=") for line in lines)
     assert "StartLimitIntervalSec=0" in lines[: lines.index("[Service]")]
 
 
 @pytest.mark.parametrize("unit", [path for path in UNITS if path.name in NODE], ids=lambda path: path.name)
-def test_short_memory_does_not_end_a_node(unit: Path) -> None:
+def test_lack_of_memory_does_not_end_a_node(unit: Path) -> None:
     """The default OOMPolicy=stop ends a unit with its first killed process: systemd.service(5)."""
     lines = unit.read_text(encoding="utf-8").splitlines()
     assert {"OOMPolicy=continue", "ManagedOOMPreference=omit"} <= set(lines)
