@@ -1,4 +1,4 @@
-"""A container is described in Pacemaker's words; its agent is given ours."""
+"""A container is configured with Pacemaker's parameters. Its agent gets Vigil's equivalents."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ CIB = """<cib validate-with="pacemaker-3.9" have-quorum="1" dc-uuid="1"><configu
 
 
 def containers_of(engine: str, command: str = "", port: str = "") -> list[Operation]:
-    """Their starts, as the policy engine orders them."""
+    """Return the start actions of the containers, as the policy engine orders them."""
     cib = etree.fromstring(CIB.format(engine=engine, command=command, port=port))
     found = []
     for synapse in parse(schedule(cib, 1_700_000_000).to_xml()).synapses:
@@ -61,7 +61,7 @@ def test_other_containers_are_left_alone() -> None:
 
 @pytest.mark.parametrize("taken", ["", '<primitive id="my-web-1" class="ocf" provider="pacemaker" type="Dummy"/>'])
 def test_a_container_is_known_by_the_node_that_the_policy_engine_connects_to(taken: str) -> None:
-    """Pacemaker gives the node another name where a resource has it already; the certificate must have that one."""
+    """Pacemaker renames the node if a resource already has its name. The certificate must have the new name."""
     cib = etree.fromstring(
         CIB.format(engine="podman", command="", port="").replace("</resources>", f"{taken}</resources>")
     )
@@ -73,7 +73,7 @@ def test_a_container_is_known_by_the_node_that_the_policy_engine_connects_to(tak
     assert ("my-web-1" in nodes) is not bool(taken)
 
 
-def test_a_certificate_is_kept_where_only_root_can_read_it_and_made_anew(tmp_path: Path) -> None:
+def test_a_certificate_is_stored_for_root_only_and_renewed(tmp_path: Path) -> None:
     for text in ("old", "new"):
         path = containers.keep(tmp_path, "web-podman-0", text)
         assert (path.read_text(), path.stat().st_mode & 0o777) == (text, 0o600)

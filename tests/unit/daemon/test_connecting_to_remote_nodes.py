@@ -1,4 +1,4 @@
-"""What a member does while a remote machine does not answer."""
+"""The behaviour of a member while a remote node does not answer."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ Reach = Callable[[str, str, int, float], Awaitable["Machine"]]
 
 
 class Machine:
-    """The connection to one that lets everybody in, and has nothing to tell afterwards."""
+    """A connection to a remote node that accepts every member and reports an empty history."""
 
     def __init__(self) -> None:
         self.open = True
@@ -52,7 +52,7 @@ class Machine:
 
 
 def cib(state: str = "") -> etree._Element:
-    """The connection to web7 is configured. `state`: the attributes of its node_state."""
+    """Return a CIB with the connection to web7. `state` holds the attributes of its node_state."""
     connection = '<primitive id="web7" class="ocf" provider="pacemaker" type="remote"/>'
     return xml.parse(
         f"<cib><configuration><resources>{connection}</resources></configuration>"
@@ -61,7 +61,7 @@ def cib(state: str = "") -> etree._Element:
 
 
 def node_that_reaches(reach: Reach, document: etree._Element) -> SimpleNamespace:
-    """One that can do nothing else."""
+    """Return a stub of a member that only connects to remote nodes, by calling `reach`."""
     return SimpleNamespace(
         surroundings=SimpleNamespace(reach=reach),
         settings=SimpleNamespace(node_name="n1"),
@@ -79,9 +79,10 @@ def member(reach: Reach, document: etree._Element) -> Remotes:
 
 
 @pytest.mark.parametrize("removed", [False, True])
-def test_a_start_that_tries_in_vain_ends_when_the_connection_is_not_wanted_any_more(removed: bool) -> None:
-    """The administrator has mistyped the address, and takes the connection out again: nobody need wait for the time-out
-    of its start.
+def test_a_retrying_start_ends_when_the_connection_is_stopped_or_removed(removed: bool) -> None:
+    """The administrator has mistyped the address and removes the connection.
+
+    The start must not wait for its timeout.
     """
     attempts: list[str] = []
     document = cib()
@@ -101,7 +102,7 @@ def test_a_start_that_tries_in_vain_ends_when_the_connection_is_not_wanted_any_m
     assert (result.status, result.exit_reason) == (ExecStatus.CANCELLED, "no answer")
 
 
-def test_who_has_to_stop_something_on_a_machine_goes_on_trying_to_connect() -> None:
+def test_a_member_keeps_connecting_while_resources_on_the_remote_node_need_a_stop() -> None:
     attempts: list[str] = []
 
     async def reach(name: str, address: str, port: int, limit_s: float) -> Machine:
@@ -121,9 +122,10 @@ def test_who_has_to_stop_something_on_a_machine_goes_on_trying_to_connect() -> N
     assert len(attempts) == 3
 
 
-def test_what_a_lost_machine_may_have_started_is_not_reported_as_not_started() -> None:
-    """Seed 906172363: the order had reached the machine, and the resource was to start elsewhere before the machine was
-    fenced.
+def test_a_start_sent_to_a_lost_remote_node_is_not_reported_as_not_started() -> None:
+    """Seed 906172363: the order has reached the machine.
+
+    The resource must not start elsewhere before the machine is fenced.
     """
     reports: list[OperationReport] = []
     machine = Machine()
@@ -147,7 +149,7 @@ def test_what_a_lost_machine_may_have_started_is_not_reported_as_not_started() -
         await machine.close()
         machine.answer(None)
         await lost.wait()
-        remotes.order(order("start", "c"))  # nobody is connected, so it is not sent
+        remotes.order(order("start", "c"))  # no connection, so the order is not sent
         await remotes.close()
 
     asyncio.run(main())
@@ -163,8 +165,8 @@ def order(task: str, key: str) -> Order:
     return Order(key, Action(1, ActionKind.RESOURCE, task, f"db_{task}_0", "web7", "web7", "n1", {}, db, 20_000, 0, 0))
 
 
-def test_a_crm_that_was_restarted_connects_when_it_knows_what_the_cluster_knows() -> None:
-    """Else every failure that the machine remembers would count as one of which nobody has heard."""
+def test_a_restarted_crm_connects_only_after_it_is_synchronised() -> None:
+    """Otherwise every failure that the remote node remembers would count as new."""
 
     async def main() -> None:
         async def reach(name: str, address: str, port: int, limit_s: float) -> Machine:
@@ -186,7 +188,7 @@ def test_a_crm_that_was_restarted_connects_when_it_knows_what_the_cluster_knows(
     asyncio.run(main())
 
 
-def test_a_machine_tells_again_what_a_client_has_deleted_from_the_status() -> None:
+def test_a_remote_node_reports_again_after_a_client_has_deleted_its_status() -> None:
     async def main() -> None:
         machine = Machine()
 
@@ -213,9 +215,7 @@ def test_a_machine_tells_again_what_a_client_has_deleted_from_the_status() -> No
         ('in_ccm="true"', False, True),  # its connection is still to be ended
     ],
 )
-def test_a_remote_node_that_was_let_go_and_deleted_is_no_node_any_more(
-    state: str, configured: bool, listed: bool
-) -> None:
+def test_a_stopped_and_deleted_remote_node_is_no_longer_a_node(state: str, configured: bool, listed: bool) -> None:
     document = cib(f'remote_node="true" {state}')
     if not configured:
         xml.ensure_section(document, "resources").clear()
@@ -228,8 +228,8 @@ def test_a_remote_node_that_was_let_go_and_deleted_is_no_node_any_more(
     assert names == ["n1", *(["web7"] if listed else [])]
 
 
-def test_a_remote_node_hears_only_of_resources_that_it_can_run() -> None:
-    """It reads the metadata of each agent that it hears of, and a cluster may have hundreds of connections."""
+def test_a_remote_node_receives_only_resources_that_it_can_run() -> None:
+    """A remote node reads the metadata of each agent that it receives. A cluster may have hundreds of connections."""
     document = xml.parse(
         """<cib><configuration><resources>
           <primitive id="web7" class="ocf" provider="pacemaker" type="remote"/>
@@ -253,7 +253,7 @@ def test_a_tool_on_a_remote_node_may_say_how_long_it_waits(given: dict[str, Any]
     assert frames.answer_limit_s(given) == limit_s
 
 
-def test_a_member_does_not_work_on_for_a_tool_that_has_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_member_drops_the_request_of_a_tool_that_has_given_up(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(frames, "ANSWER_MARGIN_S", 0)
     machine, ended = Machine(), asyncio.Event()
 

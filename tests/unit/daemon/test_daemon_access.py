@@ -1,4 +1,4 @@
-"""The access control lists and the local API: every method, whoever calls."""
+"""Access control lists on the local API, for every method and every kind of caller."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def _call(method: str, uid: int = OTHER.pw_uid, **params: Any) -> Call:
 
 
 class _Node:
-    """What methods need of a node: a document, names, and a place to publish to."""
+    """The parts of a node that the API methods need: a document, names, and a list of published changes."""
 
     def __init__(self, document: etree._Element) -> None:
         from crm.attributes.table import AttributeTable
@@ -70,7 +70,7 @@ def _attributes(node: _Node) -> AttributeMethods:
     return AttributeMethods(node)  # type: ignore[arg-type]
 
 
-def test_without_lists_and_for_the_daemons_own_user_everything_is_open() -> None:
+def test_without_acls_and_for_the_daemons_user_everything_is_allowed() -> None:
     for document, uid in ((_document(enabled=False), OTHER.pw_uid), (_document(), os.geteuid()), (_document(), 0)):
         access.guard(_call("node.fence", uid), document)
         visitor = Visitor(_call("cib.query", uid), document)
@@ -79,7 +79,7 @@ def test_without_lists_and_for_the_daemons_own_user_everything_is_open() -> None
 
 
 @pytest.mark.parametrize("method", ["node.fence", "shutdown", "node.confirm_fenced", "a.method.of.tomorrow"])
-def test_what_knows_nothing_of_lists_is_closed(method: str) -> None:
+def test_a_method_unaware_of_acls_needs_full_write_permission(method: str) -> None:
     with pytest.raises(ApiError, match="permission denied") as refused:
         access.guard(_call(method), _document(("read", ALL)))
     assert refused.value.code == "permission-denied"
@@ -87,20 +87,20 @@ def test_what_knows_nothing_of_lists_is_closed(method: str) -> None:
 
 
 @pytest.mark.parametrize("method", sorted(access.READING))
-def test_what_tells_of_everything_needs_to_read_everything(method: str) -> None:
+def test_a_method_that_reveals_everything_needs_full_read_permission(method: str) -> None:
     with pytest.raises(ApiError, match="permission denied"):
         access.guard(_call(method), _document(("read", 'xpath="//resources"')))
     access.guard(_call(method), _document(("read", ALL)))
 
 
-def test_earlier_versions_are_read_by_the_lists_of_today() -> None:
+def test_earlier_versions_are_read_under_the_current_acls() -> None:
     today = _document(("read", ALL), ("deny", 'reference="db"'))
     earlier = _document(enabled=False)
     text = xml.to_text(Visitor(_call("cib.version"), today).readable(earlier))
     assert 'primitive id="web"' in text and 'primitive id="db"' not in text
 
 
-def test_who_may_read_nothing_is_told_so() -> None:
+def test_a_user_without_read_permission_gets_a_clear_refusal() -> None:
     with pytest.raises(ApiError, match="let you read nothing"):
         Visitor(_call("cib.query"), _document()).readable()
 
@@ -129,7 +129,7 @@ def test_cleaning_up_needs_the_history_and_the_fail_counts() -> None:
         asyncio.run(_resources(node).cleanup(_call("resource.cleanup", resource="web")))
 
 
-def test_a_transient_attribute_is_judged_where_it_is_or_would_be() -> None:
+def test_a_transient_attribute_is_checked_at_its_place_in_the_cib() -> None:
     node = _Node(_document(("read", ALL), ("write", "xpath=\"//nvpair[@name='speed']\"")))
     asyncio.run(_attributes(node).update(_call("attribute.update", name="speed", value="2")))
     with pytest.raises(ApiError, match="instance_attributes"):
@@ -138,7 +138,7 @@ def test_a_transient_attribute_is_judged_where_it_is_or_would_be() -> None:
         asyncio.run(_attributes(node).update(_call("attribute.update", pattern=".", value="2")))
 
 
-def test_what_is_held_back_is_told_to_those_who_may_read_everything() -> None:
+def test_unwritten_attributes_need_full_read_permission() -> None:
     for permissions, shown in (([("read", ALL)], True), ([("read", 'xpath="//status"')], False)):
         node = _Node(_document(*permissions))
         table = node.controller.attributes
@@ -147,7 +147,7 @@ def test_what_is_held_back_is_told_to_those_who_may_read_everything() -> None:
         assert ("own" in answer["values"]["n1"]) is shown and answer["values"]["n1"]["speed"] == "1"
 
 
-def test_a_resource_that_is_declared_failed_has_a_failure_newer_than_all_it_did() -> None:
+def test_a_declared_failure_is_newer_than_all_other_operations() -> None:
     node = _Node(_document(enabled=False))
     asyncio.run(_resources(node).fail(_call("resource.fail", resource="db", node="n1")))
     operation, counts = node.published[0].updates

@@ -1,4 +1,4 @@
-"""What the daemon does for agents: their commands, and learning what they say of themselves."""
+"""The daemon's services for agents: it provides their commands, and reads their metadata."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ LIMIT_S = 20.0
 
 @pytest.fixture
 def installed(tmp_path: Path) -> Path:
-    """A folder with the commands, and with something that is none of an agent's business."""
+    """Return a folder with the commands for agents, and with another program that agents must not see."""
     folder = tmp_path / "bin"
     folder.mkdir()
     for name in (*commands.COMMANDS, "python3"):
@@ -53,7 +53,7 @@ def test_the_links_follow_an_installation_that_moved(tmp_path: Path, installed: 
     assert {path.resolve().parent for path in folder.iterdir()} == {moved}
 
 
-def test_a_folder_that_cannot_be_made_is_no_disaster(tmp_path: Path, installed: Path) -> None:
+def test_a_folder_that_cannot_be_created_is_tolerated(tmp_path: Path, installed: Path) -> None:
     (tmp_path / "file").write_text("")
     assert commands.provide(tmp_path / "file", installed) is None
 
@@ -108,7 +108,7 @@ def run(work: Coroutine[Any, Any, None]) -> None:
 
 @pytest.fixture(autouse=True)
 def patient(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A busy machine may take its time."""
+    """Raise the time limit, because a busy machine may be slow."""
     monkeypatch.setattr(agent_metadata, "PATIENCE_S", LIMIT_S)
 
 
@@ -127,7 +127,7 @@ def test_every_agent_of_the_configuration_is_asked_once(tmp_path: Path) -> None:
     run(work())
 
 
-def test_an_agent_of_the_older_standard_is_reloaded_by_its_own_word(tmp_path: Path) -> None:
+def test_an_agent_of_the_older_standard_is_reloaded_with_reload(tmp_path: Path) -> None:
     async def work() -> None:
         bench = Bench(tmp_path)
         thing = bench.agent(reload="reload")
@@ -139,7 +139,7 @@ def test_an_agent_of_the_older_standard_is_reloaded_by_its_own_word(tmp_path: Pa
 
 
 def test_the_two_meanings_of_reload_are_kept_apart() -> None:
-    """From OCF 1.1 on `reload` is for the service's own configuration: a changed parameter would not arrive."""
+    """Since OCF 1.1, `reload` is for the service's own configuration. It would not apply a changed parameter."""
 
     def traits_of_agent(version: str, *actions: str) -> AgentTraits:
         text = f"<resource-agent><version>{version}</version><parameters><parameter name='a' unique='1'/><parameter name='b'/></parameters>"
@@ -153,12 +153,12 @@ def test_the_two_meanings_of_reload_are_kept_apart() -> None:
     assert traits_of_agent("", "reload").reload == "reload"
 
 
-def test_a_result_waits_for_a_description_that_is_on_its_way_only(tmp_path: Path) -> None:
+def test_a_result_waits_only_for_metadata_that_was_requested(tmp_path: Path) -> None:
     async def work() -> None:
         bench = Bench(tmp_path)
         thing = bench.agent()
         await bench.learning.known(thing)
-        assert not bench.told, "nobody asked"
+        assert not bench.told, "no metadata was requested"
         bench.gate.unlink()
         bench.learning.ask(thing)
         await bench.learning.known(thing)
@@ -183,7 +183,7 @@ def test_an_agent_is_asked_again_at_a_start_when_its_file_has_changed(tmp_path: 
     run(work())
 
 
-def test_an_agent_that_is_not_there_teaches_nothing_and_breaks_nothing(tmp_path: Path) -> None:
+def test_a_missing_agent_gives_no_metadata_and_no_error(tmp_path: Path) -> None:
     async def work() -> None:
         bench = Bench(tmp_path)
         missing = AgentId("ocf", "test", "Missing")
@@ -195,7 +195,7 @@ def test_an_agent_that_is_not_there_teaches_nothing_and_breaks_nothing(tmp_path:
     run(work())
 
 
-def test_a_pending_operation_of_an_anonymous_clone_has_the_name_that_its_result_will_have() -> None:
+def test_a_pending_operation_of_an_anonymous_clone_is_named_like_its_result() -> None:
     action = Action(
         id=3,
         kind=ActionKind.RESOURCE,

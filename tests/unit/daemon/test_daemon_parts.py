@@ -28,7 +28,7 @@ CIB = b"""<cib validate-with="pacemaker-4.0" have-quorum="1"><configuration><crm
 <node_state id="1" uname="n1" in_ccm="true" crmd="online" join="member" expected="member"/></status></cib>"""
 
 
-def test_events_are_flat_numbered_and_handed_to_everybody_who_listens() -> None:
+def test_events_are_flat_numbered_and_passed_to_all_listeners() -> None:
     journal = Journal("n1")
     heard: list[str] = []
     journal.listeners.append(lambda event: heard.append(event["event"]))
@@ -77,7 +77,7 @@ def test_each_series_of_inputs_begins_again_after_its_last_number(tmp_path: Path
     assert counts == {"input": 2, "warn": 3, "error": 5}
 
 
-def test_no_input_of_a_burst_of_decisions_is_left_out_until_too_much_waits_and_then_an_ordinary_one(
+def test_inputs_of_a_burst_are_kept_up_to_a_limit_and_ordinary_ones_are_dropped_first(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(policy_inputs, "WAITING_LIMIT", 3 * len(CIB))
@@ -109,7 +109,7 @@ def test_the_engine_says_in_which_series_its_input_belongs(options: str, series:
 
 
 class Answers:
-    """Collects what a worker answered; `next` waits for one."""
+    """Collects the answers of a worker. `next` waits for the next answer."""
 
     def __init__(self) -> None:
         self.queue: asyncio.Queue[tuple[int, Graph | None, str]] = asyncio.Queue()
@@ -146,7 +146,7 @@ def test_the_worker_answers_a_cib_with_a_graph() -> None:
     with_worker(scenario)
 
 
-def test_an_answer_that_cannot_be_taken_is_not_passed_over_in_silence() -> None:
+def test_an_error_in_the_handler_of_an_answer_is_reported() -> None:
     async def run() -> None:
         told: asyncio.Queue[object] = asyncio.Queue()
         asyncio.get_running_loop().set_exception_handler(lambda _, context: told.put_nowait(context.get("exception")))
@@ -195,7 +195,7 @@ def test_the_worker_describes_the_cluster_for_metrics_and_goes_on_deciding() -> 
     with_worker(scenario)
 
 
-def test_a_document_that_the_engine_cannot_read_is_an_answer_too() -> None:
+def test_an_unreadable_document_gets_an_error_answer() -> None:
     async def scenario(client: PolicyClient, answers: Answers) -> None:
         client.ask(1, b"<cib", 1)
         number, graph, error = await answers.next()
@@ -206,7 +206,7 @@ def test_a_document_that_the_engine_cannot_read_is_an_answer_too() -> None:
     with_worker(scenario)
 
 
-def test_a_killed_worker_fails_its_question_and_the_next_one_gets_a_new_worker() -> None:
+def test_a_killed_worker_fails_its_request_and_is_replaced() -> None:
     async def scenario(client: PolicyClient, answers: Answers) -> None:
         before = client.pid
         os.kill(before, signal.SIGKILL)

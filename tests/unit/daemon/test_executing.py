@@ -22,7 +22,7 @@ class FaultyRunner(Runner):
 
 
 def test_an_internal_error_in_an_operation_fails_this_operation_only(tmp_path: Path) -> None:
-    """It used to end the crm, and its successor ran into the same error."""
+    """An unhandled error would end the crm, and the restarted crm would hit the same error."""
 
     async def scene() -> tuple[OperationReport, list[BaseException]]:
         reported: asyncio.Queue[OperationReport] = asyncio.Queue()

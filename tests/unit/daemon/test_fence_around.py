@@ -1,4 +1,4 @@
-"""What is seen of a node that a fence device calls off: its heartbeats, and its block of the quorum disk."""
+"""Evidence about a node that a fence device reports as off: its heartbeats, and its block on the quorum disk."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ DEADTIME_MS = 20
 
 
 class Messaging:
-    """Answers as the daemon does. Of the quorum disk one answer after the other, the last one again and again."""
+    """Answers like the messaging daemon. Gives the quorum disk's states in order, and then repeats the last one."""
 
     def __init__(self, disk: list[dict[str, Any]]) -> None:
         self.disk = disk
@@ -33,7 +33,7 @@ def block(state: str = "none", life: int = 7, error: str = "") -> dict[str, Any]
 
 
 def seen(monkeypatch: pytest.MonkeyPatch, *disk: dict[str, Any], listen_ms: int = 600_000) -> tuple[str, int]:
-    """What contradicts the device, and how often the disk was looked at."""
+    """Return the evidence against the device's report, and the number of reads of the disk."""
     monkeypatch.setattr(evidence, "LISTEN_MS", listen_ms)
     messaging = Messaging(list(disk))
     host = SimpleNamespace(deadtime_ms=DEADTIME_MS, view=None, ask_messaging=messaging.query)
@@ -47,7 +47,7 @@ def test_a_node_that_goes_on_writing_to_the_quorum_disk_is_not_off(monkeypatch: 
 
 def test_a_node_whose_block_stops_changing_is_off(monkeypatch: pytest.MonkeyPatch) -> None:
     assert seen(monkeypatch, block(), block(), block("silent")) == ("", 3)
-    assert seen(monkeypatch, block("silent")) == ("", 1), "a node that was dead before costs one look"
+    assert seen(monkeypatch, block("silent")) == ("", 1), "a node that was already dead needs only one read"
 
 
 @pytest.mark.parametrize("disk", [{}, block(error="/dev/sdb: Input/output error"), {"connected": True}])

@@ -1,4 +1,7 @@
-"""The fencers of several members: who runs an agent, who hears of it, and that a node is fenced once whoever asks."""
+"""The fencers of several members: the choice of the member that runs an agent, and shared results.
+
+A node is fenced once, whichever members ask.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +42,7 @@ def cib(devices: str = "power", constraints: str = "", options: str = "") -> etr
 
 
 class Host:
-    """The node around a fencer of these tests."""
+    """A stub of the node around a fencer."""
 
     deadtime_ms = 1
     trusts_sbd = False
@@ -55,7 +58,7 @@ class Host:
 
     @property
     def view(self) -> View | None:
-        """Who is gone is not spoken to, though the view does not say so yet."""
+        """Return the view without the members that are gone, although the cluster's view still has them."""
         view, here = self.cluster.view, self.cluster.here
         return None if view is None else replace(view, group=frozenset(here if self.node_id in here else ()))
 
@@ -99,7 +102,7 @@ class Host:
 class Cluster:
     """Three members with a perfect network.
 
-    `ran`: the agents' actions with their node; a held agent ends when `go` is set.
+    `ran` lists the agents' actions with their node. A held agent ends when `go` is set.
     """
 
     def __init__(self, document: etree._Element) -> None:
@@ -138,7 +141,7 @@ class Cluster:
         before = () if self.view is None else self.view.members
         present = tuple(Member(n, f"n{n}", life if n == 2 else 1) for n in members)
         if 2 in members and life != self.lived:
-            # Another life of the machine: its daemon is a new one.
+            # A new incarnation has a new daemon.
             self.lived, self.peers[2] = life, Peers(self.wire(2))
             self.gone.append(self.fencing[2])
             self.fencing[2] = self.new_fencing(2)
@@ -150,7 +153,7 @@ class Cluster:
             self.fencing[n].on_configuration(self.document)
 
     def see(self, *members: int, life: int) -> None:
-        """A view in which n2 has this life."""
+        """Install a view in which n2 has the incarnation `life`."""
         self.install(*members, life=life)
         assert self.view is not None
         for n in members:
@@ -240,8 +243,8 @@ def test_a_fenced_dc_is_not_fenced_again_when_its_successor_is_asked_the_same() 
     play(cib(), scene)
 
 
-def test_a_success_that_ended_an_earlier_life_answers_no_later_request() -> None:
-    """Seed 117444086: the device took long to say that it had acted, and the node was back and gone again by then."""
+def test_a_success_for_an_earlier_incarnation_answers_no_later_request() -> None:
+    """Seed 117444086: the device confirms late, after the node has returned and was lost again."""
 
     async def scene(cluster: Cluster) -> None:
         cluster.install(1, 3)
@@ -259,7 +262,7 @@ def test_a_success_that_ended_an_earlier_life_answers_no_later_request() -> None
         assert cluster.ran == [("n1", "reboot", "n2")] * 2
         cluster.fence(1, "n2", token=8)
         await cluster.settle()
-        assert len(cluster.ran) == 2, "this life is known to be over"
+        assert len(cluster.ran) == 2, "this incarnation is known to be fenced"
 
     play(cib(), scene)
 
@@ -267,7 +270,7 @@ def test_a_success_that_ended_an_earlier_life_answers_no_later_request() -> None
 def test_a_new_dc_waits_for_the_member_whose_agent_is_at_work_already() -> None:
     async def scene(cluster: Cluster) -> None:
         cluster.go.clear()
-        cluster.fence(1, "n1")  # which the member n2 does for it
+        cluster.fence(1, "n1")  # n2 runs the agent for n1
         await cluster.settle()
         cluster.install(2, 3)
         cluster.fence(3, "n1", token=7)
@@ -295,7 +298,7 @@ def test_an_agent_on_another_member_is_not_started_again_because_the_view_change
     play(cib(constraints='<rsc_location id="l" rsc="power" node="n1" score="-INFINITY"/>'), scene)
 
 
-def test_everybody_knows_what_was_fenced_and_forgets_it_together() -> None:
+def test_all_members_share_the_fencing_history_and_clear_it_together() -> None:
     async def scene(cluster: Cluster) -> None:
         cluster.install(1, 3)
         cluster.fence(1, "n2")
@@ -316,7 +319,7 @@ def test_everybody_knows_what_was_fenced_and_forgets_it_together() -> None:
     play(cib(), scene)
 
 
-def test_a_node_that_comes_back_in_the_life_that_was_ended_disproves_the_device_and_leaves() -> None:
+def test_a_node_that_returns_in_its_fenced_incarnation_disproves_the_device_and_leaves() -> None:
     async def scene(cluster: Cluster) -> None:
         cluster.install(1, 3)
         cluster.fence(1, "n2")
@@ -330,7 +333,7 @@ def test_a_node_that_comes_back_in_the_life_that_was_ended_disproves_the_device_
     play(cib(), scene)
 
 
-def test_who_fences_knows_the_life_that_it_ends_from_the_others_when_its_crm_has_just_started() -> None:
+def test_a_restarted_fencer_learns_the_targets_incarnation_from_other_members() -> None:
     async def scene(cluster: Cluster) -> None:
         cluster.install(1, 3)
         cluster.gone.append(cluster.fencing[1])
@@ -358,7 +361,7 @@ def test_a_node_that_has_fenced_itself_and_lives_leaves() -> None:
     play(cib("scsi"), scene)
 
 
-def test_a_node_that_is_fenced_twice_in_one_life_leaves_twice() -> None:
+def test_a_node_fenced_twice_in_one_incarnation_leaves_twice() -> None:
     async def scene(cluster: Cluster) -> None:
         for sequence in (2, 4):
             cluster.install(1, 3, sequence=sequence)
@@ -373,7 +376,7 @@ def test_a_node_that_is_fenced_twice_in_one_life_leaves_twice() -> None:
 
 
 @pytest.mark.parametrize("cut", [True, False])
-def test_a_node_that_was_cut_off_by_a_member_that_could_not_tell_finds_out_and_is_let_in_again(
+def test_a_node_notices_an_unreported_storage_fencing_and_needs_unfencing(
     monkeypatch: pytest.MonkeyPatch, cut: bool
 ) -> None:
     monkeypatch.setattr(requests, "CURIOSITY_S", 0.0)
@@ -390,9 +393,10 @@ def test_a_node_that_was_cut_off_by_a_member_that_could_not_tell_finds_out_and_i
     play(cib("power scsi"), scene)
 
 
-def test_a_node_that_is_cut_off_only_after_it_is_back_finds_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Seed 121606403: it had asked its storage a moment before, and all that was to start there failed until the next
-    view.
+def test_a_node_notices_a_storage_fencing_that_completes_after_its_return(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Seed 121606403: the node has checked its storage a moment before.
+
+    Without another check, every start on it would fail until the next view.
     """
     monkeypatch.setattr(requests, "CURIOSITY_S", 0.0)
 
@@ -417,8 +421,8 @@ def test_a_node_that_is_cut_off_only_after_it_is_back_finds_out(monkeypatch: pyt
 
 
 @pytest.mark.parametrize("again", ["joined", "unfenced"])
-def test_a_node_that_was_cut_off_and_came_back_as_it_was_is_fenced_again_when_it_is_lost(again: str) -> None:
-    """Seed 3344550053: the old success was the answer, and its services ran twice."""
+def test_a_node_that_returns_from_storage_fencing_is_fenced_again_when_lost(again: str) -> None:
+    """Seed 3344550053: if the old success answered the new request, the node's services would run twice."""
 
     async def scene(cluster: Cluster) -> None:
         cluster.install(1, 3, sequence=2)
@@ -445,10 +449,10 @@ def test_a_node_that_was_cut_off_and_came_back_as_it_was_is_fenced_again_when_it
 
 
 @pytest.mark.parametrize("device", ["scsi", "power"])
-def test_who_is_gone_and_was_only_cut_off_from_the_storage_may_have_cut_this_node_off(
+def test_a_lost_node_that_was_only_storage_fenced_may_have_fenced_this_node(
     monkeypatch: pytest.MonkeyPatch, device: str
 ) -> None:
-    """Seed 692400568: it had let itself in again, and its services were started a second time."""
+    """Seed 692400568: the lost node has unfenced itself, so its services must not start a second time."""
     monkeypatch.setattr(requests, "CURIOSITY_S", 0.0)
 
     async def scene(cluster: Cluster) -> None:
@@ -465,7 +469,7 @@ def test_who_is_gone_and_was_only_cut_off_from_the_storage_may_have_cut_this_nod
         fenced = len(cluster.ran)
         cluster.fence(1, "n3", "off", token=2)
         await cluster.settle()
-        assert (len(cluster.ran) > fenced) is (device == "scsi"), "the old success is no answer any more"
+        assert (len(cluster.ran) > fenced) is (device == "scsi"), "the old success does not count any more"
 
     first, second = ("scsi", "power") if device == "scsi" else ("power", "scsi")
     level = f'<fencing-topology><fencing-level id="l" target="n3" index="1" devices="{first}"/></fencing-topology>'
@@ -494,8 +498,8 @@ def test_a_member_is_not_fenced_for_a_loss_of_quorum_that_is_over() -> None:
 
 
 @pytest.mark.parametrize("life", [1, 2], ids=["its network was gone", "somebody has switched it on"])
-def test_a_node_that_is_back_is_spared_and_its_next_loss_begins_anew(life: int) -> None:
-    """A device hung while the node was lost, and comes to life again: it must not reset the healthy node."""
+def test_a_returned_node_is_spared_and_its_next_loss_starts_a_new_request(life: int) -> None:
+    """A device hangs while the node is lost, and then recovers. It must not reset the healthy node."""
 
     async def scene(cluster: Cluster) -> None:
         cluster.install(1, 3)
@@ -515,9 +519,7 @@ def test_a_node_that_is_back_is_spared_and_its_next_loss_begins_anew(life: int) 
 
 
 @pytest.mark.parametrize("change", ["a while", "the node is lost", "a person agrees"])
-def test_a_request_that_is_refused_is_answered_when_another_one_may_have_more_luck(
-    monkeypatch: pytest.MonkeyPatch, change: str
-) -> None:
+def test_a_request_over_budget_is_held_until_a_retry_may_succeed(monkeypatch: pytest.MonkeyPatch, change: str) -> None:
     monkeypatch.setattr(requests, "HELD_LOOK_S", 0.001)
     monkeypatch.setattr(requests, "HELD_S", 0.3 if change == "a while" else 600.0)
 
@@ -549,8 +551,8 @@ def test_a_request_that_is_refused_is_answered_when_another_one_may_have_more_lu
     play(cib(options='<nvpair id="b" name="fencing-budget" value="1"/>'), scene)
 
 
-def test_living_nodes_are_shot_three_times_and_then_a_person_is_needed(monkeypatch: pytest.MonkeyPatch) -> None:
-    for pause in ("HELD_S", "HELD_LOOK_S"):  # at 0, the wait for a free budget would never let others run
+def test_live_nodes_are_fenced_three_times_and_then_a_person_must_agree(monkeypatch: pytest.MonkeyPatch) -> None:
+    for pause in ("HELD_S", "HELD_LOOK_S"):  # at 0, the wait for the budget would never yield to other tasks
         monkeypatch.setattr(requests, pause, 0.001)
 
     async def scene(cluster: Cluster) -> None:
@@ -563,7 +565,7 @@ def test_living_nodes_are_shot_three_times_and_then_a_person_is_needed(monkeypat
         token, ok, text = cluster.answers[1][-1]
         assert (token, ok) == (3, False) and "n2 3 times had to be fenced though alive" in text
         last = cluster.fencing[3].history()[-1]
-        assert (last["target"], last["outcome"], last["text"]) == ("n2", "failed", text), "everybody can read why"
+        assert (last["target"], last["outcome"], last["text"]) == ("n2", "failed", text), "the history shows the reason"
         await cluster.fencing[3].release()
         cluster.fence(1, "n2", token=9)
         await cluster.settle()
@@ -584,7 +586,7 @@ def test_a_lost_node_is_fenced_however_often_it_is_lost() -> None:
     play(cib(), scene)
 
 
-def test_a_node_that_starts_with_wrong_keys_shoots_nobody_whom_it_never_saw() -> None:
+def test_a_node_with_wrong_keys_does_not_fence_nodes_that_it_never_saw() -> None:
     async def scene(cluster: Cluster) -> None:
         cluster.strange = "unknown-key"
         cluster.install(1, 3)
@@ -601,7 +603,7 @@ def test_a_node_that_starts_with_wrong_keys_shoots_nobody_whom_it_never_saw() ->
     play(cib(), scene)
 
 
-def test_what_is_registered_by_hand_is_known_to_all_and_to_who_comes() -> None:
+def test_manual_registrations_reach_all_members_and_later_ones() -> None:
     async def scene(cluster: Cluster) -> None:
         cluster.install(1, 3)
         cluster.fencing[1].registered.put_device("extra", "fence_power", {"pcmk_host_list": "n9"}, (5, "n1"))
@@ -617,7 +619,7 @@ def test_what_is_registered_by_hand_is_known_to_all_and_to_who_comes() -> None:
     play(cib(), scene)
 
 
-def test_what_two_members_register_at_one_moment_is_known_to_both() -> None:
+def test_concurrent_registrations_reach_both_members() -> None:
     async def scene(cluster: Cluster) -> None:
         cluster.install(1, 2)
         for n in (1, 2):
@@ -630,7 +632,7 @@ def test_what_two_members_register_at_one_moment_is_known_to_both() -> None:
     play(cib(), scene)
 
 
-def test_what_was_registered_and_removed_on_both_sides_of_a_split_is_merged() -> None:
+def test_registrations_and_removals_on_both_sides_of_a_split_are_merged() -> None:
     async def scene(cluster: Cluster) -> None:
         here, there = (cluster.fencing[n].registered for n in (1, 3))
         here.put_device("old", "fence_power", {}, (5, "n1"))
@@ -665,7 +667,7 @@ def test_a_node_that_was_back_for_a_moment_is_fenced_again() -> None:
         cluster.fence(1, "n2")
         await cluster.settle()
         view = View(ViewId(2, 1), (Member(1, "n1", 1), Member(2, "n2", 2)), frozenset((1,)), True, "")
-        cluster.fencing[1].on_view(view)  # it ends before anybody is synchronised
+        cluster.fencing[1].on_view(view)  # this view ends before any member is synchronised
         cluster.fence(1, "n2", token=2)
         await cluster.settle()
         assert len(cluster.ran) == 2

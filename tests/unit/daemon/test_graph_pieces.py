@@ -1,6 +1,4 @@
-"""A graph that went from the policy worker to the daemon in pieces is the same graph, and the loop had its turn
-meanwhile.
-"""
+"""The policy worker sends a graph to the daemon in pieces. The graph is unchanged, and the loop runs in between."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The API's attribute methods: whose attributes they take, and what becomes of permanent ones."""
+"""The attribute methods of the API: the nodes that they accept, and their handling of permanent attributes."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ CIB = """<cib epoch="1" num_updates="0" admin_epoch="0"><configuration><crm_conf
 
 
 class _Node:
-    """A document, and the places where changes go."""
+    """A document, and lists that collect the changes."""
 
     def __init__(self) -> None:
         self.settings = SimpleNamespace(node_name="n1", nodes=((1, "n1"), (2, "n2")))
@@ -41,7 +41,7 @@ class _Node:
         self.published.append(changes)
 
     def deliver(self) -> None:
-        """What was asked for is made, as every member makes it."""
+        """Apply the requested changes, as every member does."""
         for operation in self.asked:
             assert isinstance(operations.apply(self.cib.document, operation), operations.Applied)
         self.asked.clear()
@@ -54,7 +54,7 @@ class _Node:
         return status.permanent_attributes(self.cib.document, "1")
 
 
-def test_a_node_that_is_not_there_any_more_is_no_ghost_by_an_attribute() -> None:
+def test_an_attribute_does_not_recreate_a_removed_node() -> None:
     node = _Node()
     with pytest.raises(ApiError, match="n2 is not part of the cluster yet, or not any more") as refused:
         node.update(node="n2", name="x", value="1")
@@ -64,16 +64,16 @@ def test_a_node_that_is_not_there_any_more_is_no_ghost_by_an_attribute() -> None
     assert [changes.words[0].uname for changes in node.published] == ["far", "n1"]  # type: ignore[union-attr]
 
 
-def test_permanent_values_that_count_are_counted_where_the_change_is_made() -> None:
+def test_permanent_increments_are_applied_on_delivery() -> None:
     node = _Node()
     node.update(name="tries", value="value++", lifetime="forever")
     node.update(name="tries", value="value+=5", lifetime="forever")
     node.update(name="tries", value="value--", lifetime="forever")
     node.deliver()
-    assert node.permanent() == {"tries": "9"}, "none of them knew of the others when it was asked for"
+    assert node.permanent() == {"tries": "9"}, "all three were requested before the first one was applied"
 
 
-def test_a_permanent_value_is_changed_where_it_stands_and_a_new_one_beside_it() -> None:
+def test_a_permanent_value_is_changed_in_place_and_a_new_one_joins_its_set() -> None:
     node = _Node()
     node.update(name="tries", value="0", lifetime="forever")
     node.update(name="#health-disk", value="value++", lifetime="forever")

@@ -1,4 +1,4 @@
-"""Operations as the cluster orders them: with their secrets, and fence devices watched as their parameters say."""
+"""Operations are prepared before they run: secrets are filled in, and fence devices get their monitor settings."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def run(fake: Fake, agent: str, action: str, **parameters: str) -> OperationResu
     return asyncio.run(prepare_operation.run(cast(Runner, fake), operation))
 
 
-def test_a_fence_device_is_watched_as_its_parameters_say() -> None:
+def test_a_fence_device_is_monitored_as_its_parameters_say() -> None:
     fake = Fake(FAILED, FAILED, OperationResult(0))
     given = {"pcmk_monitor_action": "status", "pcmk_monitor_timeout": "40s", "pcmk_monitor_retries": "3"}
     assert run(fake, "stonith:fence_x", "monitor", **given).ok

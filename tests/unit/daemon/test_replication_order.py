@@ -1,4 +1,4 @@
-"""What the disk is told, in which order."""
+"""The order of the CIB's writes to disk."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from crm.daemon.replication import Replication
 
 
 class Listener:
-    """Stands where the replica does, and asks for nothing."""
+    """Stands in for the replica, and returns no effects."""
 
     def __init__(self) -> None:
         self.persisted = asyncio.Event()
@@ -30,7 +30,7 @@ class Listener:
         return []
 
 
-def test_a_document_is_written_only_when_the_one_that_it_displaces_is_kept(
+def test_a_document_is_written_only_after_the_displaced_one_is_kept(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def run() -> None:
@@ -69,7 +69,7 @@ def test_a_document_is_written_only_when_the_one_that_it_displaces_is_kept(
     asyncio.run(run())
 
 
-def test_what_is_displaced_is_kept_before_it_is_displaced_even_on_a_disk_that_refuses_at_first(
+def test_the_displaced_document_is_kept_first_even_if_the_disk_fails_once(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     async def run() -> None:
@@ -106,7 +106,7 @@ def test_what_is_displaced_is_kept_before_it_is_displaced_even_on_a_disk_that_re
     asyncio.run(run())
 
 
-def test_a_node_whose_every_copy_is_damaged_knows_it_and_one_that_never_had_any_is_not_such_a_node(
+def test_a_node_with_only_damaged_copies_differs_from_a_fresh_node(
     tmp_path: Path,
 ) -> None:
     assert not Replication(1, "s", tmp_path, "c", Mock()).lost
@@ -114,4 +114,4 @@ def test_a_node_whose_every_copy_is_damaged_knows_it_and_one_that_never_had_any_
     damaged = Replication(1, "s", tmp_path, "c", Mock())
     assert damaged.lost
     assert any(item.code == "cib-lost" for item in damaged.reports)
-    assert Replication(1, "s", tmp_path, "c", Mock()).lost, "also when it is started again"
+    assert Replication(1, "s", tmp_path, "c", Mock()).lost, "also after a restart"

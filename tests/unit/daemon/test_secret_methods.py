@@ -1,4 +1,4 @@
-"""Secrets: in a file of each node that only root reads, with the sum by which a damaged copy is told."""
+"""Each node keeps secrets in files that only root can read. A checksum reveals a damaged copy."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 def methods(told: list[tuple[int, dict[str, Any]]]) -> SecretMethods:
-    """Of node 1 in a view of two; node 3 is away."""
+    """Return the methods of node 1 in a view of two. Node 3 is absent."""
 
     async def call(number: int, name: str, params: dict[str, Any]) -> dict[str, Any]:
         assert name == "secret.put"
@@ -50,12 +50,12 @@ def test_a_secret_is_written_here_and_at_the_other_members(folder: Path) -> None
     assert ask(found.get, resource="power", name="passwd") == {"value": "geheim", "fits": True}
     assert (folder / "power/passwd").stat().st_mode & 0o777 == 0o600
     assert (folder / "power").stat().st_mode & 0o777 == 0o700
-    assert secret_parameters.read_value(folder / "power/passwd", "passwd") == "geheim"  # what the executor does
+    assert secret_parameters.read_value(folder / "power/passwd", "passwd") == "geheim"  # the executor reads it this way
     (folder / "power/passwd").write_text("other\n")
     assert ask(found.get, resource="power", name="passwd")["fits"] is False
 
 
-def test_all_secrets_are_given_to_who_was_away(folder: Path) -> None:
+def test_a_returning_node_receives_all_secrets(folder: Path) -> None:
     told: list[tuple[int, dict[str, Any]]] = []
     found = methods(told)
     for name in ("a", "b"):
@@ -70,7 +70,7 @@ def test_all_secrets_are_given_to_who_was_away(folder: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["../../etc/passwd", "", ".x", "a/b", "x.sign"])
-def test_names_lead_nowhere_else(folder: Path, name: str) -> None:
+def test_names_cannot_leave_the_folder(folder: Path, name: str) -> None:
     with pytest.raises(ApiError):
         ask(methods([]).put, resource="r", name=name, value="x")
     with pytest.raises(ApiError):

@@ -1,4 +1,4 @@
-"""When a node may rely on it that another has reset itself by its watchdog."""
+"""The conditions under which a node may assume that another one has reset itself by its watchdog."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ def view(*names: str, group: tuple[str, ...] | None = None) -> View:
 
 
 class World:
-    """A node n1 with what it would ask; `told` are the peers that were ordered not to feed their watchdogs."""
+    """The node n1 and its surroundings. `told` lists the peers that were ordered to stop feeding their watchdogs."""
 
     def __init__(self, timeout: str = "-1", *, watched: bool = True, refuses: bool = False) -> None:
         self.told: list[Any] = []
@@ -72,11 +72,11 @@ def test_the_time_is_the_derived_one_or_the_administrators_longer_one(timeout: s
     assert World(timeout).ask() == (wait_ms, why)
 
 
-def test_nothing_is_presumed_of_a_node_that_was_not_watched() -> None:
+def test_nothing_is_assumed_of_a_node_without_a_watchdog() -> None:
     assert World(watched=False).ask() == (0, "n2 did not say that a watchdog resets it")
 
 
-def test_a_target_that_can_be_spoken_to_must_agree_first() -> None:
+def test_a_reachable_target_must_agree_first() -> None:
     world = World()
     world.host.view = view("n1", "n2")
     assert world.ask() == (NEEDED_MS, "")
@@ -86,19 +86,19 @@ def test_a_target_that_can_be_spoken_to_must_agree_first() -> None:
     assert World().ask("n1")[0] == NEEDED_MS
 
 
-def test_a_lost_target_that_is_heard_again_voids_it_and_one_that_was_told_does_not() -> None:
+def test_a_target_that_is_heard_again_cancels_the_wait_unless_it_was_ordered_to_reset() -> None:
     lost = World()
     lost.ask()
     assert lost.fencing.on_view(view("n1")) == []
     assert lost.fencing.on_view(view("n1", "n2", group=("n1",))) == ["n2"]
-    assert lost.fencing.on_view(view("n1", "n2")) == [], "once"
+    assert lost.fencing.on_view(view("n1", "n2")) == [], "it is reported only once"
     told = World()
     told.host.view = view("n1", "n2")
     told.ask()
     assert told.fencing.on_view(view("n1", "n2")) == []
 
 
-def test_a_member_without_crm_may_stay_a_member_but_its_crm_may_not_come_back_nor_it_itself() -> None:
+def test_a_target_without_crm_may_stay_a_member_but_any_return_cancels_the_wait() -> None:
     for returns in (view("n1", "n2"), view("n1")):
         world = World()
         world.host.view = view("n1", "n2", group=("n1",))
@@ -119,6 +119,6 @@ def test_a_member_without_crm_may_stay_a_member_but_its_crm_may_not_come_back_no
         ("3s", {"presumed_ms": NEEDED_MS}, "3000 ms, and 3700 ms may be needed"),
     ],
 )
-def test_what_stands_against_it_is_said_beforehand(timeout: str, own: dict[str, int], said: str) -> None:
+def test_obstacles_to_self_fencing_are_reported_in_advance(timeout: str, own: dict[str, int], said: str) -> None:
     problem = World(timeout).fencing.problem({"own": own})
     assert said in problem and bool(said) == bool(problem)

@@ -25,11 +25,11 @@ def test_the_error_of_a_task_is_reported_and_a_cancellation_is_not() -> None:
     assert errors == [problem]
 
 
-def test_finishing_ends_although_a_task_has_ended_only_now() -> None:
+def test_finish_returns_when_a_task_has_only_just_ended() -> None:
     """With Python 3.12 and newer, `asyncio.gather` would loop forever here."""
 
     async def write() -> None:
-        """Ends in its first turn. Its callback runs only after the first turn of `finish`."""
+        """End in the first turn. The task's callback runs only after the first turn of `finish`."""
 
     async def scene() -> bool:
         tasks = Tasks(print)

@@ -1,4 +1,4 @@
-"""What a node runs as a number, for a tie-breaker that prefers the side that runs more."""
+"""The weight of a node's resources, for a tie-breaker that prefers the side that runs more."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ CIB = etree.fromstring("""
 """)
 
 
-def test_the_weight_is_the_sum_of_the_priorities_of_what_is_active() -> None:
+def test_the_weight_is_the_sum_of_the_priorities_of_active_resources() -> None:
     assert weight(CIB, []) == 0
     assert weight(CIB, ["a"]) == 10
-    assert weight(CIB, ["b"]) == 5, "that of the group"
-    assert weight(CIB, ["c"]) == 0, "a negative one takes nothing away"
-    assert weight(CIB, ["e:1"]) == 1, "that of rsc_defaults, for an instance too"
+    assert weight(CIB, ["b"]) == 5, "the priority of the group"
+    assert weight(CIB, ["c"]) == 0, "a negative priority counts as 0"
+    assert weight(CIB, ["e:1"]) == 1, "the priority from rsc_defaults, also for an instance"
     assert weight(CIB, ["a", "b", "e:0", "unknown"]) == 16
 
 
-def test_the_addresses_are_those_that_agents_for_addresses_move() -> None:
+def test_service_addresses_come_from_the_address_agents() -> None:
     assert addresses(CIB) == ()
     document = etree.fromstring("""
     <cib><configuration><resources>

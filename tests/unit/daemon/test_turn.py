@@ -1,4 +1,4 @@
-"""Two administrators change the nodes at the same time, on different nodes: one change at most begins."""
+"""Two administrators change the list of nodes at the same time, on different nodes. At most one change begins."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from crm.daemon.methods.turn import Turn
 
 
 class Cluster:
-    """Members with their turns. Those in `lost` do not answer."""
+    """Members with their turns. The members in `lost` do not answer."""
 
     def __init__(self, *numbers: int) -> None:
         self.turns = {number: Turn() for number in numbers}
@@ -51,7 +51,7 @@ async def _together() -> None:
     with cluster.turns[1].leading(), cluster.turns[3].leading():
         first, second = await asyncio.gather(cluster.admitted(1, 1, 2, 3), cluster.admitted(3, 3, 2, 1))
     assert not (all(first) and all(second))
-    assert first[1] != second[1], "the member between them takes one"
+    assert first[1] != second[1], "the middle member admits exactly one change"
 
 
 def test_of_two_changes_that_begin_together_one_goes_on_at_most() -> None:
@@ -71,5 +71,5 @@ def test_only_a_leader_that_is_gone_has_ended_its_change(code: str, allowed: boo
     asyncio.run(run())
 
 
-def test_an_older_version_that_leads_has_no_token() -> None:
+def test_a_leader_of_an_older_version_has_no_token() -> None:
     asyncio.run(Turn().admit(None, Cluster().ask))

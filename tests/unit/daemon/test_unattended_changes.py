@@ -51,7 +51,7 @@ async def _goes_on() -> None:
     assert [name for name, _ in events] == ["nodes_changed", "settings_reloaded"], "one change after the other"
 
 
-def test_a_failure_that_nobody_waits_for_disturbs_nobody() -> None:
+def test_a_failure_without_a_waiting_client_is_harmless() -> None:
     asyncio.run(_fails_alone())
 
 

@@ -1,4 +1,4 @@
-"""A command that the warm process runs does what it does without it: output, exit code, surroundings, signals."""
+"""A command behaves the same in the warm process as on its own: output, exit code, environment and signals."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from crm.daemon import warm
 from crm.warm import commands
 
 ASK = "import sys; sys.argv = sys.argv[1:]; from crm.warm.client import ask; code = ask(sys.argv); print('cold') if code is None else sys.exit(code)"
-"""Runs the command warm, or says that it would run cold."""
+"""Runs the command in the warm process, or prints that it would run cold."""
 INSTALLATION = Path(sys.executable).parent
 
 
@@ -68,7 +68,7 @@ def run(run_dir: Path, *words: str, text: str = "", **options: object) -> tuple[
 
 @pytest.fixture(scope="module", autouse=True)
 def _ready(run_dir: Path) -> None:
-    """The process starts with its first command, which may not want to wait for it."""
+    """Wait for the warm process. The first command starts it, and may not wait for it."""
     while run(run_dir, "crm_error", "0")[1] == "cold\n":
         pass
 
@@ -80,7 +80,7 @@ def _ready(run_dir: Path) -> None:
         ("crm_error", "nonsense"),
         ("iso8601", "-p", "P1D"),
         ("crm_verify", "--unknown"),
-        # From the second command on, the tree of commands is there already.
+        # From the second command on, the tree of commands is already built.
         ("crm", "configure", "nonsense"),
         ("crm", "configure", "--help"),
         ("crm", "configure", "primitive", "--help"),
@@ -115,27 +115,27 @@ def test_the_command_has_the_folder_umask_and_input_of_its_caller(run_dir: Path,
 
 
 @pytest.mark.parametrize("variable", ["PYTHONWARNINGS", "LD_PRELOAD_TEST"])
-def test_what_only_a_new_interpreter_would_heed_makes_the_command_run_by_itself(run_dir: Path, variable: str) -> None:
+def test_a_variable_for_the_interpreter_makes_the_command_run_cold(run_dir: Path, variable: str) -> None:
     assert run(run_dir, "crm_error", "0", further={variable: "default"})[1] == "cold\n"
 
 
 @pytest.mark.parametrize("path", ["/dev/fd/63", "/proc/self/fd/5"])
-def test_a_descriptor_of_the_caller_makes_the_command_run_by_itself(run_dir: Path, path: str) -> None:
+def test_a_descriptor_of_the_caller_makes_the_command_run_cold(run_dir: Path, path: str) -> None:
     """bash passes the output of another command as such a path, and Debian's redis agent relies on it."""
     assert run(run_dir, "crm_verify", "--xml-file", path)[1] == "cold\n"
     assert run(run_dir, "crm_error", "0", further={"CIB_file": path})[1] == "cold\n"
 
 
-def test_another_character_set_makes_the_command_run_by_itself(run_dir: Path) -> None:
+def test_another_character_set_makes_the_command_run_cold(run_dir: Path) -> None:
     assert run(run_dir, "crm_error", "0", further={"LC_ALL": "de_DE.ISO-8859-1"})[1] == "cold\n"
 
 
-def test_without_a_warm_process_the_command_runs_by_itself(tmp_path: Path) -> None:
+def test_without_a_warm_process_the_command_runs_cold(tmp_path: Path) -> None:
     assert run(tmp_path, "crm_error", "0")[1] == "cold\n"
 
 
 def reader_of(process: subprocess.Popen[str]) -> int | None:
-    """Return the process that runs the command: it has the client's input, and its name."""
+    """Return the process that runs the command. It has the client's input and name."""
     assert process.stdin is not None
     pipe = os.fstat(process.stdin.fileno()).st_ino
     for each in Path("/proc").iterdir():
@@ -160,13 +160,11 @@ def wait_until_it_reads(process: subprocess.Popen[str]) -> None:
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT, signal.SIGKILL])
-def test_a_signal_ends_the_command_as_it_ends_one_that_runs_by_itself(run_dir: Path, number: signal.Signals) -> None:
+def test_a_signal_ends_a_warm_command_like_a_cold_one(run_dir: Path, number: signal.Signals) -> None:
     words = ("cibadmin", "--modify", "-p")  # it reads its input, which does not end
     process = start(run_dir, *words)
     while (reading := reader_of(process)) is None:
-        if (
-            process.poll() is not None
-        ):  # on a busy machine a client may lose its patience, and would run the command itself
+        if process.poll() is not None:  # on a busy machine a client may stop waiting, and would run the command itself
             process.communicate()
             process = start(run_dir, *words)
     wait_until_it_reads(process)
@@ -179,7 +177,7 @@ def test_a_signal_ends_the_command_as_it_ends_one_that_runs_by_itself(run_dir: P
         pass
 
 
-def test_calls_that_need_their_terminal_are_told_apart() -> None:
+def test_calls_that_need_a_terminal_are_recognized() -> None:
     assert commands.suits("crm", ["status"], terminal=True)
     assert commands.suits("crm", ["resource", "cleanup", "web"], terminal=False)
     assert not commands.suits("crm", ["configure", "edit"], terminal=True)

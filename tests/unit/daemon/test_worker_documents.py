@@ -1,4 +1,4 @@
-"""Reading one version of the CIB after another gives the trees that parsing each of them gives."""
+"""Reading versions of the CIB incrementally gives the same trees as parsing each version."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def assert_same(documents: Documents, text: bytes) -> None:
     assert xml.to_bytes(documents.read(text)) == xml.to_bytes(xml.parse(text, comments=False))
 
 
-def test_after_any_change_the_tree_is_the_one_of_the_text() -> None:
+def test_after_any_change_the_tree_matches_the_text() -> None:
     """Nodes change, come, go, and change their order."""
     for seed in range(20):
         dice, documents, changes = random.Random(seed), Documents(), dict.fromkeys(range(5), 0)
@@ -41,7 +41,7 @@ def test_after_any_change_the_tree_is_the_one_of_the_text() -> None:
             assert_same(documents, document([node_state(each, changes[each]) for each in order]))
 
 
-def test_what_did_not_change_is_the_element_of_before() -> None:
+def test_unchanged_elements_are_reused() -> None:
     documents = Documents()
     before = documents.read(document([node_state(1, 0), node_state(2, 0)])).findall("status/node_state")
     after = documents.read(document([node_state(1, 1), node_state(2, 0)])).findall("status/node_state")
