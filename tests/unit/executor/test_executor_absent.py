@@ -1,5 +1,6 @@
-"""Agents and services that are not installed: no node may be fenced for what was never there, and none may be forgotten
-that may still run.
+"""Agents and services that are not installed.
+
+No node may be fenced for a resource that never ran on it. No resource may be forgotten while it may still run.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ def last(world: World) -> tuple[str, int, ExecStatus]:
 
 
 @ABSENT
-def test_what_was_never_started_is_stopped_without_its_agent(absent: OperationResult) -> None:
+def test_a_resource_that_never_started_is_stopped_without_its_agent(absent: OperationResult) -> None:
     world = World()
     world.order("monitor")
     world.done(absent)
@@ -30,7 +31,7 @@ def test_what_was_never_started_is_stopped_without_its_agent(absent: OperationRe
     assert not world.executor.active()
     world.order("start")
     world.done(absent)
-    assert last(world)[1] == absent.rc, "the start failed, and says how"
+    assert last(world)[1] == absent.rc, "the start keeps its own exit code"
     assert not world.executor.active()
     world.order("stop")
     world.done(absent)
@@ -38,7 +39,7 @@ def test_what_was_never_started_is_stopped_without_its_agent(absent: OperationRe
 
 
 @ABSENT
-def test_what_runs_cannot_be_stopped_by_an_agent_that_has_gone(absent: OperationResult) -> None:
+def test_a_running_resource_cannot_be_stopped_without_its_agent(absent: OperationResult) -> None:
     world = World()
     world.order("monitor")
     world.done(STOPPED)
@@ -52,9 +53,7 @@ def test_what_runs_cannot_be_stopped_by_an_agent_that_has_gone(absent: Operation
 
 @ABSENT
 def test_a_promoted_instance_that_cannot_be_stopped_is_still_promoted(absent: OperationResult) -> None:
-    """Seed 1770001311: the policy engine promoted another instance again and again, and only the interlock prevented
-    it.
-    """
+    """Seed 1770001311: otherwise the policy engine orders a second promotion, and only the interlock refuses it."""
     world = World()
     for action in ("start", "promote"):
         world.order(action)
@@ -66,10 +65,10 @@ def test_a_promoted_instance_that_cannot_be_stopped_is_still_promoted(absent: Op
 
 
 @ABSENT
-def test_a_probe_does_not_forget_what_was_started_and_never_stopped(absent: OperationResult) -> None:
+def test_a_probe_does_not_forget_a_started_resource(absent: OperationResult) -> None:
     """The history was cleaned up after the agent's package had been removed.
 
-    Taken for stopped, it would be started elsewhere.
+    If the resource counted as stopped, it would be started elsewhere.
     """
     world = World()
     world.order("start")
@@ -84,9 +83,9 @@ def test_a_probe_does_not_forget_what_was_started_and_never_stopped(absent: Oper
 
 @ABSENT
 def test_a_probe_without_its_agent_does_not_deny_a_promoted_instance(absent: OperationResult) -> None:
-    """Two databases would be written to if another node were promoted.
+    """Promoting another node would give two writable databases.
 
-    The recurring monitor that found the agent missing says nothing of the role.
+    The recurring monitor that found the agent missing says nothing about the role.
     """
     world = World()
     for action in ("start", "promote"):
@@ -106,9 +105,10 @@ def test_a_probe_without_its_agent_does_not_deny_a_promoted_instance(absent: Ope
 
 
 @pytest.mark.parametrize("answer", [MISSING, NO_BINARY, NOT_EXECUTABLE, REFUSED], ids=lambda each: each.exit_reason)
-def test_a_reload_that_did_not_take_place_does_not_deny_what_runs(answer: OperationResult) -> None:
-    """Seed 910008: the history has a failed reload as a monitor, and one that finds no agent means that
-    nothing runs.
+def test_a_reload_without_its_agent_does_not_deny_a_running_resource(answer: OperationResult) -> None:
+    """Seed 910008: the history records a failed reload as a monitor.
+
+    A monitor that finds no agent would mean that the resource is stopped.
     """
     world = World()
     world.order("start")
@@ -121,9 +121,9 @@ def test_a_reload_that_did_not_take_place_does_not_deny_what_runs(answer: Operat
 
 
 def test_an_agent_whose_program_is_missing_gets_no_node_fenced_and_denies_nothing() -> None:
-    """The shell answers 127 for the missing command.
+    """The shell exits with 127 for the missing command.
 
-    The service may run all the same, so a probe must not say that it does not.
+    The service may still run, so a probe must not report it as stopped.
     """
     missing = OperationResult(127, ExecStatus.DONE, "/usr/lib/ocf/resource.d/own/web: 12: webctl: not found")
     world = World()
@@ -137,7 +137,7 @@ def test_an_agent_whose_program_is_missing_gets_no_node_fenced_and_denies_nothin
     assert world.executor.active()
 
 
-def test_a_stop_of_which_nothing_is_known_fails_without_an_agent() -> None:
+def test_a_stop_of_a_resource_in_an_unknown_state_fails_without_an_agent() -> None:
     world = World()
     world.order("stop")
     world.done(MISSING)
@@ -145,8 +145,8 @@ def test_a_stop_of_which_nothing_is_known_fails_without_an_agent() -> None:
 
 
 @ABSENT
-def test_what_arrived_by_live_migration_is_there_without_its_agent(absent: OperationResult) -> None:
-    """It came by the source's doing. A stop that is taken for done would let it be started a second time."""
+def test_a_migrated_resource_stays_active_without_its_agent(absent: OperationResult) -> None:
+    """The source has brought the resource here. If the stop counted as done, the resource would start a second time."""
     world = World()
     world.order("monitor")
     world.done(STOPPED)
@@ -160,8 +160,8 @@ def test_what_arrived_by_live_migration_is_there_without_its_agent(absent: Opera
 
 
 @pytest.mark.parametrize("answer", [MISSING, NO_BINARY, NOT_EXECUTABLE, REFUSED], ids=lambda each: each.exit_reason)
-def test_a_probe_that_cannot_look_does_not_deny_what_may_have_arrived(answer: OperationResult) -> None:
-    """The source died while it was sending. The controller names it in the order."""
+def test_a_probe_without_an_agent_does_not_deny_a_possible_arrival(answer: OperationResult) -> None:
+    """The source died during the migration. The controller names the source in the order."""
     world = World()
     world.order("monitor")
     world.done(STOPPED)
@@ -173,7 +173,7 @@ def test_a_probe_that_cannot_look_does_not_deny_what_may_have_arrived(answer: Op
 
 
 @ABSENT
-def test_a_stop_without_an_agent_fails_for_what_may_have_arrived(absent: OperationResult) -> None:
+def test_a_stop_without_an_agent_fails_after_a_possible_arrival(absent: OperationResult) -> None:
     world = World()
     world.order("monitor")
     world.done(STOPPED)
@@ -182,7 +182,7 @@ def test_a_stop_without_an_agent_fails_for_what_may_have_arrived(absent: Operati
     assert last(world)[1] == absent.rc
 
 
-def test_what_was_not_found_after_a_live_migration_is_not_there() -> None:
+def test_a_resource_not_found_after_a_live_migration_is_inactive() -> None:
     world = World()
     world.order("monitor", CRM_meta_migrating_from="n1")
     world.done(STOPPED)
@@ -192,7 +192,7 @@ def test_what_was_not_found_after_a_live_migration_is_not_there() -> None:
     assert last(world)[:2] == ("monitor", OcfCode.NOT_INSTALLED)
 
 
-def test_a_probe_that_refuses_the_parameters_says_nothing_of_a_node_that_was_never_involved() -> None:
+def test_a_probe_with_invalid_parameters_leaves_an_uninvolved_node_inactive() -> None:
     world = World()
     world.order("monitor")
     world.done(REFUSED)

@@ -22,7 +22,7 @@ DUMMY = AgentId.parse("ocf:vigil:Dummy")
 
 
 class Driver:
-    """Performs an executor's effects: the least that a daemon does."""
+    """Performs an executor's effects, as a minimal daemon would."""
 
     def __init__(self, folder: Path) -> None:
         self.files = StateFiles(folder / "executor")
@@ -102,7 +102,7 @@ def test_a_failed_monitor_is_noticed_within_its_interval(tmp_path: Path) -> None
     asyncio.run(scene())
 
 
-def test_a_continued_executor_notices_what_happened_while_nobody_looked(tmp_path: Path) -> None:
+def test_a_restarted_executor_notices_changes_during_its_absence(tmp_path: Path) -> None:
     state = str(tmp_path / "state")
 
     async def before() -> None:
@@ -125,7 +125,7 @@ def test_a_continued_executor_notices_what_happened_while_nobody_looked(tmp_path
     asyncio.run(after())
 
 
-def test_state_files_hold_what_was_kept_and_drop_what_was_dropped(tmp_path: Path) -> None:
+def test_state_files_follow_keep_and_drop(tmp_path: Path) -> None:
     files = StateFiles(tmp_path / "executor")
     files.keep("web", "1")
     files.keep("clone:rsc:0", "2")
@@ -146,7 +146,7 @@ def test_state_files_of_another_boot_are_thrown_away(tmp_path: Path) -> None:
 def test_a_state_that_cannot_be_written_is_unknown_and_not_outdated(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """RUN_DIR is full. The executor goes on, and its successor has the resource probed."""
+    """RUN_DIR is full. The executor goes on, and the next executor has the resource probed."""
     files = StateFiles(tmp_path / "executor")
     files.keep("web", "inactive")
     files.keep("db", "active")
@@ -162,7 +162,7 @@ def test_a_state_that_cannot_be_written_is_unknown_and_not_outdated(
     assert sorted(files.load()) == ["active", "stopped"]
 
 
-def test_what_a_read_only_folder_tells_is_not_believed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_state_in_a_read_only_folder_is_not_trusted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     files = StateFiles(tmp_path / "executor")
     files.keep("web", "inactive")
     monkeypatch.setattr(os, "access", lambda path, mode: False)

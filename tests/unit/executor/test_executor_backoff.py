@@ -1,4 +1,4 @@
-"""What fails again and again soon after its start is looked at later each time."""
+"""A service that keeps failing soon after its start is monitored later each time."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ DEAD = OperationResult(OcfCode.NOT_RUNNING)
 
 
 def restarted(world: World) -> list[Effect]:
-    """Stopped, started and watched, as the cluster recovers a resource."""
+    """Stop, start and monitor the resource, as the cluster does in a recovery."""
     for action in ("stop", "start"):
         world.order(action)
         world.done(OK)
@@ -20,14 +20,14 @@ def restarted(world: World) -> list[Effect]:
 
 
 def delays(world: World, times: int) -> list[int]:
-    """What each check had to wait for, of a service that is dead whenever it is looked at."""
+    """Return the delay before each monitor of a service that is always found dead."""
     found = []
     for _ in range(times):
         effects = restarted(world)
         told = [effect.delay_ms for effect in effects if isinstance(effect, BackingOff)]
         if told:
             assert world.reports[-1].postponed and "failed" in world.reports[-1].text
-            assert not world.running, "nobody waits for it"
+            assert not world.running, "the monitor is postponed, not running"
             before = world.now
             world.fire("web|monitor|10000")
             assert world.now - before == told[0]
@@ -36,13 +36,13 @@ def delays(world: World, times: int) -> list[int]:
     return found
 
 
-def test_the_pause_grows_and_ends_growing() -> None:
+def test_the_delay_grows_up_to_a_limit() -> None:
     assert delays(World(), CALM_AFTER + 8) == [0] * CALM_AFTER + [
         *(1_000, 2_000, 4_000, 8_000, 16_000, 32_000, LONGEST_MS, LONGEST_MS)
     ]
 
 
-def test_a_service_that_does_not_stay_up_is_told_from_one_that_died_one_day() -> None:
+def test_repeated_early_failures_are_distinguished_from_a_late_failure() -> None:
     world = World()
     delays(world, 3)
     assert world.reports[-1].text == "it ended soon after its start, 3 times in a row"
@@ -54,7 +54,7 @@ def test_a_service_that_does_not_stay_up_is_told_from_one_that_died_one_day() ->
     assert world.reports[-1].text == ""
 
 
-def test_a_service_that_stayed_up_for_a_while_has_no_past() -> None:
+def test_the_delay_is_reset_after_the_service_has_stayed_up() -> None:
     world = World()
     delays(world, CALM_AFTER)
     restarted(world)
@@ -68,7 +68,7 @@ def test_a_service_that_stayed_up_for_a_while_has_no_past() -> None:
     assert delays(world, 1) == [0]
 
 
-def test_a_clean_up_is_another_try() -> None:
+def test_a_clean_up_resets_the_delay() -> None:
     world = World()
     delays(world, CALM_AFTER + 1)
     world.take(world.executor.forget("web"))

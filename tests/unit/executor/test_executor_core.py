@@ -1,4 +1,4 @@
-"""The executor without agents: what it orders, in which order, and what it tells."""
+"""The executor without agents: the operations that it runs, their order, and its reports."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ TIMED_OUT = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.TIMEOUT, "too slow
 
 
 class World:
-    """Drives an executor, and remembers what it asked for."""
+    """Drives an executor, and records its effects."""
 
     def __init__(self) -> None:
         self.executor = Executor("n1", "1")
@@ -143,7 +143,7 @@ def test_operations_on_one_resource_never_overlap_and_keep_their_order(world: Wo
     assert sorted(world.actions()) == ["promote", "stop"]
 
 
-def test_the_wait_in_the_queue_is_told_apart_from_the_run(world: World) -> None:
+def test_queue_time_and_run_time_are_reported_separately(world: World) -> None:
     world.order("start")
     world.order("promote")
     world.now += 90
@@ -154,18 +154,18 @@ def test_the_wait_in_the_queue_is_told_apart_from_the_run(world: World) -> None:
     assert (entry["queue-time"], entry["exec-time"]) == ("100", "10")
 
 
-def test_state_is_kept_before_the_agent_runs_and_before_its_result_is_told(world: World) -> None:
+def test_state_is_stored_before_the_agent_runs_and_before_its_result_is_reported(world: World) -> None:
     assert [type(effect) for effect in world.order("start")] == [Persist, Run]
     assert [type(effect) for effect in world.done()] == [Persist, Report]
 
 
-def test_the_same_order_again_is_not_taken_twice(world: World) -> None:
+def test_a_repeated_order_is_not_run_twice(world: World) -> None:
     world.order("start")
     world.keys -= 1
     assert world.order("start") == []
 
 
-def test_a_failed_operation_is_recorded_as_what_it_is_and_as_the_last_failure(world: World) -> None:
+def test_a_failed_operation_is_recorded_as_itself_and_as_the_last_failure(world: World) -> None:
     world.order("start")
     world.done(TIMED_OUT)
     report = world.reports[0]
@@ -183,7 +183,7 @@ def test_a_probe_that_finds_the_resource_running_is_not_a_failure(world: World) 
     assert world.executor.active()
 
 
-def test_a_recurring_operation_runs_at_once_and_again_its_interval_after_each_end(world: World) -> None:
+def test_a_recurring_operation_runs_at_once_and_then_one_interval_after_each_end(world: World) -> None:
     world.order("start")
     world.done()
     world.order("monitor", interval_ms=5_000)
@@ -224,7 +224,7 @@ def test_a_stop_ends_the_recurring_operations_first(world: World) -> None:
     assert not world.executor.active()
 
 
-def test_a_stop_waits_for_the_monitor_at_work_and_ignores_what_it_finds(world: World) -> None:
+def test_a_stop_waits_for_a_running_monitor_and_ignores_its_result(world: World) -> None:
     world.order("monitor", interval_ms=5_000)
     world.done()
     world.fire("web|monitor|5000")
@@ -283,7 +283,7 @@ def test_a_notification_cannot_fail_and_leaves_no_history(world: World) -> None:
     assert world.entries() == {}
 
 
-def test_what_is_under_way_is_part_of_the_history_as_pending(world: World) -> None:
+def test_an_operation_in_flight_is_pending_in_the_history(world: World) -> None:
     world.order("start")
     world.order("promote")
     entries = world.entries()
@@ -335,7 +335,7 @@ def test_the_timeout_of_a_recurring_operation_belongs_to_its_digest(world: World
     assert entry["op-digest"] == "4811cef7f7f94e3a35a70be7916cb2fd"
 
 
-def test_a_fence_device_is_started_where_this_executor_started_it(world: World) -> None:
+def test_a_fence_device_counts_as_started_only_if_this_executor_started_it(world: World) -> None:
     world.order("monitor", resource="fence", agent=FENCE)
     assert world.running == {}
     assert world.reports[0].rc == OcfCode.NOT_RUNNING
@@ -380,8 +380,8 @@ def test_cleaning_up_forgets_the_history_and_the_recurring_operations(world: Wor
     world.done()
     world.take(world.executor.forget("web"))
     assert (world.entries(), world.timers) == ({}, {})
-    assert world.executor.active(), "it runs all the same until a probe says otherwise"
-    assert 'lrm_resource id="web"' in (world.executor.history() or ""), "so the next DC has it probed, too"
+    assert world.executor.active(), "the resource counts as active until a probe says otherwise"
+    assert 'lrm_resource id="web"' in (world.executor.history() or ""), "so the next DC also probes it"
 
 
 def test_a_restarted_executor_goes_on_with_history_and_recurring_operations(world: World) -> None:
@@ -415,8 +415,8 @@ def test_after_a_restart_an_operation_that_was_in_flight_makes_its_resource_unkn
 
 
 @pytest.mark.parametrize("restarts", [1, 2])
-def test_what_was_being_stopped_is_probed_after_a_restart_though_nobody_asks(world: World, restarts: int) -> None:
-    """Seed 217907490: it was taken out of the configuration, so the cluster does not have it probed."""
+def test_an_interrupted_stop_is_probed_after_a_restart_without_an_order(world: World, restarts: int) -> None:
+    """Seed 217907490: the resource was removed from the configuration, so the cluster orders no probe."""
     world.order("start", state="/x")
     world.done()
     world.order("stop")
@@ -426,33 +426,33 @@ def test_what_was_being_stopped_is_probed_after_a_restart_though_nobody_asks(wor
     (run,) = world.running.values()
     assert (run.operation.action, dict(run.operation.parameters)) == ("monitor", {"state": "/x"})
     world.done()
-    assert world.entries()["web_last_0"]["rc-code"] == "0", "the cluster learns that it runs, and has it stopped"
+    assert world.entries()["web_last_0"]["rc-code"] == "0", "the cluster learns that the resource runs, and stops it"
     world.order("stop")
     (run,) = world.running.values()
-    assert dict(run.operation.parameters) == {"state": "/x"}, "as it was started"
+    assert dict(run.operation.parameters) == {"state": "/x"}, "the parameters of the start"
     world.done()
     assert not world.executor.active()
 
 
-def test_what_was_removed_and_forgotten_while_it_ran_is_probed_though_nobody_asks(world: World) -> None:
+def test_a_removed_and_forgotten_resource_is_probed_without_an_order(world: World) -> None:
     """Seed 213533530: all resources were refreshed a moment after one had been taken out of the configuration."""
     world.order("start")
     world.done()
     world.take(world.executor.forget("web"))
     world.take(world.executor.find_removed({"web"}, world.now, 0))
-    assert not world.running, "the cluster has it probed"
+    assert not world.running, "the cluster probes a configured resource itself"
     world.take(world.executor.find_removed((), world.now, 0))
     (run,) = world.running.values()
     assert run.operation.action == "monitor"
     world.done()
-    assert world.entries()["web_last_0"]["rc-code"] == "0", "the cluster learns that it runs, and has it stopped"
+    assert world.entries()["web_last_0"]["rc-code"] == "0", "the cluster learns that the resource runs, and stops it"
 
 
-def test_what_has_changed_is_looked_at_at_once_also_when_nothing_watches_it(world: World) -> None:
-    """Seed 1343: a connection to a remote node broke between its probe and the first monitor, and nobody noticed."""
+def test_a_changed_resource_is_checked_at_once_even_without_a_monitor(world: World) -> None:
+    """Seed 1343: a connection to a remote node may break between its probe and its first monitor."""
     world.order("start")
     world.take(world.executor.look_now("web", world.now, 0))
-    assert world.actions() == ["start"], "what is under way will tell"
+    assert world.actions() == ["start"], "the running operation will report the state"
     world.done()
     world.take(world.executor.look_now("web", world.now, 0))
     assert world.actions() == ["monitor"]
@@ -462,7 +462,7 @@ def test_what_has_changed_is_looked_at_at_once_also_when_nothing_watches_it(worl
     assert not world.running
 
 
-def test_what_was_forgotten_while_it_ran_is_probed_after_a_restart(world: World) -> None:
+def test_a_forgotten_active_resource_is_probed_after_a_restart(world: World) -> None:
     world.order("start")
     world.done()
     world.take(world.executor.forget("web"))
@@ -473,7 +473,7 @@ def test_what_was_forgotten_while_it_ran_is_probed_after_a_restart(world: World)
     assert world.entries()["web_last_0"]["rc-code"] == "0"
 
 
-def test_what_had_stopped_before_the_restart_is_known_to_be_stopped_again(world: World) -> None:
+def test_a_stopped_resource_is_still_known_as_stopped_after_a_restart(world: World) -> None:
     world.order("start")
     world.done()
     world.order("stop")
@@ -485,7 +485,7 @@ def test_what_had_stopped_before_the_restart_is_known_to_be_stopped_again(world:
     assert not successor.executor.active()
 
 
-def test_after_a_restart_what_is_not_monitored_is_looked_at_and_forgotten_when_it_is_gone(world: World) -> None:
+def test_after_a_restart_an_unmonitored_resource_is_checked_and_forgotten_if_gone(world: World) -> None:
     world.order("start", state="/x")
     world.done()
     successor = world.restarted()
@@ -522,7 +522,7 @@ def test_the_queue_of_a_resource_has_a_limit_and_says_so(world: World) -> None:
     assert world.reports[0].status is ExecStatus.INVALID
 
 
-def test_a_result_for_what_is_not_running_is_our_own_fault(world: World) -> None:
+def test_a_result_for_an_operation_that_is_not_running_is_an_internal_error(world: World) -> None:
     with pytest.raises(InvariantBroken):
         world.executor.on_result(99, OK, 0, 0)
 
@@ -541,7 +541,7 @@ def test_deleting_a_resource_ends_everything_about_it(world: World) -> None:
     assert (world.timers, world.kept, world.executor.history()) == ({}, {}, None)
 
 
-def test_what_runs_is_stopped_with_the_parameters_that_it_was_started_with() -> None:
+def test_a_resource_is_stopped_with_the_parameters_of_its_start() -> None:
     world = World()
     world.order("start", ip="10.0.0.1", CRM_meta_timeout="5000")
     world.done()

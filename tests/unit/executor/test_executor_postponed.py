@@ -1,4 +1,4 @@
-"""Recurring operations that begin later (`start-delay`, `interval-origin`): nobody waits for their first run."""
+"""Recurring operations that begin later (`start-delay`, `interval-origin`). No transition waits for their first run."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def told(world: World) -> Report:
     return world.reports[-1]
 
 
-def test_it_is_accepted_at_once_and_recorded_as_pending_in_its_own_place(world: World) -> None:
+def test_a_postponed_monitor_is_accepted_at_once_and_recorded_as_pending(world: World) -> None:
     report = told(world)
     assert (report.transition_key, report.rc, report.status) == ("2:1:0:uuid", 0, ExecStatus.DONE)
     assert report.entry is not None
@@ -38,15 +38,15 @@ def test_it_is_accepted_at_once_and_recorded_as_pending_in_its_own_place(world: 
         "-1",
         "193",
     )
-    assert "op-digest" in report.entry, "without it the policy engine would order it again at every decision"
+    assert "op-digest" in report.entry, "without a digest the policy engine would order it again at every decision"
     assert report.forget == ("pending-web_monitor_10000",)
-    assert report.postponed, "nobody is to be told that it has run"
+    assert report.postponed, "the report must not count as a run"
     assert set(world.entries()) == {"web_last_0", "web_monitor_10000"}
     assert world.actions() == []
     assert world.executor.idle
 
 
-def test_it_runs_when_its_time_has_come_and_tells_its_result(world: World) -> None:
+def test_a_postponed_monitor_runs_on_time_and_reports_its_result(world: World) -> None:
     assert world.timers["web|monitor|10000"] == world.now + int(DAY_MS)
     world.fire("web|monitor|10000")
     assert world.actions() == ["monitor"]
@@ -57,7 +57,7 @@ def test_it_runs_when_its_time_has_come_and_tells_its_result(world: World) -> No
     assert world.timers["web|monitor|10000"] == world.now + 10_000
 
 
-def test_when_it_fails_the_first_time_it_is_not_pending_any_more(world: World) -> None:
+def test_a_failed_first_run_ends_the_pending_state(world: World) -> None:
     world.fire("web|monitor|10000")
     world.done(FAILED)
     assert told(world).failure_entry is not None
@@ -65,7 +65,7 @@ def test_when_it_fails_the_first_time_it_is_not_pending_any_more(world: World) -
     assert set(world.entries()) == {"web_last_0", "web_last_failure_0"}
 
 
-def test_a_stop_before_its_time_ends_it_and_takes_its_entry_along(world: World) -> None:
+def test_an_early_stop_ends_a_postponed_monitor_and_removes_its_entry(world: World) -> None:
     count = len(world.reports)
     world.order("stop")
     assert "web|monitor|10000" not in world.timers
@@ -75,7 +75,7 @@ def test_a_stop_before_its_time_ends_it_and_takes_its_entry_along(world: World) 
     assert set(world.entries()) == {"web_last_0"}
 
 
-def test_cancelling_it_before_its_time_takes_its_entry_along(world: World) -> None:
+def test_cancelling_a_postponed_monitor_removes_its_entry(world: World) -> None:
     count = len(world.reports)
     world.order("cancel", CRM_meta_operation="monitor", CRM_meta_interval="10000")
     assert len(world.reports) == count + 1
@@ -83,7 +83,7 @@ def test_cancelling_it_before_its_time_takes_its_entry_along(world: World) -> No
     assert set(world.entries()) == {"web_last_0"}
 
 
-def test_ordered_anew_it_takes_the_place_of_the_former_one(world: World) -> None:
+def test_a_new_order_replaces_a_postponed_monitor(world: World) -> None:
     world.order("monitor", interval_ms=10_000, CRM_meta_start_delay="5000", other="1")
     assert world.timers["web|monitor|10000"] == world.now + 5_000
     world.order("monitor", interval_ms=20_000)
@@ -92,7 +92,7 @@ def test_ordered_anew_it_takes_the_place_of_the_former_one(world: World) -> None
     assert world.entries()["web_monitor_10000"]["op-status"] == "-1"
 
 
-def test_a_restarted_executor_knows_nothing_of_it_so_that_it_is_ordered_again(world: World) -> None:
+def test_a_restarted_executor_forgets_a_postponed_monitor_so_that_it_is_ordered_again(world: World) -> None:
     successor = world.restarted()
     assert set(successor.entries()) == {"web_last_0"}
     assert "web|monitor|10000" not in successor.timers
@@ -115,7 +115,7 @@ def document(entry: dict[str, str] | None, last: dict[str, str]) -> etree._Eleme
     )
 
 
-def test_the_policy_engine_takes_the_pending_entry_for_what_it_wants(world: World) -> None:
+def test_the_policy_engine_accepts_the_pending_entry(world: World) -> None:
     entries = world.entries()
     without = parse(schedule(document(None, entries["web_last_0"]), 1_000).to_xml())
     assert [synapse.action.key for synapse in without.synapses] == ["web_monitor_10000"]

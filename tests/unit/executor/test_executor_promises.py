@@ -1,4 +1,4 @@
-"""What the executor promises whatever happens, over random sequences of orders, results, timers and restarts."""
+"""The invariants of the executor, checked over random sequences of orders, results, timers and restarts."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ class ExecutorPromises(RuleBasedStateMachine):
                     self.running[call_id] = effect
                 case Report(transition_key=key):
                     own = key in ("", OWN_PROBE)
-                    assert own or key in self.unanswered or key in self.recurring_keys, "one end for each order"
+                    assert own or key in self.unanswered or key in self.recurring_keys, "each order ends once"
                     self.unanswered.discard(key)
                 case SetTimer(name, at):
                     assert at >= self.now
@@ -96,7 +96,10 @@ class ExecutorPromises(RuleBasedStateMachine):
 
     @rule()
     def killed_and_restarted(self) -> None:
-        """What was under way is gone with the daemon; whoever waits for it learns that by the restart."""
+        """Kill and restart the executor.
+
+        Operations in flight are lost, and the controller learns that from the restart.
+        """
         self.executor = Executor("n1", "1")
         self.running.clear()
         self.timers.clear()
@@ -113,7 +116,7 @@ class ExecutorPromises(RuleBasedStateMachine):
         assert self.executor.idle == (not self.running)
 
     def teardown(self) -> None:
-        """Let everything come to its end: every order has had its report."""
+        """Let all operations end, and check that every order has had its report."""
         for _ in range(200):
             if not self.running:
                 break

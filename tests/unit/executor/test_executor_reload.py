@@ -1,4 +1,4 @@
-"""Reloads: what the agent is asked to do, and what the history says afterwards."""
+"""Reloads: the action that the agent gets, and the resulting history."""
 
 from __future__ import annotations
 
@@ -20,9 +20,9 @@ def executor() -> Executor:
 def run(
     executor: Executor, action: str, result: OperationResult, number: int = 1, **traits_meanwhile: object
 ) -> Report:
-    """Orders the action, hands in its result, and gives the report.
+    """Order the action, supply its result, and return the report.
 
-    `traits_meanwhile`: learnt while the agent is at work.
+    `traits_meanwhile` become known while the agent runs.
     """
     order = Order("thing", AGENT, action, f"{number}:{KEY}", parameters={"a": "1", "b": "2"})
     call_id = started(executor.on_order(order, 0, 100)).call_id
@@ -70,7 +70,7 @@ def test_an_agent_that_only_knows_reload_is_asked_for_that(executor: Executor) -
     assert started(executor.on_order(order, 0, 100)).operation.action == "reload"
 
 
-def test_what_is_learnt_of_an_agent_at_work_counts_for_what_it_is_doing(executor: Executor) -> None:
+def test_traits_learnt_during_an_operation_apply_to_it(executor: Executor) -> None:
     report = run(executor, "start", DONE, restart=("a",), private=("b",))
     assert report.entry is not None
     assert report.entry["op-force-restart"] == " a "

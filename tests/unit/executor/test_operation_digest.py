@@ -37,7 +37,7 @@ def test_the_order_of_parameters_does_not_matter() -> None:
     assert operation_digest({"a": "1", "b": "2"}) == operation_digest({"b": "2", "a": "1"})
 
 
-def test_what_belongs_to_the_cluster_is_left_out_but_the_timeout_of_what_recurs() -> None:
+def test_cluster_attributes_are_left_out_except_the_timeout_of_a_recurring_operation() -> None:
     params = {"a": "1", "id": "x", "crm_feature_set": "3", "CRM_meta_name": "monitor", TIMEOUT: "5"}
     assert digested_parameters(params) == {"a": "1"}
     assert digested_parameters(params, 10_000) == {"a": "1", TIMEOUT: "5"}
