@@ -1,4 +1,4 @@
-"""What is exported: corosync and Pacemaker accept it, and an import of it gives the same cluster."""
+"""corosync and Pacemaker accept an export, and importing the export gives the same cluster."""
 
 from __future__ import annotations
 
@@ -105,7 +105,7 @@ alert mails mail meta probes=true to ops@example.org
 
 
 @pytest.mark.skipif(not Path("/usr/sbin/crm_verify").exists(), reason="Pacemaker is not installed")
-def test_pacemaker_accepts_the_cib_and_what_it_lacks_is_named(tmp_path: Path) -> None:
+def test_pacemaker_accepts_the_cib_and_unsupported_features_are_named(tmp_path: Path) -> None:
     edited = Configuration(xml.empty())
     edited.apply(parse(STATEMENTS), Mode.UPDATE)
     cib, lost = pacemaker_cib.convert(edited.root)
