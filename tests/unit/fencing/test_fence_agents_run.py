@@ -1,6 +1,4 @@
-"""Fence agents as real processes: the laboratory's plugin against a real power switch, and an agent in the common
-style.
-"""
+"""Fence agents as real processes: the lab's plugin with its power switch, and an agent in the common style."""
 
 from __future__ import annotations
 
@@ -77,7 +75,7 @@ def test_the_plugin_switches_a_node_off_and_tells_its_state(tmp_path: Path) -> N
     with_switch(path, work)
 
 
-def test_a_refusal_of_the_switch_is_a_failure_with_its_words(tmp_path: Path) -> None:
+def test_a_refusal_of_the_switch_is_a_failure_with_its_message(tmp_path: Path) -> None:
     path = tmp_path / "switch"
 
     async def work(_: Switch, runner: Runner) -> None:
@@ -148,7 +146,7 @@ def test_an_agent_in_the_common_style_reads_its_options_from_standard_input(tmp_
     assert status.rc == 2
 
 
-def test_the_reason_of_a_failure_is_what_the_agent_said_without_its_log_prefix(tmp_path: Path) -> None:
+def test_the_reason_of_a_failure_is_the_agents_message_without_its_log_prefix(tmp_path: Path) -> None:
     agent = tmp_path / "fence_chatty"
     lines = [
         "WARNING:root:Parse error: Ignoring unknown option 'foo=bar'",

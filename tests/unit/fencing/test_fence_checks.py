@@ -66,7 +66,7 @@ def test_a_management_controller_needs_the_name_of_its_node_and_a_method_that_wa
         dict.fromkeys(KNOWN, ""),
     ],
 )
-def test_what_is_right_is_not_complained_about(parameters: dict[str, str]) -> None:
+def test_valid_parameters_are_not_reported(parameters: dict[str, str]) -> None:
     assert check_device(device(**parameters), None, NODES) == []
 
 
@@ -84,20 +84,20 @@ def test_no_name_is_wrong_while_there_are_no_nodes() -> None:
         ({"ipaddr": "192.0.2.1"}, ["n1", "n2", "n3"]),
     ],
 )
-def test_a_plug_in_that_names_its_node_protects_no_other(parameters: dict[str, str], fenced: list[str]) -> None:
+def test_a_plugin_for_one_node_fences_no_other(parameters: dict[str, str], fenced: list[str]) -> None:
     """`gethosts` of `external/...` prints the plug-in's own parameter."""
     one, _ = read("a", AgentId("stonith", "", "external/ipmi"), parameters)
     assert [node for node in ("n1", "n2", "n3") if one.may_know(node)] == fenced
 
 
 @pytest.mark.parametrize("agent", ["external/ssh", "fence_heuristics_ping", "fence_crosslink"])
-def test_a_device_that_ends_no_node_is_a_mistake(agent: str) -> None:
+def test_a_device_that_cannot_fence_is_a_mistake(agent: str) -> None:
     element = etree.fromstring(f'<primitive id="d" class="stonith" type="{agent}"/>')
     ((severity, attribute),) = [(found.severity, found.attribute) for found in check_device(element, None, ())]
     assert (severity, attribute) == (WARNING, "type")
 
 
-def test_a_device_that_only_supports_others_is_none_in_a_level() -> None:
+def test_a_supporting_device_is_valid_in_a_level() -> None:
     level = '<fencing-level target="n1" index="1" devices="ping,power"/>'
     cib = etree.fromstring(f'<cib><primitive id="ping" class="stonith" type="fence_heuristics_ping"/>{level}</cib>')
     assert check_device(cib[0], None, ()) == []

@@ -1,4 +1,4 @@
-"""The fence devices of a CIB: who may use them, and where they run."""
+"""The fence devices of a CIB: the nodes that may use them, and the nodes on which they run."""
 
 from __future__ import annotations
 

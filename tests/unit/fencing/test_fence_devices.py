@@ -43,14 +43,14 @@ def test_a_map_keeps_several_plugs_of_a_node_together() -> None:
     assert device.options("off", "n2")["port"] == "2,3"
 
 
-def test_a_given_plug_is_not_replaced_and_none_gives_none() -> None:
+def test_a_configured_plug_stays_and_host_argument_none_passes_no_plug() -> None:
     fixed, _ = read("d", AGENT, {"port": "5", "pcmk_host_check": "none"})
     assert fixed.options("off", "n2")["port"] == "5"
     silent, _ = read("d", AGENT, {"pcmk_host_argument": "none"})
     assert silent.options("off", "n2") == {"nodename": "n2"}
 
 
-def test_all_mistakes_are_told_at_once_and_leave_a_usable_device() -> None:
+def test_all_mistakes_are_reported_at_once_and_leave_a_usable_device() -> None:
     params = {
         "pcmk_host_list": "n1",
         "pcmk_host_check": "sometimes",
@@ -103,7 +103,7 @@ def test_the_name_of_a_node_wins_over_a_pattern_and_a_pattern_over_an_attribute(
     assert levels_for(levels, "x", {}) == []
 
 
-def test_of_two_patterns_that_fit_the_first_holds_whole() -> None:
+def test_of_two_matching_patterns_only_the_first_counts() -> None:
     levels = [Level(1, ("a",), pattern="^n"), Level(1, ("b",), pattern="2$"), Level(2, ("c",), pattern="^n")]
     assert levels_for(levels, "n2", {}) == [("a",), ("c",)]
     assert levels_for(levels, "m2", {}) == [("b",)]
@@ -141,13 +141,13 @@ def test_names_of_nodes_and_of_checks_have_no_case() -> None:
     )
 
 
-def test_a_backslash_takes_the_meaning_from_a_separator() -> None:
+def test_a_backslash_escapes_a_separator() -> None:
     device, problems = read("d", AGENT, {"pcmk_host_map": r"n1:VM\ of\ n1;n2:a\;b:c"})
     assert (device.plugs, problems) == ({"n1": "VM of n1", "n2": "a;b:c"}, [])
 
 
 @pytest.mark.parametrize(("text", "limit"), [("0", 1), ("", 1), ("3", 3), ("-1", -1)])
-def test_no_action_at_a_time_means_one(text: str, limit: int) -> None:
+def test_an_action_limit_of_zero_means_one(text: str, limit: int) -> None:
     assert read("d", AGENT, {"pcmk_action_limit": text})[0].limit == limit
 
 
@@ -173,14 +173,14 @@ OTHER_PORT = from_metadata(
         ({"pcmk_host_argument": "NONE"}, MODERN, {}),
     ],
 )
-def test_the_agent_is_told_the_node_once_and_as_the_administrator_says(
+def test_the_agent_gets_the_node_once_in_the_configured_parameter(
     given: dict[str, str], abilities: AgentAbilities | None, told: dict[str, str]
 ) -> None:
     device, _ = read("d", AGENT, given, abilities=abilities)
     assert device.options("off", "n2") == {"nodename": "n2", **told}
 
 
-def test_time_limits_are_the_devices_own_then_the_configurations_then_the_authors() -> None:
+def test_time_limits_come_from_the_device_then_the_configuration_then_the_agent() -> None:
     own, _ = read("d", AGENT, {"pcmk_off_timeout": "5s"}, abilities=MODERN)
     plain, _ = read("d", AGENT, {}, abilities=MODERN)
     assert [own.timeout_ms("off", 9_000), plain.timeout_ms("off", 9_000), plain.timeout_ms("off", 0)] == [
@@ -190,8 +190,8 @@ def test_time_limits_are_the_devices_own_then_the_configurations_then_the_author
 
 
 @pytest.mark.parametrize("action", ["off", "reboot"])
-def test_an_action_that_ends_no_node_cannot_stand_for_one_that_does(action: str) -> None:
-    """Its success would count as a fencing, while the node goes on writing."""
+def test_a_harmless_action_cannot_replace_a_fencing_action(action: str) -> None:
+    """Its success would count as fencing, while the node goes on writing."""
     device, problems = read("d", AGENT, {f"pcmk_{action}_action": "status"})
     assert device.rule(action).name == action
     assert [problem.parameter for problem in problems] == [f"pcmk_{action}_action"]

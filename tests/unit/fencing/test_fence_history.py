@@ -1,4 +1,7 @@
-"""What all members know of fencing comes in any order, twice or late; and how often living nodes may be shot."""
+"""The fencing history merges records in any order, even duplicate or late ones.
+
+A budget limits fencing of live nodes.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +35,7 @@ def test_whatever_the_order_all_members_end_with_the_same(seed: int) -> None:
     assert known[0] == known[1] == known[2] == {each.key: each for each in ends}
 
 
-def test_an_end_whose_teller_was_lost_may_still_be_told() -> None:
+def test_a_late_result_replaces_a_request_that_was_given_up() -> None:
     past = History()
     past.note(event(1, outcome=Outcome.PENDING, ended=0), 0)
     past.give_up(["n2", "n3"], 60, 10)
@@ -41,7 +44,7 @@ def test_an_end_whose_teller_was_lost_may_still_be_told() -> None:
     assert past.finished()[0].outcome is Outcome.DONE
 
 
-def test_what_was_forgotten_is_not_learnt_again_and_what_comes_later_is() -> None:
+def test_cleared_records_are_not_learnt_again_but_later_ones_are() -> None:
     past = History()
     past.note(event(1), 0)
     past.forget("n2", 200)
@@ -58,7 +61,7 @@ def test_the_history_is_bounded() -> None:
     assert [past.finished()[0].identity, len(past.finished())] == [5, HISTORY_LIMIT]
 
 
-def test_a_success_is_found_by_when_it_happened_here() -> None:
+def test_a_success_is_found_by_its_local_time() -> None:
     past = History()
     past.note(event(1), 1000)
     assert past.done_since("n2", FenceAction.REBOOT, 1000) is not None
@@ -83,7 +86,7 @@ def test_a_success_expires_when_its_target_joins_the_group_or_is_being_unfenced(
     assert past.ended_since("n2", FenceAction.REBOOT, 0) is None
 
 
-def test_the_end_of_an_older_incarnation_answers_nothing() -> None:
+def test_fencing_an_older_incarnation_answers_no_request() -> None:
     past = History()
     past.note(replace(event(1), life=5), 1000)
     assert past.ended_since("n2", FenceAction.REBOOT, 0, 5) is not None

@@ -1,4 +1,4 @@
-"""A configuration's fence devices are judged as a whole: with its nodes and templates."""
+"""The fence devices of a configuration are checked together with its nodes and templates."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ CIB = """<cib><configuration><nodes><node id="1" uname="n1"/></nodes><resources>
 </resources><constraints/></configuration><status/></cib>"""
 
 
-def test_a_device_made_from_a_template_is_judged_and_other_resources_are_not() -> None:
+def test_a_device_made_from_a_template_is_checked_and_other_resources_are_not() -> None:
     (item,) = mistakes(etree.fromstring(CIB))
     assert (item.severity, item.element, item.attribute) == ("warning", "primitive a", "pcmk_host_list")
     assert "n9 is no node of this cluster; expected some of n1" in item.message
@@ -35,7 +35,7 @@ def test_nodes_are_members_remote_nodes_and_guests_and_nothing_else() -> None:
 
 
 @pytest.mark.parametrize(("changed", "told"), [(None, 1), (["fencing_topology"], 1), (["a"], 1), (["b"], 0)])
-def test_a_level_that_names_a_device_of_another_node_is_told(changed: list[str] | None, told: int) -> None:
+def test_a_level_that_names_a_device_of_another_node_is_reported(changed: list[str] | None, told: int) -> None:
     topology = """<fencing-topology><fencing-level id="l1" target="n1" index="1" devices="a"/><fencing-level id="l2" target="n9" index="1" devices="a"/>
 <fencing-level id="l3" target="n2" index="1" devices="a"/></fencing-topology></configuration>"""
     cib = etree.fromstring(CIB.replace("</configuration>", topology))

@@ -1,4 +1,4 @@
-"""The fencer without agents: which device is asked for what, and when a node counts as fenced."""
+"""The fencer without agents: its choice of devices and actions, and when a node counts as fenced."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def device(
 
 
 class Room:
-    """Drives a fencer, and remembers what it asked for."""
+    """Drives a fencer, and records its effects."""
 
     def __init__(self, *devices: Device, levels: Iterable[Level] = ()) -> None:
         self.fencer = Fencer("n1")
@@ -102,7 +102,7 @@ def test_a_node_is_confirmed_only_when_the_device_has_answered() -> None:
     assert [event.outcome for event in room.events] == [Outcome.PENDING, Outcome.DONE]
 
 
-def test_the_agent_gets_the_plug_and_the_node_but_not_what_is_for_the_cluster() -> None:
+def test_the_agent_gets_the_plug_and_the_node_but_no_cluster_parameters() -> None:
     room = Room(device(ip="10.0.0.9", pcmk_host_map="n2:17", pcmk_host_list=""))
     room.fence()
     (run,) = room.runs.values()
@@ -116,7 +116,7 @@ def test_without_devices_the_failure_says_so() -> None:
     assert not room.answers[0].confirmed
 
 
-def test_a_node_that_no_device_is_for_cannot_be_fenced() -> None:
+def test_a_node_without_a_device_cannot_be_fenced() -> None:
     room = Room(device(pcmk_host_list="n1"))
     room.fence()
     assert room.answers[0].text == "no device can fence n2: none of the fence devices is for it"
@@ -165,14 +165,14 @@ def test_a_device_with_higher_priority_is_tried_first() -> None:
     assert room.at_work() == [("z", "off")]
 
 
-def test_those_who_want_the_same_share_one_fencing() -> None:
+def test_identical_requests_share_one_fencing() -> None:
     room = Room(device())
     first, second = room.fence(), room.fence()
     assert len(room.runs) == 1
     room.done()
     assert [answer.token for answer in room.answers] == [first, second]
     third = room.fence()
-    assert len(room.runs) == 1, "what is asked for afterwards is done again"
+    assert len(room.runs) == 1, "a later request is carried out again"
     room.done()
     assert room.answers[-1].token == third
 
@@ -186,7 +186,7 @@ def test_reboot_is_off_alone_where_the_device_cannot_reboot() -> None:
     assert room.at_work() == []
 
 
-def test_the_administrators_word_for_an_action_is_used() -> None:
+def test_a_configured_action_name_is_used() -> None:
     room = Room(device(pcmk_reboot_action="cycle"))
     room.fence(action="reboot")
     assert room.at_work() == [("power", "cycle")]
@@ -223,8 +223,8 @@ def test_a_level_with_a_device_that_does_not_exist_is_skipped_and_named() -> Non
 
 @pytest.mark.parametrize("agent", sorted(COMPANIONS))
 @pytest.mark.parametrize("levels", [[], [Level(1, ("heuristics",), target="n2")]], ids=["no level", "a level"])
-def test_an_agent_that_ends_no_node_does_not_confirm_that_one_is_off(agent: str, levels: list[Level]) -> None:
-    """It succeeds while the node is alive, whose resources would start a second time."""
+def test_an_agent_that_cannot_fence_does_not_confirm_that_a_node_is_off(agent: str, levels: list[Level]) -> None:
+    """Such an agent succeeds while the node is alive, so the node's resources would start a second time."""
     heuristics, _ = read("heuristics", AgentId("stonith", "", agent), {"pcmk_host_list": "n1 n2"})
     room = Room(heuristics, levels=levels)
     room.fence(action="reboot")
@@ -235,10 +235,10 @@ def test_an_agent_that_ends_no_node_does_not_confirm_that_one_is_off(agent: str,
     room.fence()
     assert room.at_work() == [("heuristics", "off")]
     room.done()
-    assert room.at_work() == [("power", "off")], "in its level it goes first"
+    assert room.at_work() == [("power", "off")], "the heuristics run first in their level, then the power device"
 
 
-def test_a_level_with_a_device_for_other_nodes_is_left_out_or_another_machine_would_be_shot() -> None:
+def test_a_level_with_a_device_for_other_nodes_is_skipped() -> None:
     devices = (
         device("of-n1", pcmk_host_list="n1"),
         device("mapped", pcmk_host_list="", pcmk_host_map="n1:4"),
@@ -257,7 +257,7 @@ def test_a_level_with_a_device_for_other_nodes_is_left_out_or_another_machine_wo
     assert room.answers[0].text == "no device can fence n2: level 1 names of-n1, which is not for n2 (pcmk_host_list)"
 
 
-def test_a_node_that_has_been_started_again_is_not_ended_by_a_device_that_still_hangs() -> None:
+def test_a_restarted_node_is_not_fenced_by_a_device_that_still_hangs() -> None:
     room = Room(device("hangs"))
     room.fence()
     room.take(room.fencer.outlived("n2", room.now, 1))
@@ -268,7 +268,7 @@ def test_a_node_that_has_been_started_again_is_not_ended_by_a_device_that_still_
     assert room.at_work() == [("hangs", "off")], "a new loss is a new request"
 
 
-def test_a_device_with_a_list_of_its_own_is_asked_once_a_while() -> None:
+def test_the_host_list_of_a_device_is_cached_for_a_while() -> None:
     room = Room(device(pcmk_host_list="", pcmk_host_check="dynamic-list"))
     room.fence()
     assert room.at_work() == [("power", "list")]
@@ -316,8 +316,8 @@ def test_the_last_list_of_a_device_holds_while_it_cannot_give_a_new_one() -> Non
     assert room.at_work() == [("power", "off")]
 
 
-def test_a_question_is_put_as_often_and_for_as_long_as_its_parameters_say() -> None:
-    """A device that allows one session refuses the question while somebody else is at work on it."""
+def test_a_query_is_retried_and_timed_as_its_parameters_say() -> None:
+    """A device that allows only one session refuses the query while another client uses it."""
     asked = {"pcmk_host_list": "", "pcmk_host_check": "dynamic-list"}
     room = Room(device(**asked, pcmk_list_retries="3", pcmk_list_timeout="30s"))
     room.fence()
@@ -371,7 +371,7 @@ def test_delays_are_waited_for_before_the_first_device_only() -> None:
     assert room.at_work() == [("b", "off")]
 
 
-def test_a_persons_word_ends_the_request_and_what_the_device_says_later_changes_nothing() -> None:
+def test_a_manual_confirmation_ends_the_request_and_later_results_are_ignored() -> None:
     room = Room(device())
     room.fence()
     room.take(room.fencer.confirm("n2", "root", room.now, 0))
@@ -441,12 +441,12 @@ def test_a_device_whose_list_is_empty_is_asked_about_the_node() -> None:
     assert room.at_work() == [("power", "off")]
 
 
-def test_a_result_for_what_is_not_running_is_our_own_fault() -> None:
+def test_a_result_for_an_action_that_is_not_running_is_an_internal_error() -> None:
     with pytest.raises(InvariantBroken):
         Fencer("n1").on_result(7, OK, 0, 0)
 
 
-# --- who does it, and what "on" means ---------------------------------------------------------------------------------
+# --- choice of the member, and unfencing ----------------------------------------------------------------------------
 
 SCSI = AgentAbilities(
     frozenset(("on", "off", "status", "monitor")), "plug", on_target=frozenset(("on",)), automatic=True
@@ -489,7 +489,7 @@ def test_a_member_that_lacks_the_agent_is_not_asked_twice() -> None:
     assert room.where() == [("power", "off", "n3")]
 
 
-def test_a_node_is_let_in_by_itself_and_only_by_the_devices_that_want_it() -> None:
+def test_a_node_unfences_itself_and_only_with_devices_that_need_it() -> None:
     room = Room(device("scsi", SCSI), device("power", priority=9), device("mpath", SCSI))
     room.fencer.on_members(["n2"], {})
     room.fence(action="on")
@@ -500,13 +500,13 @@ def test_a_node_is_let_in_by_itself_and_only_by_the_devices_that_want_it() -> No
     assert room.answers[0].confirmed and not room.runs
 
 
-def test_a_node_that_is_not_there_cannot_let_itself_in() -> None:
+def test_an_absent_node_cannot_be_unfenced() -> None:
     room = Room(device("scsi", SCSI))
     room.fence(action="on")
     assert room.answers[0].text == "no device can fence n2: scsi acts (on) on n2 itself only, which is offline"
 
 
-def test_a_node_is_not_let_in_again_by_the_level_that_cut_it_off() -> None:
+def test_a_reboot_does_not_unfence_the_node_from_its_storage() -> None:
     room = Room(device("power"), device("scsi", SCSI), levels=[Level(1, ("power", "scsi"), target="n2")])
     room.fence(action="reboot")
     room.done()
@@ -515,13 +515,13 @@ def test_a_node_is_not_let_in_again_by_the_level_that_cut_it_off() -> None:
     assert room.at_work() == [("power", "on")]
 
 
-def test_a_negative_delay_takes_away_those_of_the_devices() -> None:
+def test_a_negative_delay_cancels_the_delays_of_the_devices() -> None:
     room = Room(device(pcmk_delay_base="5s"))
     room.fence(delay_ms=-1)
     assert room.at_work() == [("power", "off")]
 
 
-def test_the_agents_library_is_told_that_the_fencer_keeps_the_time() -> None:
+def test_the_agents_library_is_told_that_the_fencer_enforces_timeouts() -> None:
     room = Room(device())
     room.fence()
     assert room.runs[1].operation.environment == {"PCMK_service": "pacemaker-fenced"}
@@ -550,7 +550,7 @@ def test_a_device_that_says_off_and_then_on_is_not_believed() -> None:
     assert room.answers[0].confirmed and room.events[-1].device == "b"
 
 
-def test_a_node_that_is_heard_after_its_end_has_not_ended() -> None:
+def test_a_node_that_is_heard_after_its_fencing_is_not_fenced() -> None:
     room = doubting(device())
     room.fence(action="reboot")
     room.done()
@@ -559,7 +559,7 @@ def test_a_node_that_is_heard_after_its_end_has_not_ended() -> None:
     assert room.answers[0].text == "no device can fence n2: n2 is still heard"
 
 
-def test_a_status_that_cannot_be_had_contradicts_nothing() -> None:
+def test_an_unavailable_status_contradicts_nothing() -> None:
     room = doubting(device())
     room.fence()
     room.done()

@@ -1,4 +1,4 @@
-"""What the fencer promises whatever its devices do."""
+"""The invariants of the fencer, whatever its devices do."""
 
 from __future__ import annotations
 
@@ -52,7 +52,7 @@ class FencerPromises(RuleBasedStateMachine):
         self.running: dict[int, RunDevice] = {}
         self.timers: set[str] = set()
         self.off: set[str] = set()
-        """Nodes that a device (or a person) has said to be off since the last request began."""
+        """Nodes that a device or a person has reported as off since the last request began."""
 
     def take(self, effects: Iterable[Effect]) -> None:
         for effect in effects:
@@ -73,13 +73,11 @@ class FencerPromises(RuleBasedStateMachine):
     def check_place(self, run: RunDevice) -> None:
         action = run.operation.action
         if run.device == "scsi" and action == "on":
-            assert run.on == run.target in self.let_in, (
-                "a node comes back to its storage by itself, and when it is wanted"
-            )
+            assert run.on == run.target in self.let_in, "a node unfences itself, and only on request"
             return
-        assert run.on in self.members, "nobody runs an agent who is not there"
+        assert run.on in self.members, "only members run agents"
         if action in SWITCHING and len(self.members) > 1:
-            assert run.on != run.target, "no node ends itself while another can do it"
+            assert run.on != run.target, "no node fences itself while another member can do it"
 
     @rule(node=st.sampled_from(("n1", "n2", "n3", "n9")), action=st.sampled_from((FenceAction.OFF, FenceAction.REBOOT)))
     def request(self, node: str, action: FenceAction) -> None:
@@ -112,7 +110,7 @@ class FencerPromises(RuleBasedStateMachine):
         self.token += 1
         self.let_in.add(node)
         self.waiting[self.token] = node
-        self.off.add(node)  # an answer to this wish is no word about its end
+        self.off.add(node)  # the answer to an unfencing request does not claim that the node is off
         self.take(self.fencer.request(Request(self.token, node, FenceAction.ON), self.now, 1))
 
     @rule(others=st.sets(st.sampled_from(("n2", "n3"))))

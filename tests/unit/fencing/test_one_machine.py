@@ -1,6 +1,4 @@
-"""Devices that act on one machine, whichever node is to be fenced: only the node that they belong to is fenced
-by them.
-"""
+"""Some devices act on one machine, whatever the target is. They may fence only the node that they belong to."""
 
 from __future__ import annotations
 
