@@ -51,7 +51,7 @@ def test_a_node_that_cannot_be_fenced_is_an_exit_code(cib: Path) -> None:
 
 
 @pytest.mark.parametrize("words", [("test", "n2"), ("history",), ("release",)])
-def test_a_file_is_no_cluster(cib: Path, words: tuple[str, ...]) -> None:
+def test_commands_that_need_a_cluster_refuse_a_file(cib: Path, words: tuple[str, ...]) -> None:
     cib.write_text(CIB.format(devices=""))
 
     result = typed(cib, *words)

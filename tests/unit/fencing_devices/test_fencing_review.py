@@ -65,7 +65,7 @@ def test_a_node_without_a_device_is_an_error_and_named() -> None:
     assert not found.good
 
 
-def test_an_agent_that_ends_no_node_is_good_only_beside_a_device_that_does() -> None:
+def test_an_agent_that_cannot_fence_needs_a_real_device_beside_it() -> None:
     ping, power = (
         device("ping", "fence_heuristics_ping", pcmk_host_list="n1 n2"),
         device("power", pcmk_host_list="n1 n2"),
@@ -101,7 +101,7 @@ def test_something_must_let_one_of_two_nodes_shoot_first(parameters: dict[str, s
     assert review(configuration(device("pdu", pcmk_host_list="n1 n2", **parameters)), facts).findings == ()
 
 
-def test_two_nodes_that_shoot_at_once_are_told() -> None:
+def test_two_nodes_that_fence_each_other_at_once_are_reported() -> None:
     both_wait = device("pdu", pcmk_host_list="n1 n2", pcmk_delay_base="5s")
 
     assert codes(review(configuration(both_wait), Facts(duel=True)).findings) == [("duel", "")]
@@ -109,14 +109,14 @@ def test_two_nodes_that_shoot_at_once_are_told() -> None:
 
 
 def test_a_node_that_starts_alone_must_not_fence_back() -> None:
-    """Both reach the ping node, and not each other: they would take turns."""
+    """Both nodes reach the ping node, but not each other. They would fence each other in turns."""
     pdu = device("pdu", pcmk_host_list="n1 n2", pcmk_delay_base="n1:5s;n2:0s")
 
     assert codes(review(configuration(pdu), Facts(duel=True, returns=True)).findings) == [("fences-back", "")]
     assert review(configuration(pdu), Facts(duel=False, returns=True)).findings == ()
 
 
-def test_every_device_is_watched_and_runs_somewhere() -> None:
+def test_every_device_is_monitored_and_runs_somewhere() -> None:
     found = review(
         configuration(device("pdu", pcmk_host_list="n1 n2")), Facts(monitor_ms={"pdu": 0}, running={"pdu": ""})
     )
@@ -134,7 +134,7 @@ def test_an_action_that_cannot_be_done_in_its_time_is_an_error() -> None:
     assert "pcmk_reboot_timeout=73s" in found.findings[0].text
 
 
-def test_a_topology_is_told_in_the_order_of_trying() -> None:
+def test_a_topology_is_listed_in_the_order_of_its_levels() -> None:
     power, storage = device("pdu", pcmk_host_list="n1 n2"), device("scsi", "fence_scsi", pcmk_host_list="n1 n2")
     levels = (Level(1, ("scsi", "pdu"), target="n1"), Level(2, ("gone",), target="n1"))
 
@@ -144,7 +144,7 @@ def test_a_topology_is_told_in_the_order_of_trying() -> None:
     assert codes(found.findings) == [("missing-device", "n1")]
 
 
-def test_a_device_for_another_node_is_no_way_to_fence_this_one_whatever_the_topology_says() -> None:
+def test_a_device_for_another_node_does_not_count_even_in_a_topology() -> None:
     of_one, of_both = device("i1", pcmk_host_list="n1"), device("pdu", pcmk_host_list="n1 n2")
     levels = (Level(1, ("i1",), target="n2"), Level(2, ("pdu",), target="n2"))
 
@@ -161,13 +161,13 @@ def test_an_action_that_the_agent_does_not_have_is_an_error() -> None:
     assert finding.severity == "error" and "has no action 'powerof'; expected one of monitor, off, on" in finding.text
 
 
-def test_a_person_alone_is_a_warning() -> None:
+def test_manual_fencing_alone_is_a_warning() -> None:
     found = review(configuration(device("me", "meatware", pcmk_host_list="n1 n2")), Facts())
 
     assert codes(found.findings) == [("person", "n1"), ("person", "n2")]
 
 
-def test_a_pill_that_nobody_would_swallow_is_an_error() -> None:
+def test_a_pill_that_no_watcher_would_read_is_an_error() -> None:
     found = review(
         configuration(device("pill", "fence_vigil_sbd", pcmk_host_list="n1 n2")), Facts(deaf={"pill": ("n2",)})
     )
@@ -228,7 +228,7 @@ def test_a_cib_in_a_file_is_checked_with_the_times_of_its_disk(tmp_path: Path) -
 
 
 class Cluster:
-    """Answers as a daemon would while n2 is fenced; its first device is broken."""
+    """Answers as a daemon would while n2 is fenced. The first device of n2 is broken."""
 
     def __init__(self, *, confirmed: bool = True) -> None:
         self.confirmed = confirmed
@@ -307,7 +307,7 @@ def test_a_commit_warns_of_two_nodes_that_would_fence_each_other(
     assert all(words in text for words, text in zip(expected, found, strict=True)), found
 
 
-def test_a_rehearsal_tells_each_step_until_the_node_is_back() -> None:
+def test_a_rehearsal_reports_each_step_until_the_node_is_back() -> None:
     cluster = Cluster()
 
     steps = list(verbs.rehearse(cluster, "n2"))
@@ -325,7 +325,7 @@ def test_a_rehearsal_tells_each_step_until_the_node_is_back() -> None:
 
 
 class Starting(Cluster):
-    """The fence device starts while somebody waits for the cluster, if it starts at all."""
+    """The fence device starts while the client waits for the cluster, if it starts at all."""
 
     def __init__(self, *, starts: bool) -> None:
         super().__init__()
@@ -352,8 +352,8 @@ def test_a_device_that_is_about_to_start_is_not_called_failed(starts: bool) -> N
     assert (("not-running", "disk") in codes(found.findings)) is not starts
 
 
-def test_what_was_registered_by_hand_is_checked_like_what_is_configured() -> None:
-    """And told, because it goes with the last node."""
+def test_manual_registrations_are_checked_like_configured_devices() -> None:
+    """They are also reported, because they are lost when the last node stops."""
     cluster = Cluster()
     assert verbs.check(cluster).nodes[1].ways == ()
     cluster.registered.put_device("hand", "meatware", {"pcmk_host_list": "n1 n2"}, (1, "n1"))
@@ -376,7 +376,7 @@ def test_what_was_registered_by_hand_is_checked_like_what_is_configured() -> Non
         ({}, ""),
     ],
 )
-def test_a_member_that_is_not_on_the_quorum_disk_is_told(disk: dict[str, Any], told: str) -> None:
+def test_a_member_that_is_not_on_the_quorum_disk_is_reported(disk: dict[str, Any], told: str) -> None:
     """n3 is off."""
     cluster = Cluster()
     cluster.disk = disk
@@ -393,7 +393,7 @@ def test_a_rehearsal_ends_where_fencing_fails() -> None:
     assert (steps[-1].what, steps[-1].ok) == ("n2 could not be fenced", False)
 
 
-def test_nobody_rehearses_on_himself_or_on_a_stranger() -> None:
+def test_a_rehearsal_refuses_the_local_node_and_unknown_nodes() -> None:
     with pytest.raises(VerbError, match="would not live to see the end"):
         verbs.affected(Cluster(), "n1")
     with pytest.raises(VerbError, match="'nx' not found"):

@@ -80,7 +80,7 @@ def test_nothing_is_switched_without_a_host(plugin: Path) -> None:
     assert not Path(f"{plugin}.log").exists()
 
 
-def test_the_state_of_one_host_is_nothing_that_a_plugin_can_tell(plugin: Path) -> None:
+def test_a_plugin_cannot_report_the_state_of_one_host(plugin: Path) -> None:
     result = run("status", plug="n1", hostlist="n1")
 
     assert result.status is ExecStatus.NOT_SUPPORTED
@@ -95,7 +95,7 @@ def test_a_plugin_is_described_as_a_fence_agent(plugin: Path) -> None:
     assert found.action_names == {"reboot", "off", "on", "monitor", "list", "metadata"}
 
 
-def test_a_plugin_that_says_nonsense_is_named(plugin: Path) -> None:
+def test_a_plugin_with_invalid_output_is_named(plugin: Path) -> None:
     plugin.write_text("#!/bin/sh\necho '<parameters><open>'\n")
 
     with pytest.raises(MetadataError, match="external/switch"):
@@ -103,7 +103,7 @@ def test_a_plugin_that_says_nonsense_is_named(plugin: Path) -> None:
 
 
 @pytest.mark.parametrize("name", ["external/nosuch", "external/../switch", "external", "nosuch"])
-def test_what_is_no_plugin_is_not_installed(plugin: Path, name: str) -> None:
+def test_an_unknown_plugin_is_not_installed(plugin: Path, name: str) -> None:
     assert run("off", name, plug="n1").status is ExecStatus.NOT_INSTALLED
 
 

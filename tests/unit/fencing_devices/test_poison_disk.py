@@ -1,4 +1,4 @@
-"""Disks for poison pills: SBD's format, byte by byte, and what an administrator does with such a disk."""
+"""Disks for poison pills: SBD's exact format, and the administration of such a disk."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ QUICK = Times(watchdog_s=4, msgwait_s=8, loop_s=1, allocate_s=0)
 SBD_HEADER = bytes.fromhex(
     "5342445f5342445f02ff0000000002000000000a00000002000000010000001401afc61e07bc6c4122b11b729038a58c66"
 )
-"""What `sbd -1 10 -4 20 create` (1.5.2) wrote."""
+"""The output of `sbd -1 10 -4 20 create` (1.5.2) on the disk."""
 
 
 def test_a_header_that_sbd_wrote_is_understood() -> None:
@@ -75,13 +75,13 @@ def test_what_is_written_reads_back(seed: int) -> None:
         (b"SBD_SBD_\x02\xff".ljust(512, b"\0"), "sectors of 0 bytes"),
     ],
 )
-def test_another_header_is_refused_with_what_it_is(data: bytes, why: str) -> None:
+def test_a_foreign_header_is_refused_and_identified(data: bytes, why: str) -> None:
     with pytest.raises(FormatError, match=why):
         unpack_header(data)
 
 
 @pytest.mark.parametrize("name", ["", "  ", "x" * 64, "ü" * 32])
-def test_a_name_without_room_is_refused(name: str) -> None:
+def test_a_name_that_does_not_fit_is_refused(name: str) -> None:
     with pytest.raises(FormatError, match="expected 1 to 63"):
         clean_name(name)
 

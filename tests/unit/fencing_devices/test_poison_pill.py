@@ -1,4 +1,4 @@
-"""Sending a poison pill: when its end is certain, and when it is not."""
+"""Sending a poison pill: when the death of the target is certain, and when it is not."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ WATCHED = Slot("n2", Sign(State.WATCHING, life=1))
 
 
 def make(folder: Path, count: int = 1, slot: Slot = WATCHED) -> list[str]:
-    """Disks on which n2 has a slot."""
+    """Create disks on which n2 has a slot."""
     paths = [str(folder / f"disk{number}") for number in range(count)]
     for path in paths:
         with create(path, TIMES) as disk:
@@ -61,8 +61,8 @@ def test_a_node_that_started_anew_or_got_another_pill_is_gone_too(tmp_path: Path
     kill(paths, anew)
 
 
-def test_a_pill_that_somebody_removes_is_no_confirmation(tmp_path: Path) -> None:
-    """A person who clears the mailbox, or a node that has taken the same slot at the same moment."""
+def test_a_removed_pill_is_no_confirmation(tmp_path: Path) -> None:
+    """A person may clear the mailbox, or another node may take the same slot at the same moment."""
     paths = make(tmp_path)
 
     with pytest.raises(PillError, match="is gone, and n2 has not started anew"):
@@ -70,7 +70,7 @@ def test_a_pill_that_somebody_removes_is_no_confirmation(tmp_path: Path) -> None
 
 
 def test_a_pill_in_a_slot_that_the_node_has_left_is_no_confirmation(tmp_path: Path) -> None:
-    """Two nodes had taken one slot: the target found the other's name there, and reads another mailbox since."""
+    """Two nodes took the same slot. The target found the other's name there, and now reads another mailbox."""
     paths = make(tmp_path)
 
     def move(_: float) -> None:
@@ -81,7 +81,7 @@ def test_a_pill_in_a_slot_that_the_node_has_left_is_no_confirmation(tmp_path: Pa
         kill(paths, move)
 
 
-def test_a_disk_that_was_made_anew_with_shorter_times_does_not_shorten_the_watchdogs_that_run(tmp_path: Path) -> None:
+def test_a_recreated_disk_with_shorter_times_does_not_shorten_running_watchdogs(tmp_path: Path) -> None:
     paths, slept = make(tmp_path), list[float]()
     with create(paths[0], Times(watchdog_s=2, msgwait_s=4, allocate_s=0), force=True) as disk:
         disk.write_slot(disk.allocate("n2"), Slot("n2", Sign(State.WATCHING, life=1, watchdog_s=10)))
@@ -93,7 +93,7 @@ def test_a_disk_that_was_made_anew_with_shorter_times_does_not_shorten_the_watch
 
 
 def test_of_two_slots_of_a_node_the_watched_one_gets_the_pill(tmp_path: Path) -> None:
-    """It was given one twice at one moment, by its watcher and by an administrator."""
+    """The node's watcher and an administrator each allocated a slot at the same moment."""
     paths = make(tmp_path, slot=Slot("n2"))
     with Disk(paths[0]) as disk:
         disk.write_slot(1, WATCHED)
@@ -141,7 +141,7 @@ def test_a_node_without_a_watcher_is_never_taken_for_dead_unless_sbd_runs_there(
 def test_a_member_whose_watcher_has_stopped_is_not_taken_for_dead(
     tmp_path: Path, member: bool, state: State, proof: bool
 ) -> None:
-    """Somebody has switched vigil-sbd off there, and started the cluster without it."""
+    """An administrator has disabled vigil-sbd on the node, and started the cluster without it."""
     paths = make(tmp_path, slot=Slot("n2", Sign(state, 7, 1)))
     problem = ""
     try:
@@ -151,7 +151,7 @@ def test_a_member_whose_watcher_has_stopped_is_not_taken_for_dead(
     assert ("the watcher on n2 has stopped" in problem) is not proof
 
 
-def test_who_watches_shows_between_two_looks(tmp_path: Path) -> None:
+def test_active_watchers_are_found_by_comparing_two_reads(tmp_path: Path) -> None:
     paths = make(tmp_path, 3)
     with Disk(paths[0]) as disk:
         disk.allocate("n1")

@@ -1,4 +1,4 @@
-"""The watcher of a node: it feeds the watchdog only while pills can be seen, and what it obeys."""
+"""The watcher of a node feeds the watchdog only while it can read pills, and obeys their orders."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def kinds(effects: list[Effect]) -> list[type]:
     return [type(effect) for effect in effects]
 
 
-def test_any_message_on_enough_disks_meets_every_node_that_reads_enough() -> None:
+def test_the_disks_written_and_the_disks_read_always_overlap() -> None:
     for disks, needed in TO_READ.items():
         assert needed + TO_WRITE[disks] > disks
 
@@ -59,7 +59,7 @@ def test_an_order_on_any_disk_is_obeyed_once_and_nothing_is_fed_afterwards(messa
     assert core.read("a", 50, CLEAR, 60) == core.read("c", 50, CLEAR, 60) == []
 
 
-def test_a_test_message_is_told_once_and_the_node_lives_on() -> None:
+def test_a_test_message_is_reported_once_and_the_node_lives_on() -> None:
     core = WatcherCore(["a"], {}, now_ms=0)
     message = Mail(Message.TEST, "n2", number=7)
 
@@ -68,7 +68,7 @@ def test_a_test_message_is_told_once_and_the_node_lives_on() -> None:
     assert kinds(core.read("a", 50, Mail(Message.TEST, "n2", number=8), 60)) == [Say, Feed]
 
 
-def test_a_disk_that_is_lost_and_found_is_told_once_each() -> None:
+def test_loss_and_return_of_a_disk_are_reported_once_each() -> None:
     core = WatcherCore(["a", "b", "c"], {}, now_ms=0)
 
     first = core.failed("a", "a cannot be read")
@@ -84,8 +84,9 @@ def test_a_disk_that_is_lost_and_found_is_told_once_each() -> None:
 
 @pytest.mark.parametrize("seed", range(300))
 def test_a_node_is_gone_within_two_watchdogs_of_its_pill_whatever_hangs(seed: int) -> None:
-    """The promise of `fencing.poison.times`: disks fail, readings take long, and the process is stopped at
-    any point.
+    """This is the guarantee of `fencing.poison.times`.
+
+    Disks fail, reads take long, and the process is stopped at any point.
     """
     chance = random.Random(seed)
     disks = ["a", "b", "c"][: chance.choice((1, 2, 3))]
@@ -116,7 +117,7 @@ def test_a_node_is_gone_within_two_watchdogs_of_its_pill_whatever_hangs(seed: in
 
 
 def test_a_disk_that_is_slow_to_write_does_not_reset_the_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whoever can read its pills is fed."""
+    """A node that can read its pills feeds its watchdog."""
     pipe, hangs = tmp_path / "watchdog", threading.Event()
 
     def slow(_disk: Disk, _index: int, slot: Slot) -> Slot:
@@ -143,12 +144,12 @@ def test_a_disk_that_is_slow_to_write_does_not_reset_the_node(tmp_path: Path, mo
         os.close(descriptor)
 
 
-def test_two_nodes_that_took_the_same_slot_part_before_a_pill_ends_both(
+def test_two_nodes_that_took_the_same_slot_separate_before_a_pill_ends_both(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Both start for the first time, at one moment, and see slot 0 free.
+    """Both nodes start for the first time at the same moment, and see slot 0 free.
 
-    The disk takes longer than `allocate_s` to show it.
+    The disk takes longer than `allocate_s` to show the conflict.
     """
     path, allocate, seen = str(tmp_path / "disk"), Disk.allocate, set[str]()
 
@@ -179,7 +180,7 @@ def test_two_nodes_that_took_the_same_slot_part_before_a_pill_ends_both(
 
 @contextmanager
 def watching(folder: Path, path: str, name: str = "n1") -> Iterator[Callable[[Callable[[], bool]], None]]:
-    """A watcher of a node whose watchdog is a pipe. Gives a function that waits until something is true."""
+    """Run a watcher whose watchdog is a pipe. Yield a function that waits until a condition is true."""
     pipe = folder / f"{name}.watchdog"
     os.mkfifo(pipe)
     descriptor = os.open(pipe, os.O_RDWR | os.O_NONBLOCK)
@@ -190,7 +191,7 @@ def watching(folder: Path, path: str, name: str = "n1") -> Iterator[Callable[[Ca
     def until(true: Callable[[], bool]) -> None:
         patience = time.monotonic() + 30
         while not true():
-            assert time.monotonic() < patience, "it has not become true"
+            assert time.monotonic() < patience, "the condition has not become true"
             time.sleep(0.02)
 
     try:
@@ -207,8 +208,8 @@ def sign_on(path: str, name: str = "n1") -> Sign:
     return Sign() if entry is None else entry.slot.sign
 
 
-def test_a_watcher_says_with_which_time_out_its_watchdog_runs(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Also on a disk that is made anew under it with another one."""
+def test_a_watcher_publishes_the_timeout_of_its_watchdog(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """It does so also after its disk was recreated with another timeout."""
     monkeypatch.setattr(watcher, "harden", lambda: ())
     path = str(tmp_path / "disk")
     create(path, derive(5, allocate_s=0)).close()
@@ -219,7 +220,7 @@ def test_a_watcher_says_with_which_time_out_its_watchdog_runs(tmp_path: Path, mo
 
 
 def test_a_watcher_follows_when_its_disk_is_replaced(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Pills are written to where the path leads. On the new disk the node has another slot than on the old one."""
+    """Pills go to the disk that the path points to. The node has a different slot on the new disk."""
     monkeypatch.setattr(watcher, "harden", lambda: ())
     path = tmp_path / "disk"
     old, new = str(tmp_path / "old"), str(tmp_path / "new")
@@ -233,7 +234,7 @@ def test_a_watcher_follows_when_its_disk_is_replaced(tmp_path: Path, monkeypatch
         before = sign_on(old).counter
         until(
             lambda: sign_on(old).counter > before + 1
-        )  # nobody has given it a slot on the new one, which may be another cluster's
+        )  # the node has no slot on the new disk, which may belong to another cluster
         with Disk(new) as disk:
             assert [disk.allocate(name) for name in ("n2", "n1")] == [0, 1]
             until(lambda: sign_on(new).state is State.WATCHING)
@@ -242,7 +243,7 @@ def test_a_watcher_follows_when_its_disk_is_replaced(tmp_path: Path, monkeypatch
         until(lambda: sign_on(new).seen == number)
 
 
-def test_only_a_pill_is_removed_at_the_start_since_another_may_come_just_then(
+def test_a_starting_watcher_clears_only_a_pill_from_its_mailbox(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(watcher, "harden", lambda: ())
@@ -251,11 +252,11 @@ def test_only_a_pill_is_removed_at_the_start_since_another_may_come_just_then(
         disk.allocate("n1")
         left = disk.post("n1", Message.EXIT, "n2").mail
         with watching(tmp_path, path) as until:
-            until(lambda: sign_on(path).counter > 2)  # it goes on: the message was for the watcher before
+            until(lambda: sign_on(path).counter > 2)  # the watcher goes on: the message was for its predecessor
             assert disk.mail(0) == left
         disk.post("n1", Message.RESET, "n2")
         disk.write_slot(0, Slot("n1", Sign(State.WATCHING, life=1)))
         (tmp_path / "n1.watchdog").unlink()
         with watching(tmp_path, path) as until:
             until(lambda: disk.mail(0) == Mail())
-            assert sign_on(path).life != 1, "who has sent the pill knows by the new life that it has worked"
+            assert sign_on(path).life != 1, "the new incarnation shows the sender that the pill has worked"

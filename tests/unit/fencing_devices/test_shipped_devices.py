@@ -1,4 +1,4 @@
-"""Fence devices that we ship, as processes: a person, and a poison pill on a disk that nobody reads."""
+"""The shipped fence devices as processes: manual fencing, and a poison pill on a disk that no watcher reads."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def test_a_device_describes_what_it_can_do(agent: str) -> None:
     assert check_parameters(found, {"hostlist": "n1"} if agent == "meatware" else {}) == []
 
 
-def test_a_person_who_does_not_come_is_no_confirmation() -> None:
+def test_manual_fencing_without_an_answer_is_no_confirmation() -> None:
     result = run("meatware", "off", timeout_ms=1000, hostlist="n1 n2", plug="n1")
 
     assert not result.ok
@@ -46,7 +46,7 @@ def test_a_person_who_does_not_come_is_no_confirmation() -> None:
     )
 
 
-def test_a_person_reaches_the_nodes_of_the_list() -> None:
+def test_manual_fencing_covers_the_nodes_of_its_list() -> None:
     assert run("meatware", "monitor", hostlist="n1 n2").ok
     assert run("meatware", "list", hostlist="n1,n2").stdout == "n1,n1\nn2,n2\n"
     assert "hostlist is empty" in run("meatware", "monitor").exit_reason
@@ -59,7 +59,7 @@ def test_a_pill_for_a_node_without_a_watcher_is_no_confirmation(disk: str) -> No
     assert "no watcher has ever run on n1" in result.exit_reason
 
 
-def test_a_time_out_that_is_shorter_than_msgwait_is_told_at_once(disk: str) -> None:
+def test_a_timeout_shorter_than_msgwait_is_reported_at_once(disk: str) -> None:
     with Disk(disk) as opened:
         update_slot(opened, 0, Slot("n1", Sign(State.WATCHING)))
 
@@ -69,7 +69,7 @@ def test_a_time_out_that_is_shorter_than_msgwait_is_told_at_once(disk: str) -> N
     assert "must be at least 5 s" in result.exit_reason
 
 
-def test_the_disks_are_asked_who_has_a_slot(disk: str, tmp_path: Path) -> None:
+def test_the_list_of_nodes_comes_from_the_slots_on_the_disks(disk: str, tmp_path: Path) -> None:
     assert run("fence_vigil_sbd", "list", devices=disk).stdout == "n1,n1\n"
     assert run("fence_vigil_sbd", "monitor", devices=disk).ok
     missing = run("fence_vigil_sbd", "monitor", devices=f"{disk},{tmp_path}/none")
