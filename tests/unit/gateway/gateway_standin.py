@@ -1,5 +1,6 @@
-"""A node's local API (the real server, its access control, a document for the cluster), and a real vigil-gateway in
-front of it.
+"""A real vigil-gateway in front of a node's local API.
+
+The API server and its access control are real. A document stands in for the cluster.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""A client of any release works with the server of today.
+"""A client of any release works with the current server.
 
-`released/VERSION.json` has cluster.proto as that release had it, and a conversation that its client had with a server.
-The proto of today must have all of it; and the server of today answers the old client's bytes with what that client,
-which reads them by its own proto, relies on. Words for people may change.
+`released/VERSION.json` holds the cluster.proto of that release, and a conversation between its client and a server. The
+current proto must contain all of the old one. The current server must answer the old client's bytes with everything
+that this client relies on when it reads them with its own proto. Texts for people may change.
 
 For a new release:  python tests/unit/gateway/test_api_compatibility.py VERSION
 """
@@ -27,7 +27,7 @@ from crm.gateway.proto import cluster_pb2 as pb
 FOLDER = Path(__file__).parent / "released"
 RELEASES = sorted(path.stem for path in FOLDER.glob("*.json"))
 WORDS = {"notices", "reason", "quorumReason", "text", "hint", "record", "version"}
-"""Fields that people read, and a count of changes."""
+"""Fields with texts for people, and a counter of changes."""
 CONVERSATION: list[tuple[str, dict[str, Any]]] = [
     ("GetStatus", {}),
     ("ActOnResource", {"resource": "web", "action": "RESOURCE_ACTION_STOP"}),
@@ -48,7 +48,7 @@ CONVERSATION: list[tuple[str, dict[str, Any]]] = [
 
 
 class OldClient:
-    """Knows a proto as it was, and nothing of today's."""
+    """A client that knows only the proto of its own release."""
 
     def __init__(self, proto: descriptor_pb2.FileDescriptorProto) -> None:
         pool = descriptor_pool.DescriptorPool()
@@ -75,7 +75,7 @@ def released(version: str) -> tuple[descriptor_pb2.FileDescriptorProto, list[Any
 
 
 def described(proto: descriptor_pb2.FileDescriptorProto) -> dict[str, str]:
-    """What must stay, each by its name: fields, values, methods."""
+    """Return the parts of a proto that must not change, by name: fields, values and methods."""
     found = {}
     messages = [(each.name, each) for each in proto.message_type]
     for name, message in messages:
@@ -97,7 +97,7 @@ def today() -> descriptor_pb2.FileDescriptorProto:
 
 
 def relied_on(answer: Any) -> Any:
-    """Without words for people, and without what is new."""
+    """Return the answer without texts for people and without new fields."""
     if isinstance(answer, dict):
         return {name: relied_on(value) for name, value in answer.items() if name not in WORDS}
     return [relied_on(each) for each in answer] if isinstance(answer, list) else answer
@@ -114,14 +114,14 @@ def test_nothing_of_a_released_proto_is_changed_or_gone(version: str) -> None:
 
 
 @pytest.mark.parametrize("version", RELEASES)
-def test_an_old_client_has_the_conversation_that_it_had(version: str, tmp_path: Path) -> None:
+def test_an_old_client_gets_the_recorded_answers(version: str, tmp_path: Path) -> None:
     proto, recorded = released(version)
     answers = OldClient(proto).talk(tmp_path, [(each["method"], each["asked"]) for each in recorded])
     for each, answer in zip(recorded, answers, strict=True):
         assert relied_on(answer) == relied_on(each["answer"]), each["method"]
 
 
-def test_what_a_later_server_adds_does_not_disturb_this_client() -> None:
+def test_additions_of_a_later_server_do_not_disturb_this_client() -> None:
     later = pb.Resource(id="web", state="Hibernating").SerializeToString() + b"\xfa\x3e\x03new"  # field 1007, a text
     assert (found := pb.Resource.FromString(later)).id == "web"
     assert found.state == "Hibernating"

@@ -1,4 +1,4 @@
-"""Answers of the network API say what a change may cost, and careful clients know it before."""
+"""Answers of the network API warn of the risks of a change. Careful clients learn of them in advance."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ op-status="0" interval="0"/></lrm_resource></lrm_resources></lrm>"""
 
 @pytest.fixture
 def running(node: Node) -> Node:
-    """`web` runs on n1, and no other node can run it."""
+    """Make `web` run on n1, where no other node can run it."""
 
     def start() -> None:
         cib = node.document
@@ -60,7 +60,7 @@ def test_a_careful_client_stops_no_other_service(running: Node, alice: Path) -> 
         assert [each.message for each in cluster.unmanage("web")] == [
             "The cluster stops protecting web: if it or its node fails, it stays down."
         ]
-        assert cluster.stop("web") == [], "whoever names a resource knows that it stops"
+        assert cluster.stop("web") == [], "stopping the named resource itself needs no warning"
     with Cluster(running.host, alice) as cluster:
         assert cluster.standby("n1") == []
 

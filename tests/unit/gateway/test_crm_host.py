@@ -1,4 +1,4 @@
-"""`crm --host` says and does what `crm` does on the node."""
+"""`crm --host` has the same output and effect as `crm` on the node."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def crm(*words: str, text: str = "", **environment: str) -> tuple[int, str, str]
         timeout=60,
         env=inherited | {"HOME": "/nonexistent", **environment},
     )
-    # Of the clock, and of who changed something.
+    # Mask the time of day and the author of a change.
     said = re.sub(r"\d\d:\d\d:\d\d|(?<=by )\S+", "-", ran.stdout)
     return ran.returncode, said, ran.stderr
 
@@ -88,7 +88,7 @@ def test_hosts_that_cannot_be_reached_are_skipped_and_explained(node: Node, alic
     )
 
 
-def test_what_means_the_machine_where_it_runs_is_refused(node: Node, alice: str) -> None:
+def test_commands_for_the_local_machine_are_refused(node: Node, alice: str) -> None:
     for line in (
         "cluster restart",
         "cluster certificate bob",

@@ -1,4 +1,4 @@
-"""Whoever reaches the port cannot hurt those who are served there."""
+"""Hostile clients on the gateway's port cannot harm its users."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def well(node: Node, alice: Path) -> None:
 def test_garbage_instead_of_tls_is_dropped(node: Node, alice: Path) -> None:
     rng = random.Random(SEED)
     for size in (0, 1, 5, 300, 70_000):
-        # A record of TLS's handshake that is none, and mere noise.
+        # An invalid TLS handshake record, or plain noise.
         noise = rng.choice((b"\x16\x03\x01\x02\x00", b"")) + rng.randbytes(size)
         with socket.create_connection(("127.0.0.1", node.port), LIMIT_S) as connection:
             try:
@@ -44,9 +44,9 @@ def test_garbage_instead_of_tls_is_dropped(node: Node, alice: Path) -> None:
                 while connection.recv(65536):
                     pass
             except TimeoutError:
-                raise  # it was not dropped
+                raise  # the connection was not dropped
             except OSError:
-                pass  # dropped while there was still more to send or to hear
+                pass  # dropped while data was still being sent or received
     well(node, alice)
 
 
@@ -75,13 +75,13 @@ def test_garbage_inside_tls_ends_only_its_own_connection(node: Node, alice: Path
     well(node, alice)
 
 
-def test_messages_that_are_none_are_refused(node: Node, alice: Path) -> None:
+def test_invalid_messages_are_refused(node: Node, alice: Path) -> None:
     channel, _ = open_channel([node.host], credentials(alice))
     with channel:
         call = channel.unary_unary("/vigil.v1.Cluster/ActOnNode", request_serializer=bytes)
         with pytest.raises(grpc.RpcError):
             call(b"\xff\xff\xff", timeout=LIMIT_S)
-        # An action of a later version: refused in words, and nothing is done.
+        # An action of a later version is refused with a message, and has no effect.
         with pytest.raises(grpc.RpcError) as refused:
             method(channel, "ActOnNode")(pb.ActOnNodeRequest(node="n1", action=77), timeout=LIMIT_S)  # type: ignore[arg-type]
         assert "knows no action 77" in str(refused.value)
@@ -104,15 +104,15 @@ def test_garbage_in_the_local_api_ends_as_on_its_own_socket(node: Node, alice: P
     well(node, alice)
 
 
-def test_connections_that_say_nothing_leave_room_for_users(node: Node, alice: Path) -> None:
+def test_silent_connections_leave_room_for_users(node: Node, alice: Path) -> None:
     with ExitStack() as stack:
         for _ in range(command.MAX_CONNECTIONS // 2):
             stack.enter_context(socket.create_connection(("127.0.0.1", node.port), LIMIT_S))
         well(node, alice)
 
 
-def test_more_connections_than_there_may_be_are_closed_and_room_comes_back(node: Node, alice: Path) -> None:
-    """Those that may be have greeted as HTTP/2 wants it: who does not loses his place after a while."""
+def test_connections_over_the_limit_are_closed_and_slots_are_freed_again(node: Node, alice: Path) -> None:
+    """The admitted connections send the HTTP/2 preface. A connection without it loses its slot after a while."""
     context, greeting = authentic(alice), b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + b"\0\0\0\x04\0\0\0\0\0"
     with ExitStack() as stack:
 
@@ -137,6 +137,9 @@ def test_more_connections_than_there_may_be_are_closed_and_room_comes_back(node:
 
 
 def test_the_daemons_never_load_grpc() -> None:
-    """It is larger than they are, and what listens for users must not be what keeps services running."""
+    """gRPC is larger than the daemons.
+
+    The process that listens for users must not be the one that keeps services running.
+    """
     program = "import sys, messaging.daemon, crm.daemon.main, crm.daemon.methods, crm.daemon.supervisor; print('grpc' in sys.modules)"
     assert subprocess.run([sys.executable, "-c", program], capture_output=True, check=True).stdout == b"False\n"

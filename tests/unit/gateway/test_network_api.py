@@ -32,7 +32,7 @@ def test_status_names_nodes_and_resources(node: Node, alice: Path) -> None:
         assert [(each.id, each.agent) for each in status.resources] == [("web", "ocf:vigil:Dummy")]
 
 
-def test_verbs_change_the_configuration_and_say_who_did(node: Node, alice: Path) -> None:
+def test_commands_change_the_configuration_and_record_their_user(node: Node, alice: Path) -> None:
     with Cluster(node.host, alice) as cluster:
         cluster.stop("web")
         assert 'value="Stopped"' in cluster.configuration(xpath="//nvpair[@name='target-role']").xml
@@ -85,7 +85,7 @@ def test_a_change_on_an_old_version_is_a_conflict(node: Node, alice: Path) -> No
         assert refused.value.code == "conflict"
 
 
-def test_watching_tells_what_happens(node: Node, alice: Path) -> None:
+def test_watching_streams_events(node: Node, alice: Path) -> None:
     with Cluster(node.host, alice) as cluster, Cluster(node.host, alice) as other:
         pictures = cluster.watch_status()
         assert next(pictures).tickets[0].granted is False
@@ -138,7 +138,7 @@ def test_access_control_lists_hold_for_the_user_that_the_certificate_names(node:
         node.change(lambda: (configuration.remove(acls), xml.section(node.document, "crm_config").remove(switch)))
 
 
-def test_whoever_is_not_listed_is_refused_and_whoever_is_taken_off_the_list_is_cut_off(node: Node) -> None:
+def test_an_unlisted_user_is_refused_and_a_removed_one_is_disconnected(node: Node) -> None:
     with pytest.raises(ApiError, match="not valid any more"):
         Cluster(node.host, node.user("stranger", listed=False))
     with pytest.raises(ApiError, match="nobody is root over the network"):
@@ -156,7 +156,7 @@ def test_whoever_is_not_listed_is_refused_and_whoever_is_taken_off_the_list_is_c
             cluster.status()
 
 
-def test_a_number_of_another_user_does_not_help(node: Node) -> None:
+def test_another_listed_serial_number_does_not_help(node: Node) -> None:
     file = node.user("mallory", listed=False)
     entry = certificates.listed(node.document)[0]
     node.change(lambda: certificates.add(node.document, Listed("0" * 16, "mallory", entry.until), "2000-01-01"))
@@ -169,14 +169,14 @@ def test_only_users_are_served(node: Node, role: Role) -> None:
     file = node.user("n9", role=role)
     with pytest.raises(ApiError, match=f"certificate of a {role}, not of a user"):
         Cluster(node.host, file)
-    # A client that does not look at its own role is told by the other side.
+    # The server also refuses a client that skips the check of its own role.
     from crm.credentials import load
 
     with pytest.raises(ApiError):
         open_channel([node.host], load(file))
 
 
-def test_what_is_wrong_with_a_certificate_is_said_before_anything_is_sent(node: Node, tmp_path: Path) -> None:
+def test_a_bad_certificate_is_reported_before_anything_is_sent(node: Node, tmp_path: Path) -> None:
     with pytest.raises(ApiError, match="there is no certificate"):
         Cluster(node.host, tmp_path / "none.pem")
     old = node.user("carol", until=datetime.datetime(2020, 1, 2, tzinfo=datetime.UTC))
