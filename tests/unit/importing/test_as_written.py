@@ -1,6 +1,6 @@
-"""Files as people have them, in `written/`: old keywords, includes, whole blocks on one line, several files at once.
+"""Realistic files from `written/`: old keywords, includes, whole blocks on one line, several files at once.
 
-What must come out, and what must be said.
+The tests check the result and the notes.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ EXPECTED: dict[str, tuple[list[str], list[str]]] = {
             "location VI_1-check_haproxy VI_1 rule -30: check_haproxy eq 0",
             "rule -inf: link-ens33 eq 0",
             "rule -20: link-ens34 eq 0",
-            # The word behind a script is its user.
+            # The word after a script is its user.
             "/etc/keepalived/notify.sh INSTANCE VI_1 MASTER 100",
         ],
         [
@@ -154,7 +154,7 @@ def test_files_as_written(files: str) -> None:
     write.vigil_toml(write.with_addresses(found, ("spare=192.0.2.9",)), "", "")
 
 
-def test_the_copies_of_two_nodes_are_meant_once() -> None:
+def test_identical_files_of_two_nodes_count_once() -> None:
     one = sorted((WRITTEN / "heartbeat-1").iterdir())
     assert write.joined(detect.read([*one, *one])) == write.joined(detect.read(one))
 
@@ -208,7 +208,7 @@ def test_two_power_supplies_are_two_devices_that_switch_off_and_on(tmp_path: Pat
     )
     text = "\n".join(write.joined(detect.read([file])).statements)
     assert "fencing_topology n1: fence-n1-p1,fence-n1-p2" in text
-    assert text.count("pcmk_reboot_action") == 1, "only what is never switched on again"
+    assert text.count("pcmk_reboot_action") == 1, "only the device that is never switched on again needs it"
 
 
 def test_a_device_decides_instead_of_two_node(tmp_path: Path) -> None:
@@ -232,7 +232,7 @@ def test_a_device_decides_instead_of_two_node(tmp_path: Path) -> None:
         ('<?xml version="1.0"?>\n<cib epoch="1"><configuration/></cib>\n', "load xml replace"),
     ],
 )
-def test_files_that_are_used_in_another_way_are_known(tmp_path: Path, text: str, hint: str) -> None:
+def test_files_for_another_purpose_are_recognized(tmp_path: Path, text: str, hint: str) -> None:
     file = tmp_path / "site.conf"
     file.write_text(text)
     with pytest.raises(NotUnderstoodError, match=hint):

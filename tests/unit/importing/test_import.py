@@ -1,6 +1,4 @@
-"""Configurations of other cluster managers: what becomes of them, and that files as people save them are read like
-clean ones.
-"""
+"""Importing configurations of other cluster managers. Untidy files are read like clean ones."""
 
 from __future__ import annotations
 
@@ -146,7 +144,7 @@ def read(*paths: Path) -> Found:
 
 
 def check(found: Found) -> str:
-    """The statements, after the configure language has taken every one of them."""
+    """Return the statements, after checking that the configure language accepts each of them."""
     text = write.site_crm(found)
     assert len(statements.parse(text)) == len(found.statements)
     return text
@@ -191,7 +189,7 @@ def test_cman_and_rgmanager(folder: Path) -> None:
     )
     assert "fencing_topology alice: fence-alice-pdu fence-alice-person" in text
     assert any("nothing fences bob" in note.text for note in found.notes)
-    # By type beside one another, what is inside after what it is inside of.
+    # Siblings are ordered by type. A nested resource comes after its parent.
     assert (
         "group nfs vg srv ip-10.0.0.60 late \\\n    meta target-role=Stopped resource-stickiness=1 migration-threshold=4 failure-timeout=600s failure-expiry=each"
         in text
@@ -242,7 +240,7 @@ def test_files_from_windows_and_old_machines_read_like_clean_ones(folder: Path) 
         ("photo", "\0\1\2", "is no text file"),
     ],
 )  # fmt: skip
-def test_what_cannot_be_understood_is_named_with_its_place(tmp_path: Path, name: str, text: str, expected: str) -> None:
+def test_unreadable_input_is_reported_with_its_place(tmp_path: Path, name: str, text: str, expected: str) -> None:
     (tmp_path / name).write_text(text)
     with pytest.raises(NotUnderstoodError) as refused:
         read(tmp_path / name)
@@ -251,7 +249,7 @@ def test_what_cannot_be_understood_is_named_with_its_place(tmp_path: Path, name:
 
 @pytest.mark.parametrize("seed", range(60))
 def test_damaged_files_are_read_or_refused(folder: Path, seed: int) -> None:
-    """Never anything else: lines lost, doubled, cut or mixed up."""
+    """No other outcome is allowed when lines are lost, doubled, cut or shuffled."""
     dice = random.Random(seed)
     for name, text in FILES.items():
         lines = text.splitlines()
@@ -306,7 +304,7 @@ INSTANCE = "vrrp_instance a {\n interface eth0\n virtual_ipaddress {\n  10.0.0.1
         ("include gone.conf\n" + INSTANCE, "line 1: include gone.conf: there is no such file here"),
     ],
 )
-def test_what_keepalived_passes_over_is_named_and_the_rest_is_imported(tmp_path: Path, text: str, said: str) -> None:
+def test_lines_that_keepalived_ignores_are_named_and_the_rest_is_imported(tmp_path: Path, text: str, said: str) -> None:
     (tmp_path / "keepalived.conf").write_text(text)
     found = read(tmp_path / "keepalived.conf")
     assert "params ip=10.0.0.1 cidr_netmask=32 nic=eth0" in check(found)

@@ -49,7 +49,10 @@ def test_the_host_blocks_of_smtp_check_have_ports(tmp_path: Path) -> None:
 
 
 def test_without_nat_servers_keep_the_port_of_the_virtual_server(tmp_path: Path) -> None:
-    """IPVS cannot change the port then, and the Director refuses another one. The check connects to it as before."""
+    """Without NAT, IPVS cannot change the port, and the Director refuses another one.
+
+    The check still uses the old port.
+    """
     path = tmp_path / "keepalived.conf"
     real = " real_server 10.0.0.2 2525 {\n TCP_CHECK {\n }\n }\n"
     path.write_text(

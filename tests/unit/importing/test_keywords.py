@@ -1,5 +1,6 @@
-"""Every keyword of the old systems' manuals is in the tables, and no setting is lost: it changes the result, or a note
-names it.
+"""The tables hold every keyword from the manuals of the old systems.
+
+No setting is lost: it changes the result, or a note names it.
 """
 
 from __future__ import annotations
@@ -38,8 +39,8 @@ def test_each_keyword_of_the_manual_is_in_the_table(name: str, table: Table) -> 
 
 
 @pytest.mark.parametrize(("name", "table"), TABLES.items())
-def test_the_reference_page_is_what_the_table_says(name: str, table: Table) -> None:
-    """VIGIL_WRITE_DOCS=1 writes it anew."""
+def test_the_reference_page_matches_the_table(name: str, table: Table) -> None:
+    """VIGIL_WRITE_DOCS=1 regenerates the page."""
     page = PAGES / f"import-{name}.md"
     if os.environ.get("VIGIL_WRITE_DOCS"):
         page.write_text(keyword_pages.render(table), encoding="utf-8")
@@ -47,7 +48,7 @@ def test_the_reference_page_is_what_the_table_says(name: str, table: Table) -> N
 
 
 def outcome(folder: Path, files: Mapping[str, str], nodes: Sequence[str] = ()) -> tuple[str, str]:
-    """Return the imported files, and what is said about them."""
+    """Return the imported files and their notes."""
     for name, text in files.items():
         (folder / name).write_text(text)
     try:
@@ -59,7 +60,7 @@ def outcome(folder: Path, files: Mapping[str, str], nodes: Sequence[str] = ()) -
 
 
 def lost(folder: Path, base: Mapping[str, str], more: Mapping[str, str], *words: str) -> bool:
-    """Return whether a setting neither changes the result nor is named, nor the block that it stands in."""
+    """Return whether a setting is lost: it does not change the result, and no note names it or its block."""
     before, reason = outcome(folder, base)
     assert before, reason
     after, said = outcome(folder, more)
@@ -106,7 +107,7 @@ vrrp_instance F {
 REPORTED = ("authentication", "virtual_server_group", "BFD_CHECK", "FILE_CHECK")
 """Blocks that are named as a whole."""
 SWITCHES = {"global_defs", "vrrp_instance", "vrrp_script", "vrrp_sync_group", "TCP_CHECK"}
-"""Without braces they say nothing."""
+"""Blocks that have no effect without braces."""
 VALUES = {
     "group": "group {\n Z\n}",
     "track_interface": "track_interface {\n eth7\n}",
@@ -307,7 +308,7 @@ CLUSTER_CONF = """\
 <oracledb name="o"/><oralistener name="i"/><SAPInstance InstanceName="j"/><SAPDatabase SID="k"/><drbd name="q"/><samba name="r"/><nfsserver name="u"/></service>
 <vm name="v"/></rm></cluster>"""
 OF_A_TREE = {"name", "nodeid", "file", "address", "program", "device", "InstanceName", "SID", "ref"}
-"""Attributes that the file has already."""
+"""Attributes that the sample file already has."""
 
 
 def test_no_attribute_of_cluster_conf_is_lost(tmp_path: Path) -> None:

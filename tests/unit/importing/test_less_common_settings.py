@@ -76,7 +76,7 @@ def test_nodes_with_the_same_priority_leave_an_address_where_it_is(
     assert f"resource-stickiness={stickiness}" in write.site_crm(found)
 
 
-def test_quotes_of_a_web_page_are_quotes(tmp_path: Path) -> None:
+def test_typographic_quotes_count_as_quotes(tmp_path: Path) -> None:
     script = "vrrp_script c {\n script “/bin/check it”\n}\n"
     text = script + INSTANCE.format(interface="eth0", more="track_script {\n c\n }", address="192.0.2.9")
     assert 'command="/bin/check it"' in write.site_crm(imported(tmp_path, keepalived_conf=text)[0])
@@ -117,7 +117,7 @@ def test_a_section_may_share_its_lines(tmp_path: Path, node: str) -> None:
     assert [(node.id, node.addresses) for node in found.nodes] == [(1, ("192.0.2.1",)), (2, ("192.0.2.2",))]
 
 
-def test_marks_that_nobody_sees_do_not_count(tmp_path: Path) -> None:
+def test_invisible_characters_are_ignored(tmp_path: Path) -> None:
     text = "\u200b" + INSTANCE.format(interface="eth0", more="", address="192.0.2.9")
     remark = "! 检查".encode("gbk")
     (tmp_path / "keepalived.conf").write_bytes(b"\xef\xbb\xbf" + remark + b"\n" + text.encode() + b"\x1a")

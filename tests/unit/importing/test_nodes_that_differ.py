@@ -1,4 +1,4 @@
-"""Files of two nodes that track, group or place things differently, and lines where the old system ignores them."""
+"""Files of two nodes that track, group or place resources differently, and lines that the old system ignores."""
 
 from __future__ import annotations
 
@@ -53,7 +53,7 @@ def test_a_check_of_one_node_has_no_effect_on_the_other(tmp_path: Path, weight: 
     assert "mail" not in said
 
 
-def test_a_link_that_one_node_tracks_is_looked_at_there(tmp_path: Path) -> None:
+def test_a_link_that_one_node_tracks_is_checked_on_that_node(tmp_path: Path) -> None:
     site, _ = pair(tmp_path, {}, {"inside": "track_interface {\n wan7\n }"})
     assert "backup) true ;; main) grep -q 1 /sys/class/net/wan7/carrier ;;" in site
 
@@ -146,7 +146,7 @@ def test_two_node_of_cman_needs_equal_votes(tmp_path: Path) -> None:
         ("ha_cf", "node a b\nbcast eth0\ndeadtime {{ dead }}\n", 3),
     ],
 )
-def test_a_template_is_called_one(tmp_path: Path, name: str, text: str, line: int) -> None:
+def test_a_template_is_recognized_as_a_template(tmp_path: Path, name: str, text: str, line: int) -> None:
     try:
         _, said = imported(tmp_path, **{name: text})
     except NotUnderstoodError as refused:
@@ -176,7 +176,7 @@ def test_the_second_address_of_a_node_may_be_that_of_ring_2(tmp_path: Path) -> N
     assert "--node" not in said
 
 
-def test_a_resource_of_two_haresources_is_there_once(tmp_path: Path) -> None:
+def test_a_resource_in_two_haresources_is_imported_once(tmp_path: Path) -> None:
     main = "node a b\nbcast eth0\ndeadtime {}\nlogfile /l\nudpport 694\n"
     first = "a 192.0.2.9/24/eth0 Filesystem::/dev/drbd7::/srv::xfs\n"
     second = "# copied\na 192.0.2.9/24/eth1 Filesystem::/dev/drbd7::/srv::xfs\nb 192.0.2.10\n"
