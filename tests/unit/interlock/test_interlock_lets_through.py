@@ -1,7 +1,7 @@
-"""What Pacemaker decides is right: the interlock must let all of it through.
+"""The interlock must allow every transition that Pacemaker decides.
 
-The situations and Pacemaker's transition graphs lie beside the checkout (../shared/conformance) and are not part of it;
-without them this test says so.
+The situations and Pacemaker's transition graphs are beside the checkout (../shared/conformance) and not part of it.
+This test reports if they are missing.
 """
 
 from __future__ import annotations
@@ -24,11 +24,11 @@ CASES = Path(__file__).resolve().parents[4] / "shared" / "conformance"
 
 
 class Walk:
-    """One case: a guard that has heard the histories, and a transition in which everything goes well."""
+    """One case: a guard that has received the histories, and a transition in which every action succeeds."""
 
     def __init__(self, situation: Path, graph: Path) -> None:
         self.document = etree.parse(situation).getroot()
-        # Remote nodes take no part; those that left or were fenced are known to be off.
+        # Remote nodes are left out. Nodes that left or were fenced are known to be off.
         states = [state for state in self.document.iter("node_state") if state.get("remote_node") != "true"]
         members = tuple(Member(number, state.get("uname", ""), 1) for number, state in enumerate(states, 1))
         online = frozenset(n for n, state in enumerate(states, 1) if state.get("crmd") == "online")
@@ -72,7 +72,7 @@ def _facts(member: Member | None = None) -> Facts:
 
 
 def _history(state: etree._Element) -> Iterator[Operation]:
-    """What one node has reported, oldest first."""
+    """Yield the operations that one node has reported, oldest first."""
     for resource in state.iter("lrm_resource"):
         definition = ResourceDefinition(resource.get("id", ""), None, resource.get("class", ""), None, "")
         for entry in sorted(resource.iterchildren("lrm_rsc_op"), key=_call):

@@ -1,4 +1,4 @@
-"""The interlock's table: what takes a place, what gives it up, and who is believed."""
+"""The interlock's table: the events that take or free a place, and the reports that it trusts."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ def start(node: str, what: str = "db", key: str = "k1", **more: object) -> Step:
 
 @pytest.fixture
 def interlock() -> Interlock:
-    """Two nodes that have spoken and run nothing."""
+    """Return an interlock with two nodes that have reported and run nothing."""
     made = Interlock()
     made.agree({"n1": {}, "n2": {}})
     return made
 
 
-def test_a_start_that_was_ordered_takes_the_place_whatever_becomes_of_it(interlock: Interlock) -> None:
+def test_an_ordered_start_takes_the_place_whatever_its_result(interlock: Interlock) -> None:
     interlock.take(start("n1"))
     assert interlock.refusal(start("n2")) == ("n1",)
-    interlock.ended("n1 k1")  # it failed, or timed out: it may have started all the same
+    interlock.ended("n1 k1")  # the start failed or timed out, so the resource may be active
     assert interlock.refusal(start("n2")) == ("n1",)
     assert interlock.refusal(start("n1", key="k2")) == ()
 
@@ -56,7 +56,7 @@ def test_an_order_that_makes_several_things_active_ends_for_all_of_them(interloc
     assert interlock.refusal(start("n2", "web")) == ("n1",), "its own order is still under way"
 
 
-def test_a_live_migration_shares_two_places_and_nobody_else_gets_one(interlock: Interlock) -> None:
+def test_a_live_migration_takes_two_places_and_excludes_other_nodes(interlock: Interlock) -> None:
     interlock.agree({"n1": {"vm": ()}, "n2": {}, "n3": {}})
     there = Step("n1 m", "vm", "n2", shared_with="n1")
     assert interlock.refusal(there) == ()
@@ -65,10 +65,10 @@ def test_a_live_migration_shares_two_places_and_nobody_else_gets_one(interlock: 
     assert interlock.refusal(start("n3", "vm")) == ("n1", "n2")
     interlock.ended("n1 m")
     interlock.found("n1", "vm", False)
-    assert interlock.refusal(start("n1", "vm")) == ("n2",), "it has arrived, and runs there"
+    assert interlock.refusal(start("n1", "vm")) == ("n2",), "the resource has arrived on n2, and runs there"
 
 
-def test_what_a_dead_node_was_sending_away_may_arrive_until_it_is_off(interlock: Interlock) -> None:
+def test_a_migration_from_a_lost_node_may_arrive_until_that_node_is_off(interlock: Interlock) -> None:
     interlock.take(Step("n1 m", "vm", "n1"))
     interlock.take(Step("n1 m", "vm", "n2"))
     interlock.found("n2", "vm", False)
@@ -92,7 +92,7 @@ def test_a_lost_node_may_run_anything_until_it_is_off(interlock: Interlock) -> N
     assert interlock.refusal(start("n2"), lost=("n1", "n3")) == ()
 
 
-def test_a_lost_node_may_have_taken_what_was_free_when_it_was_lost(interlock: Interlock) -> None:
+def test_a_lost_node_may_have_taken_a_place_that_was_free_at_its_loss(interlock: Interlock) -> None:
     for what in ("db", "web"):
         interlock.take(start("n1", what))
         interlock.ended("n1 k1")
@@ -100,21 +100,25 @@ def test_a_lost_node_may_have_taken_what_was_free_when_it_was_lost(interlock: In
     interlock.parted()
     interlock.found("n1", "web", False, private=True)
     assert interlock.refusal(start("n1"), lost=("n2",)) == ("n2",)
-    assert interlock.refusal(start("n1", "web"), lost=("n2",)) == (), "this side held it, so n2 could not take it"
+    assert interlock.refusal(start("n1", "web"), lost=("n2",)) == (), (
+        "this side held the place, so n2 could not take it"
+    )
     interlock.off("n2")
     assert interlock.refusal(start("n1"), lost=("n2",)) == ()
 
 
-def test_a_lost_node_cannot_have_taken_what_was_last_on_this_side(interlock: Interlock) -> None:
+def test_a_lost_node_cannot_have_taken_a_place_last_held_on_this_side(interlock: Interlock) -> None:
     interlock.take(start("n1"))
     interlock.ended("n1 k1")
     interlock.found("n1", "db", False, private=True)
     assert interlock.refusal(start("n2"), lost=("n3",)) == ()
-    assert interlock.refusal(start("n2"), lost=("n1",)) == ("n1",), "it was there last, and may have started it again"
+    assert interlock.refusal(start("n2"), lost=("n1",)) == ("n1",), (
+        "n1 ran the resource last, and may have started it again"
+    )
     assert interlock.refusal(start("n2", "web"), lost=("n3",)) == ("n3",)
 
 
-def test_a_lost_node_may_have_taken_what_only_it_heard_to_be_free(interlock: Interlock) -> None:
+def test_a_lost_node_may_have_taken_a_place_that_only_it_knew_to_be_free(interlock: Interlock) -> None:
     interlock.take(start("n1"))
     interlock.ended("n1 k1")
     interlock.parted()
@@ -123,7 +127,7 @@ def test_a_lost_node_may_have_taken_what_only_it_heard_to_be_free(interlock: Int
 
 
 def test_nothing_is_active_twice_whatever_is_ordered() -> None:
-    """Random orders and results on four nodes, against machines that carry out what was not refused."""
+    """Random orders and results on four nodes. Simulated machines carry out every order that is not refused."""
     for seed in range(300):
         rng = random.Random(seed)
         nodes, running, interlock, number = ["n1", "n2", "n3", "n4"], set[str](), Interlock(), 0
@@ -147,4 +151,4 @@ def test_nothing_is_active_twice_whatever_is_ordered() -> None:
             assert len(running) <= 1, f"seed {seed}"
         for node in nodes:
             interlock.found(node, "db", False)
-        assert not interlock.refusal(start("n1")), "what is stopped everywhere can start"
+        assert not interlock.refusal(start("n1")), "a resource that is stopped everywhere can start"
