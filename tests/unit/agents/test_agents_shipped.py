@@ -421,8 +421,8 @@ def test_metadata_says_which_parameters_need_a_restart(paths: AgentPaths) -> Non
 
 
 @pytest.mark.parametrize("name", SHIPPED)
-def test_wrong_parameters_make_no_stop_fail(paths: AgentPaths, name: str) -> None:
-    """The cluster stops what has failed to start, and fences the node if that fails, too."""
+def test_a_stop_succeeds_with_wrong_parameters(paths: AgentPaths, name: str) -> None:
+    """The cluster stops a resource that has failed to start, and fences the node if the stop fails, too."""
     agent = f"ocf:vigil:{name}"
     wrong = dict.fromkeys(load(AgentId.parse(agent), paths).parameters, "no/such/value")
     result = run(paths, agent, "stop", **wrong)

@@ -55,7 +55,7 @@ def test_the_values_of_all_nodes_are_written_together_after_the_delay() -> None:
     assert written(world.nodes[2], 1) == {"ping": "100"} and written(world.nodes[2], 3) == {"ping": "300"}
     decided = [record for record in world.dc().records[decisions:] if record.name == "attributes"]
     assert [record.fields["values"] for record in decided] == [[["n1", "ping", "100"], ["n3", "ping", "300"]]], (
-        "one decision for both values"
+        "one record for both values"
     )
     assert world.equal()
 

@@ -55,7 +55,7 @@ def test_a_secret_is_written_here_and_at_the_other_members(folder: Path) -> None
     assert ask(found.get, resource="power", name="passwd")["fits"] is False
 
 
-def test_a_returning_node_receives_all_secrets(folder: Path) -> None:
+def test_sync_sends_all_secrets_and_names_absent_nodes(folder: Path) -> None:
     told: list[tuple[int, dict[str, Any]]] = []
     found = methods(told)
     for name in ("a", "b"):

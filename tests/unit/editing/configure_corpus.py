@@ -2,9 +2,9 @@
 
     python tests/unit/editing/configure_corpus.py CIBS TEXTS [NAME...]
 
-CIBS holds NAME.xml, TEXTS holds NAME.crm. For each text: is ours the same, letter by letter, or does it mean the same?
-For each CIB: does text and back lose anything, and does loading what was shown change a byte? With names, the
-differences are printed. Exit code 1 when anything is lost.
+CIBS holds NAME.xml, TEXTS holds NAME.crm. Vigil's text must equal crmsh's, either exactly or in meaning. Converting a
+CIB to text and back must lose nothing, and loading the shown text must not change a byte. With names, the differences
+are printed. The exit code is 1 if anything is lost.
 """
 
 from __future__ import annotations

@@ -67,7 +67,7 @@ def test_a_consequence_sorts_after_its_cause_whatever_the_clocks_say() -> None:
     assert ahead.tell(5_000_001) > later
 
 
-def test_with_equal_clocks_stamps_are_the_real_time_and_unique() -> None:
+def test_stamps_follow_the_clock_and_always_increase() -> None:
     clock = HybridClock()
     assert [clock.tell(100), clock.tell(100), clock.tell(50), clock.tell(200)] == [100, 101, 102, 200]
 

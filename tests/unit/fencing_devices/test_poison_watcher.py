@@ -209,7 +209,7 @@ def sign_on(path: str, name: str = "n1") -> Sign:
 
 
 def test_a_watcher_publishes_the_timeout_of_its_watchdog(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """It does so also after its disk was recreated with another timeout."""
+    """The published timeout stays the same when the disk is recreated with another one."""
     monkeypatch.setattr(watcher, "harden", lambda: ())
     path = str(tmp_path / "disk")
     create(path, derive(5, allocate_s=0)).close()
