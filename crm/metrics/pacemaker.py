@@ -8,7 +8,6 @@ current names. Fail counts and thresholds appear for the nodes where a resource 
 
 from __future__ import annotations
 
-import calendar
 import contextlib
 import math
 import time
@@ -160,8 +159,8 @@ def _last_change(document: etree._Element) -> Family:
     )
     written = " ".join((document.get("cib-last-written") or "").split())
     # The entry may be missing, or another program may have written it in its own format.
-    with contextlib.suppress(ValueError):
-        family.add(calendar.timegm(time.strptime(written, _WRITTEN)))
+    with contextlib.suppress(ValueError, OverflowError):
+        family.add(int(time.mktime(time.strptime(written, _WRITTEN))))
     return family
 
 

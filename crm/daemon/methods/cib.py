@@ -43,7 +43,7 @@ class CibMethods(NodeMethods):
             *("if_version", "if_configuration"),
         )
         stamp = (
-            ("cib-last-written", time.strftime("%a %b %e %H:%M:%S %Y", time.gmtime())),
+            ("cib-last-written", time.ctime()),  # local time, as in Pacemaker
             ("update-origin", self.node.settings.node_name),
             ("update-client", call.text("client", "") or str(call.peer)),
             ("update-user", name_of(call.peer)),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import time
 
 import pytest
 from exposition_check import read, value
@@ -77,7 +78,8 @@ def test_fail_counts_thresholds_and_constraints_are_numbers_also_infinite_ones()
 def test_fencing_and_the_last_change() -> None:
     found = samples()
     assert value(found, "ha_cluster_pacemaker_stonith_enabled") == 1
-    assert value(found, "ha_cluster_pacemaker_config_last_change") == 1_795_275_632
+    changed = value(found, "ha_cluster_pacemaker_config_last_change")
+    assert time.ctime(changed) == "Sat Nov 21 15:40:32 2026", "the CIB has the local time"
 
 
 @pytest.mark.parametrize("written", ["", "yesterday"])
