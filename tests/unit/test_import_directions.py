@@ -60,7 +60,7 @@ ALLOWED: dict[str, set[str]] = {
     "crm.interlock": set(),
     "crm.rehearsal": {"crm.cib", "crm.controller", "crm.policy", "crm.verbs", "messaging"},
     "crm.controller": {"crm.attributes", "crm.cib", "crm.policy", "crm.events", "crm.interlock", "messaging"},
-    "crm.executor": {"crm.cib", "agents"},
+    "crm.executor": {"crm.cib", "agents", "agents.syscalls"},
     "crm.attributes": {"crm.cib"},
     "crm.api": {"crm.cib"},
     "crm.remote.link": {"agents.syscalls", "crm.api", "crm.certificates", "crm.controller", "messaging"},
