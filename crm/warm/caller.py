@@ -124,8 +124,12 @@ def _link(pid: int, name: str) -> str:
 
 def _text(pid: int, name: str) -> str:
     try:
-        with open(f"/proc/{pid}/{name}", encoding="utf-8", errors="replace") as file:  # noqa: PTH123 - twenty for each command
-            return file.read()
+        # A file object of Python is slower, and each command reads five such files.
+        descriptor = os.open(f"/proc/{pid}/{name}", os.O_RDONLY)
+        try:
+            return b"".join(iter(lambda: os.read(descriptor, 4096), b"")).decode(errors="replace")
+        finally:
+            os.close(descriptor)
     except (FileNotFoundError, ProcessLookupError):
         return ""
     except OSError:

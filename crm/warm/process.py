@@ -9,6 +9,9 @@ When a command has ended, the child reports which modules it had to load. The pa
 builds the commands that they define. The process has no state that could be lost. It ends after an hour without
 commands, and when a file of a loaded module of Vigil has changed (an upgrade). If a client is killed, its command is
 killed, too.
+
+Most of a short command's time goes to copying pages of memory after the fork. Python writes to every object that it
+reads, because it counts references. So this code avoids reading many objects, such as the names of all modules.
 """
 
 from __future__ import annotations
@@ -24,13 +27,14 @@ import socket
 import sys
 import time
 from importlib import import_module
-from pathlib import Path
+from itertools import islice
 from typing import Any, Final, NoReturn
 
 from agents.dataclass_cache import Methods
 from crm.warm.caller import Surroundings, adopt
 from crm.warm.client import GO, MAGIC, STREAMS
 from crm.warm.commands import run, suits
+from crm.warm.sources import Sources
 
 AT_ONCE: Final = 64
 """Maximum number of commands that run here at the same time. Further ones run in their calling processes."""
@@ -95,15 +99,16 @@ class _Warm:
         self.wanted: list[str] = []
         self.methods = Methods("commands")
         self.methods.begin()
-        self.files: dict[str, int] = {}
+        self.sources = Sources()
         self.surroundings = Surroundings.of(os.getpid())
-        self.variables = _read_at_start(os.environb)
+        self.environment = dict(os.environb)
+        self.variables = _read_at_start(self.environment)
         self.wakes, wakes = os.pipe()
         os.set_blocking(wakes, False)
         signal.signal(signal.SIGCHLD, lambda *_: None)
         signal.set_wakeup_fd(wakes, warn_on_full_buffer=False)
         self.poll.register(self.wakes, select.POLLIN)
-        self._note_files()
+        self.sources.note(_our_files())
 
     def serve(self) -> None:
         while True:
@@ -127,7 +132,7 @@ class _Warm:
 
     def _accept(self) -> None:
         connection, _ = self.listener.accept()
-        if self._is_outdated():
+        if self.sources.have_changed():
             os._exit(0)
         if len(self.commands) >= AT_ONCE:
             connection.close()
@@ -158,22 +163,13 @@ class _Warm:
             with contextlib.suppress(Exception):
                 import_module(name)
         if not self.wanted:
-            self._note_files()
+            self.sources.note(_our_files())
             if TREE in sys.modules:
                 with contextlib.suppress(Exception):
                     import_module(TREE).prepare()
             self.methods.store(add=True)
             gc.collect()
             gc.freeze()  # a collection in a child would touch, and so copy, everything
-
-    def _note_files(self) -> None:
-        for name, module in list(sys.modules.items()):
-            file = getattr(module, "__file__", None)
-            if file and name.partition(".")[0] in (*OURS, "__main__") and file not in self.files:
-                self.files[file] = _changed_ns(file)
-
-    def _is_outdated(self) -> bool:
-        return any(_changed_ns(file) != changed for file, changed in self.files.items())
 
 
 class _Command:
@@ -190,16 +186,14 @@ class _Command:
             words = self._prepare()
         except BaseException:  # the client sees the end of the connection, and runs the command itself
             os._exit(1)
-        known = frozenset(sys.modules)
+        known = len(sys.modules)
         try:
             self.connection.sendall(b"P" + os.getpid().to_bytes(4))
             if self.connection.recv(1) != GO:  # the client did not wait, and runs the command itself
                 os._exit(0)
             code = _exit_code(lambda: run(os.path.basename(words[0])))  # noqa: PTH119
             _finish()
-            self._teach(
-                known
-            )  # before the client hears of the end: when the client has gone, the parent kills this process
+            self._teach(known)  # before the answer: when the client has gone, the parent kills this process
             self.connection.sendall(b"X" + (code & 0xFF).to_bytes(4))
         finally:
             os._exit(code & 0xFF)
@@ -244,13 +238,14 @@ class _Command:
         for number, descriptor in enumerate(descriptors[1:]):
             os.dup2(descriptor, number)
         self._close_others(keep=self.connection.fileno())
-        os.environb.clear()
-        os.environb.update(environment)
+        _take_environment(self.warm.environment, environment)
         time.tzset()
         for number in (signal.SIGCHLD, signal.SIGTERM):
             signal.signal(number, signal.SIG_DFL)
         signal.signal(signal.SIGINT, signal.default_int_handler)
-        Path("/proc/self/comm").write_text(name)
+        comm = os.open("/proc/self/comm", os.O_WRONLY)
+        os.write(comm, os.fsencode(name))
+        os.close(comm)
         sys.argv[:] = words
         _open_streams(environment)
         return words
@@ -263,11 +258,22 @@ class _Command:
                 with contextlib.suppress(OSError):  # The descriptor of the listing is already closed.
                     os.close(int(name))
 
-    def _teach(self, known: frozenset[str]) -> None:
-        new = "\n".join(name for name in list(sys.modules) if name not in known).encode()
+    def _teach(self, known: int) -> None:
+        """Tell the parent which modules this command has loaded. `known`: their number before the command."""
+        last = islice(reversed(sys.modules), max(0, len(sys.modules) - known))
+        new = "\n".join(reversed(list(last))).encode()
         if new and len(new) < LEARNT_BYTES:
             with contextlib.suppress(OSError):
                 self.warm.learns.send(new, socket.MSG_DONTWAIT)
+
+
+def _take_environment(present: dict[bytes, bytes], wanted: dict[bytes, bytes]) -> None:
+    """Give this process the caller's environment. Most variables are already equal."""
+    for name in present.keys() - wanted.keys():
+        del os.environb[name]
+    for name, value in wanted.items():
+        if present.get(name) != value:
+            os.environb[name] = value
 
 
 def _exit_code(command: Any) -> int:
@@ -322,11 +328,10 @@ def _read_at_start(environment: Any) -> dict[bytes, bytes]:
     return {name: value for name, value in environment.items() if name.startswith(beginnings)}
 
 
-def _changed_ns(file: str) -> int:
-    try:
-        return os.stat(file).st_mtime_ns  # noqa: PTH116 - some hundred files for each command
-    except OSError:
-        return 0
+def _our_files() -> list[str]:
+    """Return the files of the loaded modules that belong to Vigil."""
+    ours = (module for name, module in list(sys.modules.items()) if name.partition(".")[0] in (*OURS, "__main__"))
+    return [file for module in ours if (file := getattr(module, "__file__", None))]
 
 
 if __name__ == "__main__":

@@ -5,7 +5,6 @@ This format is used if the output is no terminal, and with the words of crmsh (`
 
 from __future__ import annotations
 
-import time
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any, Final
 
@@ -59,8 +58,9 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
 
     about: dict[str, Any] | None = session.overview() if isinstance(session, LiveSession) else None
     cib = session.query_cib()
+    state = state_in(cib)
     lines = report(
-        state_in(cib),
+        state,
         _view(words, _software(cib, live=session.live)),
         (about or {}).get("fencing", {}).get("history", ()),
     )
@@ -68,9 +68,9 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
         return lines
     from crm.verbs.status.headline import shown_notices, stopped_service
     from crm.verbs.status.model import Level
-    from crm.verbs.status.read import read
+    from crm.verbs.status.read import of_state
 
-    status = read(cib, about, int(time.time()))
+    status = of_state(state, cib, about)
     online = sum(node.state not in ("offline", "UNCLEAN", "pending") for node in status.nodes)
     parts = [
         status.name or "cluster",

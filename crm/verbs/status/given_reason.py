@@ -21,11 +21,13 @@ def given_reason(state: ClusterState) -> list[Notice]:
     """
     client, written = state.cib.get("update-client", ""), state.cib.get("cib-last-written", "")
     reason = client.partition(" (")[2].removesuffix(")")
+    if not reason:
+        return []
     try:
         age_s = state.now - time.mktime(time.strptime(written))
     except (ValueError, OverflowError):
         return []
-    if not reason or age_s > SHOWN_S:
+    if age_s > SHOWN_S:
         return []
     user, node = state.cib.get("update-user", ""), state.cib.get("update-origin", "")
     return [Notice(Level.NOTICE, f"Last change, by {user} on {node}: {reason}.")]

@@ -43,8 +43,12 @@ def read(cib: etree._Element, overview: Mapping[str, Any] | None, now: int) -> C
 
     `overview` is the answer of the API's `status`; None for a CIB file. `now` is in seconds since 1970.
     """
-    state = unpack(cib, now)
-    live = overview is not None
+    return of_state(unpack(cib, now), cib, overview)
+
+
+def of_state(state: ClusterState, cib: etree._Element, overview: Mapping[str, Any] | None) -> ClusterStatus:
+    """Return the same as `read`, for a caller that has already unpacked the CIB."""
+    now, live = state.now, overview is not None
     about: Mapping[str, Any] = overview or {}
     quorum = about.get("quorum") or {}
     # A file without a status has no quorum attribute. That is no reason for alarm.

@@ -19,6 +19,7 @@ import pytest
 
 from crm.daemon import warm
 from crm.warm import commands
+from crm.warm.sources import Sources
 
 ASK = "import sys; sys.argv = sys.argv[1:]; from crm.warm.client import ask; code = ask(sys.argv); print('cold') if code is None else sys.exit(code)"
 """Runs the command in the warm process, or prints that it would run cold."""
@@ -190,3 +191,19 @@ def test_every_command_of_the_table_has_its_module() -> None:
     from importlib.util import find_spec
 
     assert all(find_spec(module) for module in commands.COMMANDS.values())
+
+
+def test_a_changed_or_removed_file_is_noticed_also_if_it_is_noted_again(tmp_path: Path) -> None:
+    files = [tmp_path / "first.py", tmp_path / "später.py"]
+    changed, removed = Sources(), Sources()
+    assert not changed.have_changed()
+    for file in files:
+        file.touch()
+        changed.note([str(file)])
+    removed.note([str(files[1])])
+    assert not changed.have_changed()
+    os.utime(files[0], ns=(1, 1))
+    changed.note(map(str, files))
+    assert (changed.have_changed(), removed.have_changed()) == (True, False)
+    files[1].unlink()
+    assert removed.have_changed()
