@@ -1,5 +1,5 @@
-"""Stands in for `docker` and `podman` where no container engine runs: the part of their commands that the agents of
-bundles use, with real namespaces.
+"""Replaces `docker` and `podman` where no container engine runs. It implements the commands that the agents of bundles
+use, with real namespaces.
 
 A container has its own processes, mounts, host name and network (a cable to its host; `-p` leads connections there).
 Its files are those of the machine, apart from /run, /etc, /var and what `-v` names. The state of the containers is in

@@ -137,7 +137,7 @@ class Watcher:
 
     def _watch(self) -> None:
         while not self._end.wait(WATCH_S):
-            with suppress(LabError):  # a busy lab answers the next time
+            with suppress(LabError):  # A busy lab answers at the next check.
                 self.found += twice(self._made)
                 self.looks += 1
 
@@ -248,7 +248,7 @@ def repair(made: LabCluster) -> None:
 
 
 def power_on(made: LabCluster, node: str) -> None:
-    """Fencing may have started the node again already."""
+    """Switch a node on, unless fencing has already started it again."""
     try:
         made.ask("power-on", node=node)
     except LabError:

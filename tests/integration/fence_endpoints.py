@@ -150,7 +150,7 @@ def redfish(plugs: Plugs, plug: str) -> Iterator[dict[str, str]]:
 
 @contextlib.contextmanager
 def snmp_switch(plugs: Plugs, outlets: Mapping[int, str]) -> Iterator[dict[str, str]]:
-    """A switched power strip (PowerNet-MIB), served by net-snmp's daemon."""
+    """Run a switched power strip (PowerNet-MIB), served by net-snmp's daemon."""
     port = free_port(socket.SOCK_DGRAM)
     numbered = " ".join(f"{number}={plugs.folder / plug}" for number, plug in outlets.items())
     config = plugs.folder / ".snmpd.conf"
@@ -166,7 +166,7 @@ def snmp_switch(plugs: Plugs, outlets: Mapping[int, str]) -> Iterator[dict[str, 
 
 @contextlib.contextmanager
 def hypervisor(plugs: Plugs) -> Iterator[dict[str, str]]:
-    """A machine behind sshd, whose `virsh` knows the plugs as its guests."""
+    """Run a hypervisor behind sshd, whose `virsh` lists the plugs as its guests."""
     folder = plugs.folder / ".ssh"
     folder.mkdir()
     for key in ("host", "client"):

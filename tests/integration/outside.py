@@ -1,4 +1,4 @@
-"""Machines on a lab's network that are no nodes of its cluster: real servers, API servers, clients.
+"""Machines on a lab's network that are not cluster nodes: real servers, API servers, clients.
 
 with Outside(lab) as outside:
     outside.add("s1", 21, virtual=("10.77.0.100",))      # 10.77.0.21, with an address on lo as direct routing wants it

@@ -2,7 +2,7 @@
 
 booth 1.0 (Debian 12) never starts on Linux 6.9 or newer. So this module has its test only where booth 1.2 or newer is
 installed, or where VIGIL_BOOTHD names one. `.ci/newer-booth` installs it beside the system's packages, and `.ci/run`
-uses that one. What booth calls is tested everywhere (tests/unit/tools).
+uses that one. The commands that booth calls are always tested (tests/unit/tools).
 """
 
 from __future__ import annotations
@@ -90,7 +90,9 @@ def on(site: LabCluster, *words: str) -> subprocess.CompletedProcess[str]:
 
 @pytest.fixture
 def key() -> Iterator[Path]:
-    """A file for the key. booth refuses a path of more than 63 characters, so it is not in the folder of the test."""
+    """Provide a file for the key. booth refuses paths of more than 63 characters, so the file is outside the test's
+    folder.
+    """
     with TemporaryDirectory(prefix="booth-", dir="/tmp") as folder:
         yield Path(folder, "authkey")
 
@@ -111,8 +113,8 @@ if _works():
                 for number, site in enumerate(sites):
                     handler = tmp_path / "can-run"
                     handler.write_text(block("handler"))
-                    # booth is hacluster at the sites, who must reach the daemon and the interpreter. Nodes have their
-                    # own /root.
+                    # At the sites, booth runs as hacluster, which must reach the daemon and the interpreter. Nodes have
+                    # their own /root.
                     site.lab.run_dir("n1").parents[2].chmod(0o711)
                     install = (
                         f"mkdir -p /etc/booth; cp {tmp_path}/arbitrator.conf /etc/booth/booth.conf; "

@@ -1,4 +1,4 @@
-"""A bundle in a machine room: containers with an address each, and a resource of the cluster inside.
+"""A bundle in a lab: containers with an address each, and a cluster resource inside.
 
 The engine is a stand-in; everything else is real.
 """
@@ -40,7 +40,7 @@ def overview(made: LabCluster, node: str) -> str:
 
 
 def install(engine: str, folder: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """The engine's command, for all machines of the room."""
+    """Install the engine's command on all machines of the lab."""
     command = folder / engine
     command.write_text(f'#!/bin/sh\nexec {sys.executable} {ENGINE} "$@"\n')
     command.chmod(0o755)
@@ -78,14 +78,14 @@ def test_a_bundle_serves_and_is_recovered(
         assert answers(room, "n1", address) and answers(room, "n2", address)
     assert re.search(r"web-0 .*Started n[12]", room.crm("n1", "status").stdout)
 
-    # vigil-remote is the first process there, and buries what its agents leave behind.
+    # vigil-remote is the container's first process, and reaps the orphans of its agents.
     inside = [str(command), "exec", f"web-{engine}-0", "ps", "-eo", "stat,args"]
     (host,) = room.places(f"web-{engine}-0")
     processes = cluster.run(room.lab, host, inside, capture_output=True, text=True).stdout.splitlines()[1:]
     assert "vigil-remote" in processes[0]
     assert not [line for line in processes if line.startswith("Z")]
 
-    # A container breaks down: it is started again, and no member is fenced for it.
+    # A container fails: it is restarted, and no member is fenced.
     assert cluster.run(room.lab, host, [str(command), "kill", f"web-{engine}-0"], capture_output=True).returncode == 0
     room.wait(lambda: not answers(room, host, "10.77.0.150"), "the container lives")
     room.wait(lambda: answers(room, host, "10.77.0.150"), "the container is not recovered")
@@ -93,13 +93,13 @@ def test_a_bundle_serves_and_is_recovered(
     room.wait_idle("n1")
     assert room.fenced_since(0.0) == []
 
-    # What the cluster has made for a bundle is cleaned up with it.
+    # A clean-up of the bundle includes its implicit resources.
     assert "Failed Resource Actions" in overview(room, "n1")
     room.crm("n1", "resource", "cleanup", "web")
     room.wait_idle("n1")
     assert "Failed Resource Actions" not in overview(room, "n1")
 
-    # A host breaks down, and comes back.
+    # A host fails and returns.
     other = room.other(host)
     room.ask("crash", node=host)
     room.wait(lambda: len(room.places("page")) == 1, "the lost container counts as running")

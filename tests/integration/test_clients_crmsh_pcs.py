@@ -1,7 +1,7 @@
 """Debian's crmsh and pcs, unmodified, drive a node.
 
-On the node's own disk Pacemaker's commands are ours, as on a machine that has Vigil and not Pacemaker. crmsh reads many
-commands in one go; pcs is started for each.
+On the node's own disk, Vigil provides Pacemaker's commands, as on a machine without Pacemaker. One crmsh process runs
+many commands; pcs is started for each command.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ for name in {" ".join((*COMMANDS, "corosync-cmapctl", "corosync-quorumtool"))}; 
 [ -L /run/vigil ] || {{ rmdir /run/vigil 2>/dev/null; ln -s "$VIGIL_RUN_DIR" /run/vigil; }}
 """
 PLAIN = "env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin HOME=/root TERM=dumb LC_ALL=C.UTF-8"
-"""What a login on that node would have: nothing of the tests' environment."""
+"""The environment of a login on that node, without the variables of the tests."""
 
 CRMSH = """
 configure

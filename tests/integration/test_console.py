@@ -21,7 +21,7 @@ from messaging import keyring
 CHROMIUM = shutil.which("chromium") or ""
 FLAGS = ["--disable-quic", "--disable-background-networking", "--disable-component-update", "--disable-sync"]
 LIMIT_MS = 60_000
-"""For what never comes."""
+"""Time limit for a wait. Only a failing test reaches it."""
 MORE = """
 primitive mail ocf:heartbeat:Dummy op monitor interval=10s
 primitive queue ocf:heartbeat:Dummy op monitor interval=10s
@@ -62,13 +62,13 @@ def browser() -> Iterator[Browser]:
 
 
 def link(lab: LabCluster, node: str = "n1") -> str:
-    """What `crm console` prints."""
+    """Return the login link that `crm console` prints."""
     return lab.crm(node, "console").stdout.split()[0]
 
 
 @pytest.fixture
 def page(lab: LabCluster, browser: Browser) -> Iterator[Page]:
-    """The overview, logged in as root at n1. Nothing may be refused by the page's own security policy."""
+    """Open the overview as root on n1. Check that the page's security policy blocks nothing."""
     context = browser.new_context()
     opened = context.new_page()
     problems: list[str] = []
@@ -93,7 +93,7 @@ def test_a_link_opens_the_overview_once(lab: LabCluster, browser: Browser) -> No
     second.context.close()
 
 
-def test_without_a_login_nothing_is_told(lab: LabCluster, browser: Browser) -> None:
+def test_without_a_login_no_data_is_shown(lab: LabCluster, browser: Browser) -> None:
     context = browser.new_context()
     page = context.new_page()
     page.goto(lab.lab.console_url("n1"))
@@ -114,7 +114,7 @@ def test_logging_out_ends_the_session_at_every_node(lab: LabCluster, page: Page)
         expect(page.locator(".problem")).to_have_text("Your session has ended. Log in to continue.")
 
 
-def test_a_made_up_cookie_sees_nothing_while_a_page_of_its_user_is_open(
+def test_a_forged_cookie_is_refused_while_its_user_has_a_page_open(
     lab: LabCluster, page: Page, browser: Browser
 ) -> None:
     name = next(each["name"] for each in page.context.cookies() if each["name"].startswith("vigil-"))
@@ -132,7 +132,7 @@ def test_a_made_up_cookie_sees_nothing_while_a_page_of_its_user_is_open(
 
 
 def test_the_page_shows_how_a_failed_node_is_replaced(lab: LabCluster, page: Page) -> None:
-    """A node dies that serves and one of the nodes that do not show this page."""
+    """The node that runs the service dies. Another node serves the page."""
     serving = lab.place("web")
     if serving == "n1":
         lab.crm("n1", "resource", "move", "web-service", "n2")
@@ -147,7 +147,7 @@ def test_the_page_shows_how_a_failed_node_is_replaced(lab: LabCluster, page: Pag
     expect(page.locator("#headline")).not_to_contain_text("offline")
 
 
-def test_the_page_goes_on_with_another_node_when_its_own_dies(lab: LabCluster, page: Page) -> None:
+def test_the_page_switches_to_another_node_when_its_own_dies(lab: LabCluster, page: Page) -> None:
     lab.wait_formed()
     with page.expect_response(lambda answer: "/live/" in answer.url):
         page.reload()
@@ -167,15 +167,15 @@ def test_a_move_shows_its_plan_first_and_its_progress_afterwards(lab: LabCluster
     page.get_by_role("button", name="Show the plan").click()
     expect(page.locator("#plan")).to_contain_text(f"mail moves {before} → {there}")
     expect(page.locator(".same")).to_contain_text(f"crm resource move mail {there} 1h")
-    assert lab.place("mail") == before, "a plan does nothing"
+    assert lab.place("mail") == before, "showing the plan changes nothing"
     page.get_by_role("button", name=f"Move mail to {there}").click()
     expect(page.get_by_role("heading", level=1)).to_contain_text("done")
     expect(page.locator("#state")).to_contain_text(f"Started on {there}")
     assert lab.place("mail") == there
-    assert "lifetime" in lab.crm("n1", "configure", "show", "xml").stdout, "a move has an end"
+    assert "lifetime" in lab.crm("n1", "configure", "show", "xml").stdout, "the move has a lifetime"
 
 
-def test_a_node_is_fenced_only_by_who_types_its_name(lab: LabCluster, page: Page) -> None:
+def test_fencing_a_node_requires_typing_its_name(lab: LabCluster, page: Page) -> None:
     page.goto(f"{lab.lab.console_url('n1')}/do?command=crm node fence n3")
     expect(page.locator("#plan")).to_contain_text("n3 is fenced")
     page.get_by_role("textbox").fill("n2")
@@ -188,7 +188,7 @@ def test_a_node_is_fenced_only_by_who_types_its_name(lab: LabCluster, page: Page
     assert lab.online() == set(lab.lab.nodes)
 
 
-def test_another_site_cannot_send_forms(lab: LabCluster, page: Page) -> None:
+def test_cross_site_forms_are_refused(lab: LabCluster, page: Page) -> None:
     address = f"{lab.lab.console_url('n1')}/do"
     answer = page.context.request.post(address, form={"command": "crm resource stop mail", "csrf": "0" * 32})
     assert answer.status == 400
@@ -196,7 +196,7 @@ def test_another_site_cannot_send_forms(lab: LabCluster, page: Page) -> None:
 
 
 def test_why_names_the_cause_and_its_proposal_brings_the_service_back(lab: LabCluster, page: Page) -> None:
-    """Somebody has kept a resource off every node."""
+    """An administrator has banned a resource from every node."""
     for node in lab.lab.nodes:
         lab.crm("n1", "resource", "ban", "queue", node)
     expect(page.get_by_role("heading", level=1)).to_contain_text("queue is down")
@@ -209,8 +209,8 @@ def test_why_names_the_cause_and_its_proposal_brings_the_service_back(lab: LabCl
     assert lab.place("queue")
 
 
-def test_text_from_elsewhere_stays_text(lab: LabCluster, page: Page) -> None:
-    """Names, values and what agents say may contain HTML."""
+def test_html_in_data_is_escaped(lab: LabCluster, page: Page) -> None:
+    """Names, values and the output of agents may contain HTML."""
     lab.crm("n1", "configure", "property", "cluster-name=<img src=x onerror=alert(1)>")
     lab.crm("n1", "configure", "primitive", "odd", "ocf:heartbeat:Dummy", "params", "state=/tmp/<b>odd</b>&amp;")
     try:
@@ -282,7 +282,7 @@ def test_a_ticket_is_granted_and_revoked(lab: LabCluster, page: Page) -> None:
         lab.crm("n1", "--force", "configure", "delete", "queue-needs")
 
 
-def test_a_typed_password_comes_back_in_no_page(lab: LabCluster, page: Page) -> None:
+def test_no_page_shows_a_typed_password(lab: LabCluster, page: Page) -> None:
     base = lab.lab.console_url("n1")
     page.goto(f"{base}/configuration")
     text = page.get_by_label("The configuration in the language of crm configure")
@@ -314,7 +314,7 @@ def test_a_typed_password_comes_back_in_no_page(lab: LabCluster, page: Page) -> 
 
 
 def test_a_user_who_may_only_read_sees_no_buttons_and_is_refused(lab: LabCluster, browser: Browser) -> None:
-    """The page hides what the daemon refuses anyhow."""
+    """The page hides the actions that the daemon would refuse."""
     lab.configure("role viewer read xpath:/cib\nacl_target alice viewer\nproperty enable-acl=true")
     token = Sessions().issue(keyring.load(lab.lab.keys), Kind.LINK, "alice", int(time.time()))
     context = browser.new_context()
@@ -350,7 +350,7 @@ def test_a_certificate_opens_a_session_until_it_is_revoked(lab: LabCluster, brow
 
 
 def test_a_password_of_a_member_of_the_group_opens_a_session(lab: LabCluster, browser: Browser, tmp_path: Path) -> None:
-    """The user exists on this node of the lab only: its files of users stand before those of the machine."""
+    """The user exists only on this lab node, whose user files hide those of the host."""
     if os.geteuid() != 0:
         pytest.skip("only root can read the passwords of users")
     done = cluster.run(lab.lab, "n1", ["sh", "-c", USERS, "sh", str(tmp_path)], text=True, capture_output=True)

@@ -1,4 +1,6 @@
-"""The whole cluster on Debian's real corosync: membership, messages and quorum are corosync's, all else is as ever."""
+"""The whole cluster on Debian's real corosync, which provides membership, messages and quorum. Everything else is
+unchanged.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +21,7 @@ pytestmark = [
     pytest.mark.skipif(COROSYNC is None, reason="corosync is not installed"),
 ]
 
-# Not corosync's usual port, which is that of the lab's own messaging.
+# The lab's own messaging uses corosync's usual port, so corosync gets another one.
 CONFIGURATION = """\
 totem {{
     version: 2
@@ -45,7 +47,7 @@ NODE = "    node {{\n        ring0_addr: {address}\n        name: {name}\n      
 
 class OnCorosync(LabCluster):
     def take_over(self) -> None:
-        """The nodes leave Vigil's messaging and begin again on corosync."""
+        """Switch the nodes from Vigil's messaging to corosync."""
         lab = self.lab
         nodes = "".join(
             NODE.format(address=lab.address(name), name=name, number=lab.number(name)) for name in lab.nodes
@@ -84,7 +86,7 @@ def made() -> Iterator[OnCorosync]:
 
 
 def test_a_service_survives_deaths_and_a_cut_cable(made: OnCorosync) -> None:
-    # However busy the machine is, a crm that was killed is back in time.
+    # A killed crm must return in time, even on a busy machine.
     made.configure(web_service(made.lab) + "property crm-restart-grace=90s\n")
     made.wait_idle("n1")
     made.watch()

@@ -1,8 +1,8 @@
-"""What administrators type into crmsh has the same effect in `crm` as in crmsh itself, as Debian installs it.
+"""Commands of crmsh have the same effect in `crm` as in Debian's crmsh.
 
-One crmsh types a whole session and saves the configuration after each command. `crm` is given the same command on the
-configuration that stood before it. Two configurations are the same when they differ in ids that nobody chose, in the
-order of values and constraints, and in empty elements only.
+One crmsh runs a whole session and saves the configuration after each command. `crm` runs each command on the
+configuration from before it. The comparison ignores generated ids, the order of values and constraints, and empty
+elements.
 """
 
 from __future__ import annotations
@@ -131,7 +131,7 @@ SESSIONS: Final = {
         node utilization node1 delete memory
     """,
 }
-"""What is typed at the top, one command after the other."""
+"""The commands of each session, typed at the top level in this order."""
 
 _PRIMITIVE = '<primitive id="{}" class="ocf" provider="pacemaker" type="Dummy"/>'
 _RESOURCES = (
@@ -165,7 +165,7 @@ DIFFERENT: Final = {
     "node standby node1": "crmsh refuses, since no machine of this name answers a ping",
     "node maintenance node1": "crmsh forgets which resources were in maintenance before",
 }
-"""How commands begin that have another effect, and why."""
+"""Prefixes of the commands that have another effect, each with the reason."""
 
 Shape = tuple[str, tuple[tuple[str, str], ...], tuple["Shape", ...]]
 
@@ -180,7 +180,7 @@ class Step:
 
 
 def in_crmsh(commands: list[str], folder: Path) -> list[Step]:
-    """Types them in crmsh, in one go."""
+    """Run the commands in one crmsh process."""
     cib = folder / "cib.xml"
     cib.write_text(_CIB.format("" if commands[0].startswith("configure") else _RESOURCES))
     before = folder / "start.xml"
@@ -207,7 +207,7 @@ def in_crmsh(commands: list[str], folder: Path) -> list[Step]:
 
 
 def shape(file: Path) -> Shape:
-    """What a saved configuration means."""
+    """Return a saved configuration in a form that can be compared."""
     root = etree.parse(os.fspath(file)).getroot()
     return _shape(root if root.tag == "configuration" else root.find("configuration"))
 
@@ -230,7 +230,9 @@ def _shape(element: etree._Element) -> Shape:
 
 
 @pytest.mark.parametrize("session", SESSIONS)
-def test_the_same_effect(session: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_command_has_the_same_effect_as_in_crmsh(
+    session: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     if not CRMSH.exists():
         pytest.skip("crmsh is not installed")
     mine, script = tmp_path / "mine.xml", tmp_path / "script"

@@ -1,7 +1,7 @@
-"""Without fencing: the side that goes on waits until the side that was cut off has stopped.
+"""Without fencing, the surviving side waits until the side that was cut off has stopped its resources.
 
-The client of the lab cannot see a node that is cut off, so each node's own network is looked at from outside: which
-addresses it holds.
+The lab's client cannot reach a node that is cut off. So the test reads the addresses of each node's network namespace
+from outside.
 """
 
 from __future__ import annotations
@@ -24,8 +24,8 @@ pytestmark = [pytest.mark.usefixtures("machines"), pytest.mark.undisturbed]
 PARTITIONS = 8
 SEED = 20
 GRACE = "3s"
-"""For the side that was cut off, to stop what it runs: twice what it has by default, so that a busy machine is no
-reason to be late.
+"""Time for the side that was cut off to stop its resources.
+It is twice the default, because the machine may be busy.
 """
 CONFIGURATION = """\
 property stonith-enabled=false cut-off-grace={grace}
@@ -36,7 +36,7 @@ group service addr svc meta resource-stickiness=100
 
 
 class Addresses:
-    """Who holds the service's address, looked up all the time from the kernel's own tables of each node's network."""
+    """Watches which nodes hold the service's address, in the kernel's tables of each node."""
 
     def __init__(self, made: LabCluster) -> None:
         self.held: list[tuple[float, tuple[str, ...]]] = []
@@ -56,8 +56,8 @@ class Addresses:
 
     def _watch(self) -> None:
         while not self._end.wait(0.002):
-            # One node is looked at after the other, and the address may move meanwhile: who held it before and after
-            # held it all the time.
+            # The nodes are read one after the other, and the address may move meanwhile. So a node counts only if it
+            # holds the address in both readings.
             before, after = self.now(), self.now()
             held = tuple(node for node in before if node in after) if len(before) > 1 else before
             self.held.append((time.monotonic(), held))
@@ -66,7 +66,7 @@ class Addresses:
         return tuple(node for node, pid in self._pids.items() if self._holds(pid))
 
     def owner(self) -> str:
-        """Who holds it, once exactly one does."""
+        """Wait until exactly one node holds the address, and return that node."""
         self._made.wait(lambda: len(self.now()) == 1, "not exactly one node holds the address")
         return self.now()[0]
 
@@ -89,7 +89,7 @@ def test_no_two_nodes_hold_the_address_through_many_partitions(make_lab: Callabl
             owner = addresses.owner()
             companion = dice.choice([[], [], [node for node in made.lab.nodes if node != owner][:1]])
             made.ask("partition", nodes=[owner, *companion])
-            # Alone it has lost; with a companion it has the majority and keeps what it has.
+            # Alone, the owner loses quorum. With a companion, it has the majority and keeps the address.
             rest = [node for node in made.lab.nodes if node != owner and node not in companion]
             if companion:
                 settle(made, [owner, *companion])
@@ -108,7 +108,7 @@ def test_no_two_nodes_hold_the_address_through_many_partitions(make_lab: Callabl
 
 
 def free_times(held: list[tuple[float, tuple[str, ...]]]) -> list[float]:
-    """Seconds of each time in which nobody held the address."""
+    """Return the length in seconds of each period in which no node held the address."""
     found = []
     began: float | None = None
     for at, holders in held:

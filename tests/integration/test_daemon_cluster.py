@@ -28,7 +28,7 @@ RESTART_GRACE = """\
 
 @pytest.fixture
 def cluster(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Cluster]:
-    """Two nodes; `patient` ones where the test says so."""
+    """Start two nodes. Tests marked `patient` get a longer deadtime."""
     patient = request.node.get_closest_marker("patient") is not None
     with Cluster(tmp_path / "cluster", deadtime_ms=PATIENT_MS if patient else DEADTIME_MS) as made:
         made.start()
@@ -37,7 +37,7 @@ def cluster(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Cluster]
 
 
 def serve(cluster: Cluster) -> str:
-    """Configure fencing and a resource; the node on which it has started."""
+    """Configure fencing and a resource. Return the node on which the resource has started."""
     cluster.apply("n1", POWER, scope="resources")
     cluster.apply("n1", WEB, scope="resources")
     wait_for(lambda: len(cluster.running("web")) == 1, "web to be started")
@@ -54,7 +54,7 @@ def states(cluster: Cluster, seen_by: str) -> dict[str, str]:
     return {} if answer is None else {each["name"]: each["state"] for each in answer["nodes"]}
 
 
-def test_a_resource_is_started_on_one_node_and_both_members_tell_the_same_of_it(cluster: Cluster) -> None:
+def test_a_resource_starts_on_one_node_and_both_members_report_it(cluster: Cluster) -> None:
     where = serve(cluster)
     texts = {name: cluster.call(name, "cib.query")["xml"] for name in cluster.nodes}
     assert texts["n1"] == texts["n2"]
@@ -102,12 +102,12 @@ def test_one_process_killed_ten_times_in_a_row_costs_no_service_and_no_acknowled
         node = cluster.nodes[victim]
         before = cluster.view(other(victim))
         killed = cluster.kill(victim, part)
-        # The members are not of one mind just now; what an agent or a person asks for is done as soon as they are.
+        # The members are not synchronised now. The request of an agent or a user is carried out as soon as they are.
         cluster.call(other(victim), "attribute.update", name="round", value=str(number))
         if part == "vigild":
             cluster.start(victim)
         wait_for(lambda node=node, killed=killed: _replaced(node, part, killed), f"{part} to be started again")
-        # The next one is killed when all have noticed this one's death and are together again.
+        # The next process is killed after all nodes have noticed this death and share a view again.
         cluster.wait_settled(after=before if part in ("crm", "messaging") else "")
         assert cluster.running("web") == [where]
     cluster.wait_idle("n1")
@@ -122,7 +122,7 @@ def test_one_process_killed_ten_times_in_a_row_costs_no_service_and_no_acknowled
 
 def _replaced(node: TestNode, part: str, killed: int) -> bool:
     if part == "policy":
-        return True  # a new one is started with the next decision
+        return True  # The next decision starts a new worker.
     pid = node.pid_of(part)
     return pid is not None and pid != killed
 

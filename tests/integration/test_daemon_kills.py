@@ -26,9 +26,7 @@ OPTIONS = '<cluster_property_set id="cib-bootstrap-options"><nvpair id="o1" name
 
 
 class Witness:
-    """Watches where `web` runs, all the time, and changes the configuration on every node as fast as it is
-    acknowledged.
-    """
+    """Watches where `web` runs, and changes the configuration on every node as fast as the changes are acknowledged."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
@@ -70,9 +68,7 @@ class Witness:
 
 
 def disturb(cluster: Cluster, dice: random.Random, power: bool) -> None:
-    """One accident: a process, or a whole node, of those that are there; a node without vigild gets a new
-    one instead.
-    """
+    """Kill a random process or a whole node. A node without vigild gets a new vigild instead."""
     name = dice.choice(sorted(cluster.nodes))
     node = cluster.nodes[name]
     part = dice.choice(["crm", "crm", "messaging", "messaging", "vigild", "policy", *(["power"] if power else [])])
@@ -96,7 +92,7 @@ def _policy_of(pids: list[int]) -> int | None:
 
 
 def revive(cluster: Cluster) -> bool:
-    """Power on what is off; whether everybody sees everybody."""
+    """Start the nodes that are off. Return whether all nodes see each other."""
     for name, node in cluster.nodes.items():
         if node.process is None or node.process.poll() is not None:
             cluster.start(name)
@@ -133,8 +129,8 @@ def test_random_deaths_under_load(tmp_path: Path, nodes: int, power: bool, seed:
                 return False
 
             wait_for(agree, "the members' copies of the CIB to be the same")
-            # What half a cluster accepted while nobody had quorum may have been set aside, in a file; it is not lost
-            # without a word.
+            # A change that half of the cluster accepted without quorum may have been set aside in a file. It is never
+            # lost silently.
             kept = "".join(path.read_text() for path in cluster.folder.glob("n*/state/cib/aside/*.xml"))
             known = texts.pop() + kept
             lost = [name for name in witness.acknowledged if f'id="{name}"' not in known]

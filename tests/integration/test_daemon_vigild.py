@@ -1,4 +1,4 @@
-"""vigild by itself: what it refuses, what it takes over, when it gives up."""
+"""vigild alone: it refuses bad configurations, adopts running children, and gives up after repeated deaths."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def test_a_missing_configuration_is_refused(tmp_path: Path) -> None:
     assert ended.returncode == 78 and "nothing.toml" in ended.stderr and "Traceback" not in ended.stderr
 
 
-def test_a_key_file_that_is_not_there_ends_the_node_with_the_reason(alone: Cluster) -> None:
+def test_a_missing_key_file_ends_the_node_with_the_reason(alone: Cluster) -> None:
     (alone.folder / "keys").unlink()
     alone.start("n1")
     process = alone.nodes["n1"].process
@@ -95,14 +95,14 @@ def test_a_child_that_dies_again_and_again_makes_vigild_give_the_node_up(alone: 
 
     def over() -> bool:
         pid = node.pid_of("messaging")
-        # Who lives for half a second is started again without a pause; the deaths have to be close together.
+        # A child that lives for half a second is restarted without a pause. The deaths must be close together.
         if pid is not None and time.monotonic() - seen.setdefault(pid, time.monotonic()) > 0.55:
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
         return process.poll() is not None
 
     until = time.monotonic() + WAIT_S
-    while not over():  # more often than `wait_for` looks
+    while not over():  # Poll more often than `wait_for` does.
         assert time.monotonic() < until, "vigild does not give up"
         with suppress(subprocess.TimeoutExpired):
             process.wait(0.05)
@@ -112,7 +112,7 @@ def test_a_child_that_dies_again_and_again_makes_vigild_give_the_node_up(alone: 
 
 def test_an_unchanged_configuration_is_validated_once(alone: Cluster) -> None:
     node = alone.nodes["n1"]
-    (node.folder / "state" / FILE).unlink()  # from the harness
+    (node.folder / "state" / FILE).unlink()  # written by the harness
     for _ in range(2):
         alone.start("n1")
         alone.wait_online("n1")

@@ -1,8 +1,8 @@
-"""What an earlier version stored opens, and nodes of both versions make one cluster while it is upgraded.
+"""The stored state of an earlier version can be read, and nodes of both versions form one cluster during an upgrade.
 
-`earlier/` is what a node stored with commit b7690ce: two nodes, every kind of configuration, a failure, a move. Its
-code comes out of the history of the checkout; where that does not go back so far (a shallow clone, an sdist) the
-upgrade cannot be tried, and only the stored state is.
+`earlier/` has the state that a node stored at commit b7690ce: two nodes, every kind of configuration, a failure, a
+move. The old code comes from the git history. Without that history (a shallow clone, an sdist), only the stored state
+is tested.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ def made() -> Iterator[LabCluster]:
 
 
 def stop(made: LabCluster) -> None:
-    """All daemons end at once, as in a power cut of the whole room that the disks survive."""
+    """End all daemons at once, as in a power cut of all machines. The disks survive."""
     for node in made.lab.nodes:
         made.ask("stop-vigild", node=node)
     made.wait(lambda: not any(made.pids_of(node).get("vigild") for node in made.lab.nodes), "vigild does not end")
@@ -59,7 +59,7 @@ def test_the_configuration_of_an_earlier_version_is_read() -> None:
     assert read.quorum.tie_breaker.type == "ping"
 
 
-def test_stored_state_opens_whole(made: LabCluster) -> None:
+def test_stored_state_is_read_completely(made: LabCluster) -> None:
     stop(made)
     put_state(made, STORED / "state")
     made.lab.keys.write_bytes((STORED / "keys").read_bytes())
@@ -67,7 +67,7 @@ def test_stored_state_opens_whole(made: LabCluster) -> None:
         made.ask("start-vigild", node=node)
     made.wait_formed()
     made.wait_idle("n1")
-    added = ("dc-version=", "cluster-infrastructure=")  # what the DC says about itself since then
+    added = ("dc-version=", "cluster-infrastructure=")  # written by the DC since that version
     shown = lines(made.crm("n1", "configure", "show").stdout)
     assert [line for line in shown if not line.startswith(added)] == lines((STORED / "site.crm").read_text("utf-8"))
     assert "0.6.0" in made.crm("n1", "cib", "history").stdout
@@ -111,7 +111,7 @@ if HISTORY.returncode == 0:
         assert max(after - before for before, after in pairwise(answers)) < MOVE_LIMIT_S
         assert made.fenced_since(begun) == []
 
-        # Each version takes the changes of the other, and switches it off when it is lost.
+        # Each version accepts the changes of the other one, and fences it when it is lost.
         for number, (lost, other) in enumerate((("n1", "n2"), ("n2", "n1")), start=1):
             made.crm("n1", "configure", "property", f"cluster-recheck-interval={number}min")
             made.crm("n2", "configure", "property", f"migration-limit={number}")

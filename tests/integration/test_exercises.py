@@ -1,7 +1,7 @@
 """Exercises for three machines, named as in Pacemaker's own test laboratory, each followed by an audit (exercises.py).
 
-The machines stay the same throughout, so that each exercise starts from what the one before left. Which node is taken
-follows from a printed seed.
+All exercises use the same machines, so each starts in the state that the previous one left. A printed seed chooses the
+nodes.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ TIMERS = Timers(keepalive_ms=400, warntime_ms=1200, deadtime_ms=2000, initdead_m
 
 
 class Ground:
-    """The three machines, the watcher over them, and the dice."""
+    """The three machines, their watcher, and the random source."""
 
     def __init__(self, made: LabCluster, watcher: exercises.Watcher) -> None:
         self.made = made
@@ -56,7 +56,7 @@ class Ground:
             power_on(self.made, node)
 
     def settled(self, *nodes: str) -> None:
-        """All nodes when none is named: members, at rest, and the audit."""
+        """Wait until these nodes (default: all) are idle members, then run the audit."""
         settle(self.made, nodes or self.nodes)
         audit(self.made, nodes or self.nodes, self.marks)
 
@@ -76,7 +76,9 @@ def machine_room(request: pytest.FixtureRequest) -> Iterator[Ground]:
 
 @pytest.fixture
 def ground(machine_room: Ground) -> Iterator[Ground]:
-    """The machines whole and at rest before; nothing active twice meanwhile; the audit afterwards."""
+    """Provide healthy, idle machines.
+    Check that nothing is active twice during the test, and run the audit afterwards.
+    """
     exercises.repair(machine_room.made)
     settle(machine_room.made, machine_room.nodes)
     machine_room.watcher.found.clear()
@@ -88,7 +90,7 @@ def ground(machine_room: Ground) -> Iterator[Ground]:
     assert exercises.orders_hold(machine_room.made, since_ms) == []
 
 
-def test_flip_a_node_that_is_up_goes_and_one_that_is_down_comes(ground: Ground) -> None:
+def test_flip_stops_a_running_node_and_starts_a_stopped_one(ground: Ground) -> None:
     for _ in range(3):
         node = ground.any()
         if node in powered(ground.made):
@@ -108,7 +110,7 @@ def test_restart_a_node_leaves_and_comes_back(ground: Ground) -> None:
     ground.on(node)
 
 
-def test_simul_stop_and_simul_start_all_nodes_leave_at_one_time_and_come_at_one_time(ground: Ground) -> None:
+def test_simul_stop_and_simul_start_of_all_nodes(ground: Ground) -> None:
     for node in ground.nodes:
         os.kill(powered(ground.made)[node], signal.SIGTERM)
     ground.made.wait(lambda: not powered(ground.made), "not all nodes have stopped")
@@ -141,7 +143,7 @@ def test_partial_start_a_node_is_stopped_while_it_starts(ground: Ground) -> None
     ground.off(node)
     for pause_s in (0.05, 0.3, 0.8, 1.5):
         ground.on(node)
-        time.sleep(pause_s)  # the moment is what is exercised
+        time.sleep(pause_s)  # The exercise varies the moment of the stop.
         ground.off(node)
         ground.settled(*ground.others(node))
     ground.on(node)
@@ -155,7 +157,7 @@ def test_standby_moves_everything_away_and_online_lets_it_return(ground: Ground)
     ground.made.crm(node, "node", "online", node)
 
 
-def test_maintenance_mode_nothing_is_touched_and_what_failed_is_recovered_afterwards(ground: Ground) -> None:
+def test_maintenance_mode_touches_nothing_and_failures_are_recovered_afterwards(ground: Ground) -> None:
     before = exercises.everywhere(ground.made)
     owner = ground.owner("alone")
     ground.made.crm(owner, "configure", "property", "maintenance-mode=true")
@@ -170,7 +172,7 @@ def test_maintenance_mode_nothing_is_touched_and_what_failed_is_recovered_afterw
     ground.made.crm(owner, "configure", "property", "maintenance-mode=false")
 
 
-def test_resource_recover_what_is_gone_is_started_again(ground: Ground) -> None:
+def test_resource_recover_restarts_a_failed_resource(ground: Ground) -> None:
     for name in ("alone", "first", "third", "near"):
         state = ground.made.lab.run_dir(ground.owner(name)) / "resource-agents" / f"vigil-Dummy-{name}.state"
         state.unlink()
@@ -196,7 +198,7 @@ def test_split_brain_the_minority_is_fenced_and_comes_back(ground: Ground) -> No
     ground.made.ask("heal")
 
 
-def test_reattach_the_cluster_stops_under_its_resources_and_finds_them_again(ground: Ground) -> None:
+def test_reattach_finds_the_resources_that_ran_on_while_the_cluster_was_stopped(ground: Ground) -> None:
     before = exercises.everywhere(ground.made)
     lives = {name: file.stat().st_ino for name, file in state_files(ground).items()}
     ground.made.crm(ground.nodes[0], "configure", "property", "maintenance-mode=true")
@@ -213,7 +215,7 @@ def test_reattach_the_cluster_stops_under_its_resources_and_finds_them_again(gro
     assert {name: file.stat().st_ino for name, file in state_files(ground).items()} == lives, "something was restarted"
 
 
-def test_resync_cib_a_node_that_lost_its_copy_gets_the_clusters(ground: Ground) -> None:
+def test_resync_cib_restores_the_lost_copy_of_a_node(ground: Ground) -> None:
     node = ground.any()
     ground.off(node)
     shutil.rmtree(ground.made.lab.state_dir(node))
@@ -237,7 +239,7 @@ def test_near_quorum_point_nodes_come_and_go_until_few_or_many_are_left(ground: 
 
 
 def settle_or_wait(ground: Ground, up: list[str]) -> None:
-    """With a majority everything runs; without one nothing does."""
+    """Wait until all resources run if there is a majority, or until none runs if there is not."""
     if len(up) >= 2:
         ground.settled(*up)
         return

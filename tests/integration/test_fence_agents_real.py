@@ -41,7 +41,7 @@ def test_a_bmc_over_ipmi_resets_its_node(plugs: Plugs) -> None:
 
 def test_a_linux_ha_plugin_switches_the_same_bmc(plugs: Plugs, tmp_path: Path) -> None:
     with endpoints.bmc(plugs, "n2") as access:
-        # The plugin knows no port, and a BMC's own is not for us to take.
+        # The plugin has no parameter for the port, and the test must not use the host's standard IPMI port.
         tool = tmp_path / "ipmitool"
         tool.write_text(f'#!/bin/sh\nexec /usr/bin/ipmitool -p {access["port"]} "$@"\n')
         tool.chmod(0o755)

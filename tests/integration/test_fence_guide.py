@@ -1,6 +1,4 @@
-"""The configurations of docs/guide/fencing.md: each is accepted as it stands, and `crm fencing check` finds nothing
-wrong with them together.
-"""
+"""The configurations of docs/guide/fencing.md are accepted unchanged, and together they pass `crm fencing check`."""
 
 from __future__ import annotations
 
@@ -23,7 +21,7 @@ EMPTY = """<cib crm_feature_set="3.16.2" validate-with="pacemaker-3.9" epoch="1"
 <nodes><node id="1" uname="alpha"/><node id="2" uname="beta"/></nodes><resources/><constraints/></configuration><status/></cib>"""
 
 
-def test_what_the_guide_says_can_be_configured_and_is_good(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_configurations_of_the_guide_are_valid(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     statements = STATEMENT.findall(GUIDE.read_text())
     assert len(statements) == 10
     create(str(tmp_path / "disk"), derive(15)).close()

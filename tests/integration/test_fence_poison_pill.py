@@ -29,16 +29,14 @@ from fencing.poison.layout import Message, State
 
 WATCHDOG_S = 2
 PATIENT_WATCHDOG_S = 4
-"""Where a whole cluster keeps the machine busy beside the watchers."""
+"""Watchdog timeout for tests in which a whole cluster keeps the machine busy."""
 COMES_UP_S = 60.0
 VIGIL_SBD = (sys.executable, "-m", "fencing.poison.command")
 SERVICE = "while :; do echo alive >> {beats}; sleep 0.05; done"
 
 
 class Node:
-    """A machine in a process namespace of its own, with a watcher and something that runs; its watchdog is outside, as
-    hardware is.
-    """
+    """A machine in its own PID namespace, with a watcher and a service. Its watchdog is outside, like hardware."""
 
     def __init__(self, folder: Path, disk: str) -> None:
         self.ended = threading.Event()
@@ -53,7 +51,7 @@ class Node:
     def cut_power(self) -> None:
         """Kill the first process of the namespace, and wait until all others have ended with it."""
         self._machine.kill()
-        self._machine.communicate()  # they all have this pipe open
+        self._machine.communicate()  # All processes have this pipe open.
         self.ended.set()
 
     def wait_until_watched(self) -> None:
@@ -68,7 +66,7 @@ class Node:
         return State.UNKNOWN if entry is None else entry.slot.sign.state
 
     def hang(self) -> None:
-        """The watcher is stopped, and everything else goes on."""
+        """Suspend the watcher. All other processes continue."""
         watcher = Path(f"/proc/{self._machine.pid}/task/{self._machine.pid}/children").read_text()
         os.kill(int(watcher), signal.SIGSTOP)
 
@@ -110,7 +108,9 @@ def test_a_node_that_cannot_read_its_pill_is_ended_by_its_watchdog(node: Node, d
     assert node.ended.is_set()
 
 
-def test_a_test_message_is_answered_and_harms_nobody(node: Node, disk: str, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_test_message_is_answered_and_resets_no_node(
+    node: Node, disk: str, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert vigil_sbd(["-d", disk, "message", "n2", "test"]) == 0
     assert "n2 has read it" in capsys.readouterr().out
     assert not node.ended.is_set()
@@ -169,7 +169,7 @@ def test_the_disks_of_sbd_and_ours_are_the_same(disk: str, capsys: pytest.Captur
 
 @pytest.mark.usefixtures("machines")
 def test_a_cluster_that_is_cut_in_two_fences_by_the_disk_that_decides_it(make_lab: Callable[..., LabCluster]) -> None:
-    """One device is quorum disk and carries the pills. The side that loses swallows one, and the other serves."""
+    """One device is the quorum disk and carries the pills. The losing side gets a pill, and the other side serves."""
     lab = make_lab(tie_breaker=TieBreaker.QDISK)
     disk = str(lab.lab.quorum_disk)
     assert vigil_sbd(["-d", disk, "-1", str(PATIENT_WATCHDOG_S), "-2", "0", "create"]) == 0

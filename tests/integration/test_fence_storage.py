@@ -32,7 +32,7 @@ exec unshare --mount sh -c 'mount --bind "$0" /run && exec /usr/sbin/{agent} "$@
 
 @pytest.fixture
 def disk(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
-    """A disk that both nodes share, and what `corosync-cmapctl` reads."""
+    """Provide a disk that both nodes share, and the data for `corosync-cmapctl`."""
     monkeypatch.setenv("VIGIL_SCSI_STATE", str(tmp_path / "reservations"))
     monkeypatch.setenv("VIGIL_RUN_DIR", str(tmp_path))
     nodes = [{"id": 1, "name": "n1"}, {"id": 2, "name": "n2"}]
@@ -52,13 +52,13 @@ def paths(tmp_path: Path) -> AgentPaths:
 
 
 @pytest.mark.parametrize("agent", AGENTS)
-def test_each_node_lets_itself_in_and_loses_the_disk_before_its_power(
+def test_each_node_unfences_itself_and_loses_the_disk_before_its_power(
     agent: str, disk: str, paths: AgentPaths, tmp_path: Path
 ) -> None:
     plugs = Plugs(tmp_path / "plugs", "n1", "n2")
 
     def keys() -> dict[str, int]:
-        """Which node is registered with which key."""
+        """Return the registered key of each node."""
         (state,) = (tmp_path / "reservations").iterdir()
         found: dict[str, int] = json.loads(state.read_text())["keys"]
         return found
@@ -74,7 +74,7 @@ def test_each_node_lets_itself_in_and_loses_the_disk_before_its_power(
         registered = keys()
         assert registered.keys() == {"n1", "n2"}
         assert registered["n1"] != registered["n2"]
-        assert plugs.journal == [], "the power device has nothing to do with letting nodes in"
+        assert plugs.journal == [], "unfencing does not use the power device"
 
         answer = room.fence("n2")
         assert answer.confirmed, (answer.text, room.results)

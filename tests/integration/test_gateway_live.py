@@ -1,4 +1,4 @@
-"""An administrator's own machine, which has no key of the cluster, drives it through its gateways."""
+"""An administrator's machine without the cluster's key controls the cluster through its gateways."""
 
 from __future__ import annotations
 

@@ -1,6 +1,4 @@
-"""A guest in a machine room: a machine that a resource switches on and off, and that runs services of the cluster while
-it is on.
-"""
+"""A guest in a lab: a machine that a resource switches on and off, and that runs cluster services while it is on."""
 
 from __future__ import annotations
 
@@ -58,7 +56,7 @@ def test_a_guest_runs_services_while_its_resource_runs(make_lab: MakeLab, tmp_pa
     room.crm("n1", "node", "online", "r1")
     room.wait(lambda: room.place("web") == "r1", "web does not return to the guest after standby")
 
-    # The guest goes where its resource goes, and its services with it.
+    # The guest and its services move with its resource.
     host = room.place("vm")
     other = room.other(host)
     room.crm("n1", "resource", "move", "vm", other)
@@ -66,7 +64,7 @@ def test_a_guest_runs_services_while_its_resource_runs(make_lab: MakeLab, tmp_pa
     room.crm("n1", "resource", "clear", "vm")
     room.wait_idle("n1")
 
-    # It breaks down: its resource is started again, and no member is fenced for it.
+    # The guest fails: its resource is restarted, and no member is fenced.
     before = room.pids_of("r1")["web"]
     room.ask("crash", node="r1")
     room.wait(lambda: room.pids_of("r1").get("web", before) != before, "the guest's service is not recovered")
@@ -74,7 +72,7 @@ def test_a_guest_runs_services_while_its_resource_runs(make_lab: MakeLab, tmp_pa
     room.wait_idle("n1")
     assert not set(room.fenced_since(0.0)) & set(lab.nodes)
 
-    # Its host goes, and takes it along.
+    # The host fails, and the guest fails with it.
     host = room.place("vm")
     other = room.other(host)
     room.ask("crash", node="r1")
@@ -83,7 +81,7 @@ def test_a_guest_runs_services_while_its_resource_runs(make_lab: MakeLab, tmp_pa
     room.wait_formed()
     room.wait_idle(other)
 
-    # Without its resource it is off.
+    # The guest is off while its resource is stopped.
     room.crm(other, "resource", "stop", "vm")
     room.wait(lambda: room.place("web") in lab.nodes, "web does not leave a guest that is stopped")
     room.wait_idle(other)

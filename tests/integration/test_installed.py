@@ -46,9 +46,9 @@ class Sources:
         return ran.stdout
 
     def installed(self, what: str | Path, environment: Path, *, used: bool) -> Path:
-        """Its folder of modules, compiled if they are `used`.
+        """Install Vigil and return the folder of its modules. They are compiled if `used` is true.
 
-        The libraries are those of the tests' own environment, which no test has to fetch again.
+        The libraries come from the tests' own environment, so no test has to download them.
         """
         self.run(sys.executable, "-m", "venv", "--without-pip", environment)
         pip = (sys.executable, "-m", "pip", "--python", environment / "bin" / "python", "--disable-pip-version-check")
@@ -69,7 +69,7 @@ def sources(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sources]:
 
 
 def files(modules: Path) -> dict[str, bytes]:
-    """What is Vigil's own there."""
+    """Return Vigil's own files in this folder of modules."""
     return {
         str(path.relative_to(modules)): path.read_bytes()
         for package in ("crm", "messaging", "agents", "fencing")
@@ -92,7 +92,7 @@ def test_a_service_survives_from_wheel_sdist_and_git_url(sources: Sources, tmp_p
     for name in found:
         assert (tmp_path / name / "share/man/man8/vigil.8").exists()
         assert (tmp_path / name / "share/bash-completion/completions/vigil.bash").exists()
-    # The same files do the same job: it is done once.
+    # All three installations have the same files, so one run is enough.
     assert found["wheel"] == found["sdist"] == found["url"]
     main_job(tmp_path / "url" / "bin" / "crm", sources)
 

@@ -1,5 +1,5 @@
-"""Agents of the field, unmodified, on real nodes: address and web server, promotable clones, clones, init scripts; and
-parameters that change while they run.
+"""Common agents, unmodified, on real nodes: address and web server, promotable clones, clones, init scripts. Also
+parameters that change while a resource runs.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def fencing(made: LabCluster) -> str:
 
 
 def tool(made: LabCluster, node: str, *words: str, check: bool = True) -> subprocess.CompletedProcess[str]:
-    """One of the cluster's commands, on a node."""
+    """Run one of the cluster's commands on a node."""
     command = [str(BIN / words[0]), *words[1:]]
     result = cluster.run(made.lab, node, command, text=True, capture_output=True)
     if check:
@@ -55,7 +55,7 @@ def tool(made: LabCluster, node: str, *words: str, check: bool = True) -> subpro
 
 
 def located(made: LabCluster, node: str, resource: str) -> set[str]:
-    """Where the resource runs, as `node` says: `n1`, or `n1 Promoted`."""
+    """Return where the resource runs according to `node`: `n1`, or `n1 Promoted`."""
     lines = tool(made, node, "crm_resource", "--locate", "-r", resource).stdout.splitlines()
     return {line.partition("on: ")[2] for line in lines}
 
@@ -82,7 +82,7 @@ def test_debians_address_and_nginx_serve_from_the_other_node_after_a_crash(make_
 
 
 @pytest.mark.parametrize("agent", ["ocf:vigil:Stateful", "ocf:pacemaker:Stateful"])
-def test_of_a_promotable_clone_one_is_promoted_and_after_its_crash_the_other(make_lab: MakeLab, agent: str) -> None:
+def test_the_other_instance_is_promoted_after_the_promoted_one_crashes(make_lab: MakeLab, agent: str) -> None:
     made = make_lab()
     made.configure(
         fencing(made)
@@ -160,7 +160,7 @@ def has_state(made: LabCluster, node: str) -> bool:
 
 
 def test_a_changed_parameter_reloads_or_restarts_as_the_agent_says(make_lab: MakeLab) -> None:
-    """Of the OCF standard 1.1 (reload-agent, reloadable) and 1.0 (reload, unique)."""
+    """This holds for OCF 1.1 (reload-agent, reloadable) and OCF 1.0 (reload, unique)."""
     agents = {"a": "ocf:pacemaker:Dummy", "b": "ocf:heartbeat:Dummy", "c": "ocf:vigil:Dummy"}
     made = make_lab()
     made.configure(
@@ -171,7 +171,7 @@ def test_a_changed_parameter_reloads_or_restarts_as_the_agent_says(make_lab: Mak
     made.wait_idle("n1")
     before = {rsc: located(made, "n1", rsc) for rsc in agents}
     begun = time.time()
-    # The second change counts as much as the first.
+    # The second change must be noticed, too.
     for name, value in (("fake", "2"), ("fake", "3"), ("state", "/run/{}.state"), ("fake", "4")):
         for rsc in agents:
             tool(made, "n1", "crm_resource", "-r", rsc, "-p", name, "-v", value.format(rsc))
@@ -183,7 +183,7 @@ def test_a_changed_parameter_reloads_or_restarts_as_the_agent_says(make_lab: Mak
 
 
 def operations(made: LabCluster, node: str, resource: str, since: float) -> list[str]:
-    """What the node has done with the resource since then, looking after it left out."""
+    """Return the node's operations of the resource since this time, without monitors."""
     with cluster.api(made.lab, node) as client:
         events = client.call("events.recent", since_ms=int(since * 1000))["events"]
     done = [event for event in events if event["event"] == "action_result" and event["resource"] == resource]

@@ -1,6 +1,6 @@
-"""What people and disks can do to a running cluster: broken files, wrong statements, damaged copies of the CIB.
+"""Bad input to a running cluster: broken files, invalid statements, damaged copies of the CIB.
 
-Every test ends in the same way: nothing that was accepted before is gone, and no node has printed a traceback.
+Every test ends with the same checks: all accepted changes are still there, and no node has printed a traceback.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ MakeLab = Callable[..., LabCluster]
 
 @pytest.fixture
 def web(make_lab: MakeLab) -> Iterator[LabCluster]:
-    """Two nodes and a service that answers; no node may have printed a traceback at the end."""
+    """Provide two nodes with a running service. Check at the end that no node has printed a traceback."""
     made = make_lab()
     made.configure(web_service(made.lab))
     made.watch()
@@ -41,7 +41,7 @@ def log_since(made: LabCluster, node: str, position: int) -> str:
 
 
 def status(made: LabCluster, node: str) -> str:
-    """The text without its line breaks."""
+    """Return the status text without line breaks."""
     return " ".join(made.crm(node, "status").stdout.split())
 
 
@@ -49,7 +49,7 @@ def status(made: LabCluster, node: str) -> str:
 
 
 def spoil(text: str) -> tuple[str, dict[str, int]]:
-    """A vigil.toml with three faults, and the line of each by its key."""
+    """Return a vigil.toml with three errors, and the line of each error by its key."""
     lines = text.splitlines()
     deadtime = next(number for number, line in enumerate(lines) if line.startswith("deadtime_ms"))
     lines[deadtime] = 'deadtime_ms = "soon"'
@@ -60,7 +60,7 @@ def spoil(text: str) -> tuple[str, dict[str, int]]:
     return "\n".join(lines) + "\n", faults
 
 
-def test_a_broken_vigil_toml_is_refused_with_every_fault_and_the_node_comes_back_when_it_is_mended(
+def test_a_broken_vigil_toml_is_refused_with_all_errors_until_it_is_fixed(
     web: LabCluster,
 ) -> None:
     victim = web.server()
@@ -72,7 +72,7 @@ def test_a_broken_vigil_toml_is_refused_with_every_fault_and_the_node_comes_back
     position = web.lab.log(victim).stat().st_size
     resolved = (web.lab.run_dir(victim) / "resolved.json").read_bytes()
 
-    # vigild alone dies: the next one refuses the file, and what runs goes on without it.
+    # Only vigild dies. The next vigild finds the errors, and the running daemons continue.
     children = web.pids_of(victim)
     os.kill(children["vigild"][0], signal.SIGKILL)
     web.wait(lambda: all(key in log_since(web, victim, position) for key in faults), "the faults are not all named")
@@ -81,13 +81,13 @@ def test_a_broken_vigil_toml_is_refused_with_every_fault_and_the_node_comes_back
         assert f"{config}:{line}: {key}" in said
     assert web.server() == victim
     assert web.pids_of(victim)["crm"] == children["crm"]
-    assert (web.lab.run_dir(victim) / "resolved.json").read_bytes() == resolved, "half of it was taken over"
+    assert (web.lab.run_dir(victim) / "resolved.json").read_bytes() == resolved, "a part of the broken file was used"
 
     config.write_text(good)
     web.wait(lambda: "watching it" in log_since(web, victim, position), "vigild is not back")
-    assert web.pids_of(victim)["crm"] == children["crm"], "vigild takes over what runs"
+    assert web.pids_of(victim)["crm"] == children["crm"], "vigild adopts the running daemons"
 
-    # The whole node is restarted with it: it leaves cleanly, and does not come half-way up.
+    # The whole node is restarted with the broken file. It leaves cleanly, and starts no daemon.
     config.write_text(broken)
     position = web.lab.log(victim).stat().st_size
     web.ask("stop-vigild", node=victim)
@@ -122,7 +122,7 @@ colocation c inf: "web-service x
 """
 
 
-def test_wrong_statements_are_refused_with_the_place_and_nothing_changes(web: LabCluster) -> None:
+def test_invalid_statements_are_refused_with_their_position_and_change_nothing(web: LabCluster) -> None:
     before = web.crm("n1", "configure", "show").stdout
     server, began = web.server(), time.time()
     for text, expected in REFUSED:
@@ -162,7 +162,7 @@ def test_wrong_statements_are_refused_with_the_place_and_nothing_changes(web: La
     assert {node for _, node in web.answers(began)} == {server}
 
 
-def test_what_runs_is_not_deleted_unless_forced_and_then_it_is_stopped_and_nobody_is_fenced(web: LabCluster) -> None:
+def test_deleting_a_running_resource_needs_force_and_stops_it_without_fencing(web: LabCluster) -> None:
     node = web.server()
     refused = web.crm("n1", "configure", "delete", "web-service", "web", check=False)
     assert refused.returncode == 1 and f"web runs on {node}" in refused.stderr
@@ -171,7 +171,7 @@ def test_what_runs_is_not_deleted_unless_forced_and_then_it_is_stopped_and_nobod
     other_address = web.lab.service_address.rpartition(".")[0] + ".101"
     web.crm("n1", "resource", "param", "web-ip", "set", "ip", other_address)
     web.wait(lambda: other_address in addresses(web, node), "the new address does not come")
-    assert web.lab.service_address not in addresses(web, node), "the old one was left"
+    assert web.lab.service_address not in addresses(web, node), "the old address is still there"
 
     web.crm("n1", "--wait", "configure", "delete", "--force", "web-service", "web", "web-ip")
     web.wait(lambda: other_address not in addresses(web, node), "a deleted address is left")
@@ -197,7 +197,7 @@ def truncate(made: LabCluster, node: str) -> None:
 
 
 def tamper(made: LabCluster, node: str) -> None:
-    """It is still well-formed; only the digest can tell."""
+    """Change the stored CIB. It stays well-formed, so only the digest reveals the change."""
     path = cib_folder(made, node) / "cib.xml"
     path.write_bytes(path.read_bytes().replace(b"third", b"thief"))
 
@@ -213,7 +213,7 @@ def off(made: LabCluster) -> None:
 
 
 def on(made: LabCluster) -> float:
-    """All at one time: whoever is up long before the others would fence them."""
+    """Power all nodes on at once. A node that is up long before the others would fence them."""
     at = time.time()
     with ThreadPoolExecutor() as pool:
         list(pool.map(lambda node: made.ask("power-on", node=node), made.lab.nodes))
@@ -257,7 +257,7 @@ def test_damaged_copies_of_the_cib_are_kept_and_the_last_good_one_is_used(web: L
     assert b"thief" in b"".join(path.read_bytes() for path in (cib_folder(web, "n2") / "damaged").glob("*.xml"))
 
 
-def test_a_node_that_has_lost_every_copy_takes_the_others_and_never_empties_the_cluster(make_lab: MakeLab) -> None:
+def test_a_node_without_any_copy_gets_the_cib_of_its_peer_and_never_empties_it(make_lab: MakeLab) -> None:
     made = make_lab()
     made.configure(web_service(made.lab))
     made.watch()

@@ -1,4 +1,4 @@
-"""The machine room itself: power, cables and clocks do what they say, whatever runs on the nodes."""
+"""The lab itself: power, cables and clocks work as documented, whatever runs on the nodes."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ LIMIT_S = 60.0
 
 @pytest.fixture(params=[Isolation.MACHINE, Isolation.PROCESS])
 def lab(request: pytest.FixtureRequest, make_lab: Callable[..., LabCluster]) -> Lab:
-    """Two machines with power. What their daemons make of it is not waited for."""
+    """Provide two powered machines, without waiting for their daemons."""
     if request.param is Isolation.MACHINE:
         request.getfixturevalue("machines")
     return make_lab(isolation_wanted=request.param, form=False).lab
@@ -49,7 +49,9 @@ def sleeps(lab: Lab, node: str) -> bool:
 
 
 def environment(lab: Lab, node: str) -> dict[str, str]:
-    """As the node's own processes have it: with process isolation the mark in it is what makes them the node's."""
+    """Return the environment of the node's processes.
+    With process isolation, its mark assigns a process to the node.
+    """
     given = cluster.enter(lab, node)[1]
     return given | {"VIGIL_LAB_NODE": f"{lab.folder}:{node}"}
 
@@ -68,7 +70,7 @@ def test_the_power_switch_answers_off_only_when_the_node_is_gone(lab: Lab) -> No
 
 
 def switch(lab: Lab, action: str, plug: str) -> dict[str, object]:
-    """What fence_vigil_lab says to the switch, from n1's place in the network."""
+    """Send the request of fence_vigil_lab to the power switch from n1, and return the answer."""
     program = (
         "import socket, sys; s = socket.create_connection((sys.argv[1], int(sys.argv[2])), 60); "
         "s.sendall(sys.argv[3].encode() + b'\\n'); print(s.makefile().readline())"
@@ -143,7 +145,7 @@ def test_down_leaves_nothing(lab: Lab) -> None:
     assert not [pid for pid in pids if Path(f"/proc/{pid}").exists()]
 
 
-def test_problems_are_told_in_a_sentence(lab: Lab) -> None:
+def test_problems_are_reported_in_one_sentence(lab: Lab) -> None:
     with pytest.raises(LabError, match=r"no node 'n7'.*n1, n2"):
         ask(lab, "crash", node="n7")
     with pytest.raises(LabError, match="exists already"):

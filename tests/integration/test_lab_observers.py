@@ -1,8 +1,7 @@
-"""A failover as those see it who were not there: one id through the records of all nodes, alerts by an agent, metrics
-over HTTP.
+"""Observers of a failover: one causal id in the records of all nodes, alerts by an agent, metrics over HTTP.
 
-One lab for all of it: three machines, a web service, a power switch; the machine that serves loses its power. The file
-of the alert agent is in /run, which is each machine's own.
+All tests share one lab: three machines, a web service and a power switch. The machine with the service loses its power.
+The alert agent writes to /run, which each machine has for itself.
 """
 
 from __future__ import annotations
@@ -37,7 +36,7 @@ FETCH = (
 
 
 class Failover:
-    """The lab after it, who died, who serves now, and the id of its cause."""
+    """The lab after a failover, with the victim, the node that serves now, and the id of the cause."""
 
     def __init__(self, made: LabCluster) -> None:
         self.made = made
@@ -100,9 +99,9 @@ def test_one_id_leads_from_the_missed_heartbeat_to_the_service_on_another_node(f
     assert story[0]["event"] == "peer_late"
 
 
-def test_every_node_tells_the_same_story_in_ten_lines_or_so(failover: Failover) -> None:
+def test_every_node_reports_the_same_story_in_about_ten_lines(failover: Failover) -> None:
     def story(node: str) -> list[dict[str, Any]]:
-        """Without the alerts, which may come in between."""
+        """Return the records of the failover without those of alerts, which may come at any time."""
         told = failover.events("--cause", failover.cause, node=node)
         return [each for each in told if each["event"] not in ("alert_failed", "alerts_dropped")]
 
@@ -115,7 +114,7 @@ def test_every_node_tells_the_same_story_in_ten_lines_or_so(failover: Failover) 
         assert any(part in line for line in lines), text
 
 
-def test_who_cannot_be_asked_is_named_and_ids_that_are_none_are_refused(failover: Failover) -> None:
+def test_unreachable_nodes_are_named_and_invalid_ids_are_refused(failover: Failover) -> None:
     said = failover.made.crm(failover.survivors[0], "events", "--since", SINCE)
     assert f"no records of {failover.victim}" in said.stderr
     unknown = failover.made.crm(failover.survivors[0], "events", "--cause", "view-999.1", check=False)
@@ -124,14 +123,14 @@ def test_who_cannot_be_asked_is_named_and_ids_that_are_none_are_refused(failover
     assert wrong.returncode == 1 and "expected 10m" in wrong.stderr
 
 
-def test_who_follows_sees_what_happens_on_other_nodes(failover: Failover) -> None:
+def test_follow_shows_the_events_of_other_nodes(failover: Failover) -> None:
     here, there = failover.survivors
     prefix, environment = cluster.enter(failover.made.lab, here)
     command = [*prefix, sys.executable, "-m", "crm.shell.main", "events", "--follow", "--json", "--node", there]
     with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, text=True) as following:
         try:
             assert following.stdout is not None
-            following.stdout.readline()  # it has told what was known
+            following.stdout.readline()  # The command has printed the earlier events.
             with cluster.api(failover.made.lab, there) as client:
                 client.call("attribute.update", node=there, name="followed", value="1")
             seen = iter(following.stdout.readline, "")
@@ -154,10 +153,10 @@ def test_alerts_are_run_on_the_nodes_where_pacemaker_runs_them(failover: Failove
     assert started not in failover.alerts(other)
     site = f"attribute site of {failover.survivors[1]} is now 'north'"
     texts = [failover.alerts(node) for node in failover.survivors]
-    assert sum(site in text for text in texts) <= 1, "it is alerted by the DC alone, which may have been the victim"
+    assert sum(site in text for text in texts) <= 1, "only the DC sends this alert, and it may have been the victim"
 
 
-def test_an_agent_that_hangs_is_ended_and_told_and_delays_nothing(failover: Failover) -> None:
+def test_a_hanging_agent_is_killed_and_reported_and_delays_nothing(failover: Failover) -> None:
     def failed() -> list[dict[str, Any]]:
         return [each for each in failover.events("--since", SINCE) if each["event"] == "alert_failed"]
 
@@ -175,7 +174,7 @@ def alerted(failover: Failover, node: str, result: str) -> bool:
     )
 
 
-def test_metrics_tell_the_same(failover: Failover) -> None:
+def test_metrics_show_the_failover(failover: Failover) -> None:
     for node in failover.survivors:
         for result in ("ok", "failed"):
             failover.made.wait(
@@ -196,12 +195,12 @@ def test_metrics_tell_the_same(failover: Failover) -> None:
         for (name, labels), count in failover.scrape(node).items()
         if name == "vigil_fencing_total" and ("target", failover.victim) in labels
     ]
-    assert sum(fenced) == 1, "it is counted where it was asked for"
+    assert sum(fenced) == 1, "only the requesting node counts the fencing"
     printed = read(failover.made.crm(failover.survivors[0], "cluster", "metrics").stdout)
     assert value(printed, "vigil_members") == 2
 
 
-def test_a_crm_that_was_killed_says_so_when_it_is_back(failover: Failover) -> None:
+def test_a_killed_crm_reports_it_after_its_restart(failover: Failover) -> None:
     made, node = failover.made, failover.survivors[0]
     pid = (made.lab.run_dir(node) / "crm.pid").read_text().split()[0]
     cluster.run(made.lab, node, ["kill", "-9", pid])

@@ -1,7 +1,7 @@
 """Two machines that share a quorum disk: whatever happens to one, exactly one side goes on and serves.
 
-All nodes see the disk throughout, also when the network between them is cut. What a cycle leaves behind is where the
-next fault begins, so each lab goes through several.
+All nodes see the disk throughout, also when the network between them is cut. Each lab goes through several faults, so
+that each fault meets the state that the previous one left.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ MakeLab = Callable[..., LabCluster]
 
 @pytest.fixture
 def web(make_lab: MakeLab) -> LabCluster:
-    """Two nodes with a quorum disk and a power switch; the service answers."""
+    """Provide two nodes with a quorum disk, a power switch and a running service."""
     made = make_lab(tie_breaker=TieBreaker.QDISK)
     made.configure(web_service(made.lab, action="off"))
     made.watch()
@@ -32,12 +32,12 @@ def web(make_lab: MakeLab) -> LabCluster:
 
 
 def master(made: LabCluster) -> str:
-    """Who says of itself that it has evidence."""
+    """Return the node that reports evidence from the quorum disk."""
     found: list[str] = []
 
     def said() -> bool:
-        # One is asked after the other, and it may change hands in between: who still has it when the other has answered
-        # did not give it away.
+        # The nodes are asked one after the other, and the role may move in between. So a node counts only if it still
+        # has evidence after the other node has answered.
         first, second = ([node for node in made.lab.nodes if quorum_of(made, node).get("evidence")] for _ in range(2))
         found[:] = [node for node in first if node in second]
         assert len(found) < 2, "both nodes have evidence"
@@ -90,7 +90,7 @@ def test_when_either_node_dies_the_other_is_quorate_and_serves(web: LabCluster) 
         come_back(web, victim)
 
 
-def test_whose_cable_is_cut_gives_the_disk_up_and_only_the_other_goes_on(web: LabCluster) -> None:
+def test_a_node_with_a_cut_cable_gives_up_the_disk_and_only_the_other_continues(web: LabCluster) -> None:
     for cut_the_master in (False, True):
         first = master(web)
         winner = web.other(first) if cut_the_master else first
@@ -104,7 +104,7 @@ def test_whose_cable_is_cut_gives_the_disk_up_and_only_the_other_goes_on(web: La
         come_back(web, loser)
 
 
-def test_a_node_that_is_paused_is_replaced_and_claims_nothing_when_it_goes_on(web: LabCluster) -> None:
+def test_a_paused_node_is_replaced_and_claims_nothing_when_it_resumes(web: LabCluster) -> None:
     for victim in (master(web), web.other(master(web))):
         survivor = web.other(victim)
         at = web.ask("pause", node=victim)["at"]
@@ -128,8 +128,8 @@ def test_a_master_that_is_stopped_or_whose_messaging_is_killed_costs_the_other_n
     come_back(made, first)
     made.kill(second, "messaging")
     made.wait(lambda: master(made) in made.lab.nodes, "nobody takes over")
-    # It may be back before its old life is counted as dead; then the other is alone, without evidence, for some
-    # milliseconds.
+    # The node may return before its old incarnation counts as dead. Then the other node is alone without evidence for
+    # some milliseconds.
     made.wait(lambda: views_of(made, first)[-1].startswith("n1 n2; quorate:"), "they do not find together")
 
 

@@ -1,8 +1,7 @@
-"""Debian's services and agents, unmodified, with their data, on machines with systemd: what is there after a standby
-and after power cuts.
+"""Debian's services and agents, unmodified, on machines with systemd. Their data survive a standby and power cuts.
 
-The machines share an arbiter of time with everything else that runs: each step waits for what has to come, and nothing
-is judged by how long it took.
+The machines share the processors with other tests. So each step waits for its result, and no check depends on a
+duration.
 """
 
 from __future__ import annotations
@@ -112,7 +111,7 @@ order db-first inf: dbs:promote dbip:start
 
 
 class Site(LabCluster):
-    """The lab, and what is asked of it."""
+    """The lab, with queries to its services."""
 
     def on(self, node: str, script: str, check: bool = True) -> str:
         ran = cluster.run(self.lab, node, ["sh", "-c", script], capture_output=True, text=True, cwd="/")
@@ -120,7 +119,7 @@ class Site(LabCluster):
         return str(ran.stdout) if ran.returncode == 0 else ""
 
     def anywhere(self, script: str) -> str:
-        """The answer of the first machine that can ask."""
+        """Run the script on each machine in turn, and return the first output."""
         for node in self.lab.nodes:
             with suppress(cluster.LabError):
                 if answer := self.on(node, script, check=False):
@@ -135,14 +134,14 @@ class Site(LabCluster):
         return self.anywhere(f"timeout 5 redis-cli -h {CACHE} {words}").strip()
 
     def replicated(self) -> bool:
-        """The agent has recorded that the follower has every committed row, and redis has a follower: from now on
-        either may take over.
+        """Return whether either machine may take over: the agent reports that the follower has every committed row,
+        and redis has a follower.
         """
         attributes = self.anywhere(f"{BIN}/crm_mon -1A")
         return "STREAMING|SYNC" in attributes and "slave0" in self.redis("INFO replication")
 
     def pages(self) -> list[str]:
-        """The page through nginx, through haproxy, and over IPv6 that the address answers; and that apache does."""
+        """Return the answers of nginx, haproxy, apache and the IPv6 address."""
         ask = "curl -s -m 5"
         return [
             self.anywhere(f"{ask} http://{SITE}/page"),
@@ -152,7 +151,7 @@ class Site(LabCluster):
         ]
 
     def where(self, resource: str) -> str:
-        """The node that runs it, or its promoted instance."""
+        """Return the node that runs the resource or its promoted instance."""
         with suppress(cluster.LabError):
             for node in self.lab.nodes:
                 found = self.on(node, f"{BIN}/crm_resource -W -r {resource} 2>/dev/null", check=False).splitlines()
@@ -191,7 +190,7 @@ def prepare(site: Site) -> None:
 
 
 @pytest.mark.timeout(900)
-def test_what_was_written_is_there_after_a_standby_and_after_power_cuts(site: Site) -> None:
+def test_written_data_survives_a_standby_and_power_cuts(site: Site) -> None:
     prepare(site)
     limit_s = 240.0
     everything = ["written before\n", "written before\n", "200", "there\n"]

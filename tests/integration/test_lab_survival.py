@@ -1,8 +1,8 @@
 """Two machines, a web service, and everything that can go wrong with one of them.
 
-What is watched in every test: the service answers or comes back, and it is never up on both nodes. The web server
-listens on all addresses of its node, so a client that asks each node's own address sees where it runs, whatever the
-virtual address does.
+Every test checks that the service answers or comes back, and it is never up on both nodes. The web server listens on
+all addresses of its node, so a client that asks each node's own address sees where it runs, whatever the virtual
+address does.
 """
 
 from __future__ import annotations
@@ -30,7 +30,9 @@ MakeLab = Callable[..., LabCluster]
 
 @pytest.fixture
 def web(request: pytest.FixtureRequest, make_lab: MakeLab) -> LabCluster:
-    """Two nodes with ping tie-breaker and power switch, patient ones where the test says so; the service answers."""
+    """Provide two nodes with a ping tie-breaker, a power switch and a running service. Tests marked `patient` get
+    longer timers.
+    """
     made = make_lab(timers=PATIENT if request.node.get_closest_marker("patient") else UNHURRIED)
     made.configure(web_service(made.lab))
     made.watch()
@@ -41,7 +43,7 @@ def web(request: pytest.FixtureRequest, make_lab: MakeLab) -> LabCluster:
 
 @contextmanager
 def never_on_two(made: LabCluster) -> Iterator[None]:
-    """Asks both nodes' own addresses all the while, and demands that answers never interleave closely."""
+    """Poll the own addresses of both nodes, and check that their answers never interleave closely."""
     for node in made.lab.nodes:
         made.watch(node, address=made.lab.address(node), interval_ms=CLOSE_MS)
     yield
@@ -52,7 +54,7 @@ def never_on_two(made: LabCluster) -> Iterator[None]:
 
 
 def interleaved(first: list[float], second: list[float]) -> bool:
-    """Whether an answer of one lies between two answers of the other that are close together."""
+    """Return whether an answer of one node lies between two close answers of the other node."""
     for mine, others in ((first, second), (second, first)):
         position = 0
         for before, after in itertools.pairwise(mine):
@@ -164,7 +166,7 @@ def test_a_split_without_tie_breaker_ends_with_one_owner(make_lab: MakeLab) -> N
         made.wait(lambda: bool(made.answers(cut, name="left")), "the survivor does not serve")
 
 
-def test_fencing_wanted_but_no_device_means_that_nothing_starts_and_status_says_why(make_lab: MakeLab) -> None:
+def test_without_a_fence_device_nothing_starts_and_status_says_why(make_lab: MakeLab) -> None:
     made = make_lab()
     text = web_service(made.lab, fencing=False).replace("stonith-enabled=false", "stonith-enabled=true")
     made.crm("n1", "configure", "load", "update", "-", text=text)
@@ -207,7 +209,7 @@ def test_a_failed_service_is_restarted_in_place(web: LabCluster) -> None:
     assert "name=fail-count-web value=1" in counted.stdout
 
 
-def test_ten_percent_loss_kills_nobody(web: LabCluster) -> None:
+def test_ten_percent_packet_loss_kills_no_node(web: LabCluster) -> None:
     if subprocess.run(["nft", "--version"], capture_output=True, check=False).returncode != 0:
         pytest.skip("nft is not installed")
     at = time.time()

@@ -42,7 +42,7 @@ def has(made: LabCluster, node: str, *words: str) -> bool:
     return cluster.run(made.lab, node, list(words), capture_output=True).returncode == 0
 
 
-def test_a_machine_with_systemd_a_disk_and_ones_own_agents(made: LabCluster) -> None:
+def test_a_machine_with_systemd_a_disk_and_custom_agents(made: LabCluster) -> None:
     with pytest.raises(LabError, match="exists already"):
         cluster.plan("sysd")
     for node in made.lab.nodes:
@@ -57,9 +57,9 @@ def test_a_machine_with_systemd_a_disk_and_ones_own_agents(made: LabCluster) -> 
     (there,) = [node for node in made.lab.nodes if has(made, node, "test", "-e", "/var/lib/mine")]
     other = made.other(there)
     assert has(made, there, "systemctl", "is-active", "web") and not has(made, other, "systemctl", "is-active", "web")
-    assert not Path("/var/lib/mine").exists(), "the host's disk is the host's"
+    assert not Path("/var/lib/mine").exists(), "the node must not write to the host's disk"
     made.ask("power-off", node=there)
     made.wait(lambda: has(made, other, "systemctl", "is-active", "web"), "it did not move at a clean shutdown")
     made.ask("power-on", node=there)
     assert has(made, there, "test", "-e", "/etc/systemd/system/web.service"), "the disk has lost a file"
-    assert not has(made, there, "test", "-e", "/var/lib/mine"), "it was stopped before the machine was off"
+    assert not has(made, there, "test", "-e", "/var/lib/mine"), "the service was stopped before the machine was off"

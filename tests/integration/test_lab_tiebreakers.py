@@ -1,9 +1,9 @@
 """Two machines with each tie-breaker: power cuts, cuts of the network and pauses of either node, one after the other.
-The service runs exactly once in the end, and never on both nodes at one time. Whose cable is cut is fenced, never the
-healthy one.
+The service runs exactly once in the end, and never on both nodes at one time. The node with the cut cable is fenced,
+never the healthy one.
 
 The labs run side by side, because most of the time each of them waits for a timer. While a lab goes through its faults,
-a watcher looks again and again at the processes of both nodes, whoever can reach them.
+a watcher polls the processes of both nodes, even of an unreachable one.
 """
 
 from __future__ import annotations
@@ -33,9 +33,11 @@ LOOK_S = 0.1
 WATCHDOG_MS = 1500
 LIMIT_S = 90.0
 UNHURRIED = Timers(keepalive_ms=400, warntime_ms=1200, deadtime_ms=2000, initdead_ms=6000)
-"""Several labs share the machine: nobody should be taken for dead because it waits for its turn."""
+"""Slow timers for labs that share the machine. A node must not count as dead because it waits for a processor."""
 PATIENT = Timers(keepalive_ms=1000, warntime_ms=2500, deadtime_ms=5000, initdead_ms=10_000)
-"""Where messaging is killed: on a busy machine it takes its time to be back, and should be before it counts as dead."""
+"""Timers for tests that kill messaging. It restarts slowly on a busy machine, and must be back before it counts as
+dead.
+"""
 
 FAULTS = (
     ("crash", "n1"),
@@ -66,7 +68,7 @@ CASES = (
 
 
 class Watcher(threading.Thread):
-    """Looks for web servers on both nodes. `both` is what was found; `looks` how often it looked."""
+    """Looks for web servers on both nodes. `both` has the findings, `looks` the number of checks."""
 
     def __init__(self, made: LabCluster) -> None:
         super().__init__(daemon=True)
@@ -77,14 +79,14 @@ class Watcher(threading.Thread):
 
     def run(self) -> None:
         while not self._ended.wait(LOOK_S):
-            with suppress(LabError):  # a keeper that is busy answers the next time
+            with suppress(LabError):  # A busy keeper answers at the next check.
                 self._look()
 
     def _look(self) -> None:
         first, second = self.made.lab.nodes
         before = self.servers(first)
         there = self.servers(second) if before else set()
-        # The same process before and after: then it was there all the time in between.
+        # A process that exists before and after also existed in between.
         still = before & self.servers(first) if there else set()
         self.looks += 1
         if still:
@@ -104,20 +106,20 @@ class Watcher(threading.Thread):
 
 
 def resets_since(made: LabCluster, at: float) -> set[str]:
-    """Nodes whose power was cut by fencing or by their watchdog."""
+    """Return the nodes whose power was cut by fencing or by their watchdog."""
     log = made.ask("status")["power_log"]
     return {entry["plug"] for entry in log if entry["at"] >= at and entry["action"] != "on"}
 
 
 def strike(made: LabCluster, fault: str, victim: str) -> str:
-    """Do it, and wait until it is settled who goes on. Returns who does not."""
+    """Inject the fault, and wait until one node has lost. Return that node."""
     at = time.time()
     if fault == "partition":
         made.ask("partition", nodes=[victim])
     else:
         made.ask(fault, node=victim)
     if fault == "crash" and made.lab.watchdog_ms:
-        return victim  # no power switch is asked, and no watchdog of a node without power barks
+        return victim  # No power switch is used, and a node without power has no watchdog.
     made.wait(lambda: bool(resets_since(made, at)), f"nobody was reset after {fault} {victim}", LIMIT_S)
     lost = resets_since(made, at)
     assert len(lost) == 1, f"{fault} {victim}: {lost} were reset"
@@ -125,7 +127,7 @@ def strike(made: LabCluster, fault: str, victim: str) -> str:
 
 
 def arbiter_free(made: LabCluster) -> bool:
-    """Both nodes are in touch with the arbiter, and nobody holds the vote any more that the fault before gave him."""
+    """Return whether both nodes reach the arbiter, and neither holds the vote from the previous fault."""
     for node in made.lab.nodes:
         with suppress(ApiError), cluster.api(made.lab, node, timeout_s=5.0) as client:
             detail = client.call("messaging.query", name="quorum").get("evidence_detail") or {}
@@ -176,7 +178,7 @@ def go_through(made: LabCluster, case: Case) -> None:
 
 @pytest.mark.undisturbed
 @pytest.mark.timeout(900)  # five labs, perhaps on a busy machine
-def test_with_each_tie_breaker_the_service_survives_what_happens_to_either_node_and_never_runs_twice(
+def test_with_each_tie_breaker_the_service_survives_all_faults_and_never_runs_twice(
     make_lab: MakeLab,
 ) -> None:
     def whole(case: Case) -> str:
@@ -185,7 +187,7 @@ def test_with_each_tie_breaker_the_service_survives_what_happens_to_either_node_
             go_through(made, case)
         except (AssertionError, LabError) as error:
             return f"{case.name}: {error}"
-        made.kept = []  # when another lab fails, this one has nothing to say
+        made.kept = []  # This lab passed, so a failure report leaves it out.
         return ""
 
     with ThreadPoolExecutor(len(CASES)) as pool:
@@ -194,7 +196,7 @@ def test_with_each_tie_breaker_the_service_survives_what_happens_to_either_node_
 
 
 def pull(made: LabCluster, node: str, how: str) -> None:
-    """The cable is out (no carrier), or carries nothing in one direction, not even the questions who is there."""
+    """Unplug the cable (no carrier), or drop all packets in one direction, including ARP."""
     if how == "out":
         made.ask("cable", node=node, up=False)
         return
@@ -225,7 +227,7 @@ def test_in_whatever_way_a_cable_fails_its_node_is_fenced_and_the_healthy_one_se
 
 
 def quorate(made: LabCluster, node: str) -> bool | None:
-    """What the node says; None while it does not answer."""
+    """Return whether the node reports quorum. None while it does not answer."""
     with suppress(ApiError), cluster.api(made.lab, node, timeout_s=5.0) as client:
         return bool(client.call("messaging.query", name="quorum")["quorate"])
     return None
@@ -255,7 +257,7 @@ def alone(made: LabCluster, node: str) -> bool:
     return len(views_of(made, node)[-1].split(";")[0].split()) == 1
 
 
-def test_a_node_that_is_stopped_costs_the_other_no_quorum_and_killed_messaging_costs_it_no_service(
+def test_a_stopped_node_costs_no_quorum_and_killed_messaging_costs_no_service(
     make_lab: MakeLab,
 ) -> None:
     made = make_lab(tie_breaker=TieBreaker.ARBITER, timers=PATIENT)
@@ -278,7 +280,7 @@ def test_a_node_that_is_stopped_costs_the_other_no_quorum_and_killed_messaging_c
     made.wait(lambda: made.online() == {"n1", "n2"}, "they do not find together")
     made.wait(lambda: not alone(made, "n1"), "they do not find together")
     made.wait_idle("n1")
-    # It may be back before its old life is counted as dead, and then n1 is alone, without the vote, for some
+    # The node may return before its old incarnation counts as dead. Then n1 is alone without the vote for some
     # milliseconds.
     assert views_of(made, "n1")[-1].startswith("n1 n2; quorate")
     said = made.lab.log("n1").read_bytes()[position:].decode()

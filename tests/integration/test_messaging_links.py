@@ -33,7 +33,7 @@ DRIVER = Path(__file__).with_name("messaging_network.py")
         "ipv6",
         "priority",
         "stopped",
-        pytest.param("load", marks=pytest.mark.undisturbed),  # and it disturbs
+        pytest.param("load", marks=pytest.mark.undisturbed),  # It also disturbs other tests.
         "address-unicast",
         "address-multicast",
     ],

@@ -44,7 +44,7 @@ def cluster(tmp_path: Path) -> Iterator[Cluster]:
 
 
 def crm(cluster: Cluster, name: str, *words: str) -> str:
-    """A command on a node, in this process."""
+    """Run a command for a node in this process."""
     output, errors = io.StringIO(), io.StringIO()
     environment = {**os.environ, "VIGIL_RUN_DIR": str(cluster.nodes[name].run_dir)}
     with (
@@ -59,19 +59,17 @@ def crm(cluster: Cluster, name: str, *words: str) -> str:
 
 
 def wait_told(cluster: Cluster, name: str, part: str) -> None:
-    """Until a node says so of the votes: a change was made when whoever was asked says it, and each member knows a
-    moment sooner or later.
-    """
+    """Wait until a node's quorum status contains this text. Members learn of a change at slightly different times."""
     wait_for(lambda: part in crm(cluster, name, "cluster", "quorum"), f"{name} to tell: {part}")
 
 
 def listed(cluster: Cluster, name: str) -> list[str]:
-    """The nodes in a node's own file."""
+    """Return the nodes in a node's own vigil.toml."""
     return [node.name for node in config.load(cluster.nodes[name].folder / "vigil.toml").nodes]
 
 
 def make_third(cluster: Cluster, name: str) -> None:
-    """A machine with the configuration of n1, as `crm cluster join` makes it, and folders of its own."""
+    """Create a machine with its own folders and the configuration of n1, as `crm cluster join` does."""
     node = TestNode(name, 3, cluster.folder / name, cluster.secret)
     for part in ("state", "run", "rsctmp"):
         (node.folder / part).mkdir(parents=True)
@@ -82,12 +80,12 @@ def make_third(cluster: Cluster, name: str) -> None:
 
 
 def operations(cluster: Cluster) -> list[str]:
-    """Everything that was done to the service on n1."""
+    """Return all operations of the service on n1."""
     history = cluster.cib("n1", "//node_state[@uname='n1']//lrm_resource[@id='web']")
     return sorted(f"{each.get('operation_key')} {each.get('call-id')}" for each in history.iter("lrm_rsc_op"))
 
 
-def test_a_node_comes_is_renamed_and_goes_while_the_service_runs_on(cluster: Cluster) -> None:
+def test_a_node_is_added_renamed_and_removed_while_the_service_runs(cluster: Cluster) -> None:
     path = cluster.nodes["n1"].folder / "vigil.toml"
     path.write_text(f"# the web cluster\n{path.read_text(encoding='utf-8')}", encoding="utf-8")
     before = operations(cluster)
@@ -149,11 +147,11 @@ def test_a_node_comes_is_renamed_and_goes_while_the_service_runs_on(cluster: Clu
     cluster.wait_idle("n1")
     assert cluster.running("web") == ["n1"]
     assert operations(cluster) == before, "the service was not touched"
-    assert pids == {part: cluster.nodes["n1"].pid_of(part) for part in pids}, "and no daemon was restarted"
+    assert pids == {part: cluster.nodes["n1"].pid_of(part) for part in pids}, "no daemon was restarted"
     assert not cluster.fenced()
 
 
-def test_a_change_that_not_everybody_can_make_is_made_by_nobody(cluster: Cluster) -> None:
+def test_a_change_is_made_on_all_members_or_on_none(cluster: Cluster) -> None:
     path = cluster.nodes["n2"].folder / "vigil.toml"
     good = path.read_text(encoding="utf-8")
     path.write_text(good.replace("[links]]", "[links]] # broken\nttl = 9999\n"), encoding="utf-8")

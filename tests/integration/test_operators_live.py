@@ -1,4 +1,6 @@
-"""What administrators do to a running cluster, and see before they do it: one cluster of three nodes for all of it."""
+"""Changes that administrators make to a running cluster, and their previews. All tests share one cluster of three
+nodes.
+"""
 
 from __future__ import annotations
 
@@ -71,7 +73,7 @@ def say(cluster: Cluster, node: str, line: str, **environment: str) -> str:
 
 
 def wait_says(cluster: Cluster, node: str, line: str, expected: str) -> None:
-    """Until a command says this on a node that the news may reach a moment after the one where it was made."""
+    """Wait until a command prints this text. A change may reach this node a moment later than the node that made it."""
     wait_for(lambda: run(cluster, node, line).stdout == expected, f"{line} on {node}: {expected}")
 
 
@@ -86,7 +88,7 @@ def where(cluster: Cluster, resource: str) -> str:
     return node
 
 
-def test_the_way_back_to_an_earlier_configuration_is_shown_before_it_is_taken(cluster: Cluster) -> None:
+def test_a_rollback_is_shown_before_it_is_applied(cluster: Cluster) -> None:
     version = cluster.call("n1", "cib.history")["versions"][0]["serial"]
     crm(cluster, "n2", "--wait resource stop web")
     crm(cluster, "n2", "configure primitive late ocf:vigil:Dummy")
@@ -97,17 +99,17 @@ def test_the_way_back_to_an_earlier_configuration_is_shown_before_it_is_taken(cl
     preview = crm(cluster, "n1", f"cib rollback {version} --preview")
     assert "-primitive late" in preview and "* Start      web" in preview and "* Stop       late" in preview
     assert cluster.running("web") == [] and len(cluster.running("late")) == 1, "nothing has happened"
-    assert run(cluster, "n1", f"crm cib rollback {version}").returncode == 1, "nobody was there to say yes"
+    assert run(cluster, "n1", f"crm cib rollback {version}").returncode == 1, "the rollback needs a confirmation"
     crm(cluster, "n1", f"--wait cib rollback {version} --force")
     wait_for(lambda: len(cluster.running("web")) == 1 and not cluster.running("late"), "the way back to be taken")
     assert "is that of version" in crm(cluster, "n1", f"cib rollback {version} --force")
     assert "no usable version" in run(cluster, "n1", "crm cib rollback 99999").stderr
 
 
-def test_what_the_end_of_maintenance_leads_to_is_shown_before(cluster: Cluster) -> None:
+def test_the_end_of_maintenance_can_be_previewed(cluster: Cluster) -> None:
     crm(cluster, "n1", "maintenance on")
     crm(cluster, "n1", "--wait resource stop web")
-    assert len(cluster.running("web")) == 1, "it is left alone"
+    assert len(cluster.running("web")) == 1, "maintenance keeps it running"
     shown = crm(cluster, "n1", "maintenance off --preview")
     assert "* Stop       web" in shown and "maintenance-mode=true" in crm(cluster, "n1", "configure show")
     assert "* Stop       web" in crm(cluster, "n1", "--wait maintenance off")
@@ -174,7 +176,7 @@ def test_a_shadow_is_tried_and_committed(cluster: Cluster) -> None:
     assert "there is no shadow" in run(cluster, "n1", "crm status", CIB_shadow="trial").stderr
 
 
-def test_a_resource_declared_failed_is_recovered_and_forgiven(cluster: Cluster) -> None:
+def test_a_resource_declared_failed_is_recovered_and_cleaned_up(cluster: Cluster) -> None:
     node = where(cluster, "web")
     crm(cluster, "n1", f"--wait resource fail web {node}")
     assert f"web on {node}: 1" in crm(cluster, "n2", "resource failcount web")
@@ -215,10 +217,10 @@ def test_a_node_that_was_shut_down_gets_its_resources_back(cluster: Cluster) -> 
     crm(cluster, "n1", "configure property shutdown-lock=false")
 
 
-def test_another_user_sees_and_does_what_the_lists_say(cluster: Cluster) -> None:
-    """As nobody, who is let in by his group.
+def test_acls_limit_what_another_user_sees_and_does(cluster: Cluster) -> None:
+    """The commands run as the user `nobody`, whose group has access.
 
-    Who is not root cannot become somebody else; then the lists are only looked at.
+    Only root can change the user. Without root, the test only inspects the lists.
     """
     crm(
         cluster,
@@ -268,7 +270,7 @@ def test_another_user_sees_and_does_what_the_lists_say(cluster: Cluster) -> None
 
 
 def test_private_and_dampened_attributes_and_the_death_of_the_dc(cluster: Cluster) -> None:
-    """Last: it takes a node away."""
+    """This test must be the last one, because it takes a node away."""
     say(cluster, "n1", "attrd_updater -n own -p -U 7")
     wait_says(cluster, "n2", "attrd_updater -n own -A -Q", 'name="own" host="n1" value="7"\n')
     say(cluster, "n2", "attrd_updater -n own -N n1 -U value++")

@@ -44,7 +44,7 @@ def package() -> Path:
 
 @pytest.fixture(scope="module")
 def network(tmp_path_factory: pytest.TempPathFactory, package: Path) -> Iterator[tuple[dict[str, Server], Router]]:
-    """Two bare servers behind one router, each with the package in root's home."""
+    """Provide two bare servers behind one router, each with the package in root's home."""
     with lan(tmp_path_factory.mktemp("servers"), ADDRESSES) as (found, router):
         for server in found.values():
             server.path(f"/root/{package.name}").write_bytes(package.read_bytes())
@@ -64,7 +64,7 @@ def let_join(alpha: Server, beta: Server, options: str = "") -> subprocess.Compl
         if joined.returncode == 0:
             assert waits.wait(timeout=60) == 0
     finally:
-        # Ended from inside: a signal to what entered the machine does not reach what it started there.
+        # End the command from inside the machine. A signal to the entering process does not reach its children there.
         alpha.run("pkill", "-f", "cluster invite", check=False)
         waits.communicate()
     return joined
@@ -72,14 +72,14 @@ def let_join(alpha: Server, beta: Server, options: str = "") -> subprocess.Compl
 
 @pytest.fixture(scope="module")
 def foreign(network: tuple[dict[str, Server], Router]) -> dict[str, bytes]:
-    """The commands of other stacks on the first server, before the package comes."""
+    """Record the commands of other stacks on the first server, before the package is installed."""
     alpha = network[0]["alpha"]
     return {path: alpha.path(path).read_bytes() for path in FOREIGN if alpha.path(path).exists()}
 
 
 @pytest.fixture(scope="module")
 def servers(network: tuple[dict[str, Server], Router], foreign: dict[str, bytes]) -> dict[str, Server]:
-    """The two servers as a cluster, by the documented commands."""
+    """Form a cluster of the two servers with the documented commands."""
     found = network[0]
     for server in found.values():
         server.type(*told(1))
@@ -91,7 +91,7 @@ def servers(network: tuple[dict[str, Server], Router], foreign: dict[str, bytes]
 
 @pytest.fixture(scope="module")
 def reached_by_ssh(servers: dict[str, Server]) -> None:
-    """Root on the first server may log in to both."""
+    """Let root on the first server log in to both servers."""
     alpha, beta = servers["alpha"], servers["beta"]
     alpha.type("mkdir -p -m 700 .ssh", "rm -f .ssh/id_ed25519", "ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519")
     alpha.write(
@@ -183,8 +183,8 @@ def test_an_upgrade_lets_the_node_leave_and_join_again(servers: dict[str, Server
 
 
 def test_a_lost_cluster_comes_back_from_its_backup(servers: dict[str, Server]) -> None:
-    """By the commands of docs/guide/backup.md, with the password of a fence device and a secret parameter, on machines
-    that have nothing but the package.
+    """The test uses the commands of docs/guide/backup.md on machines that have only the package. The backup includes
+    the password of a fence device and a secret parameter.
     """
     alpha, beta = servers["alpha"], servers["beta"]
     page = (ROOT / "docs/guide/backup.md").read_text(encoding="utf-8")
@@ -227,7 +227,7 @@ def test_a_removed_server_comes_back_as_a_new_one(servers: dict[str, Server]) ->
 def test_a_node_that_cannot_start_leaves_nothing_behind(servers: dict[str, Server]) -> None:
     beta = servers["beta"]
     beta.type("systemctl stop vigild", "mv /etc/vigil /root/kept", "systemctl disable vigild")
-    # A file where the state belongs: the configuration is right, and the daemons cannot start.
+    # A file blocks the state folder. So the configuration is valid, but the daemons cannot start.
     beta.type("mv /var/lib/vigil /root/state && touch /var/lib/vigil")
     refused = let_join(servers["alpha"], beta)
     assert refused.returncode == 1, refused.stdout

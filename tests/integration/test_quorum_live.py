@@ -1,5 +1,5 @@
-"""Votes of real daemons: the last man goes on, waiting ends by the operator's word, and what was agreed outlives a
-power cut.
+"""Votes of real daemons: the last man standing continues, the operator can end the wait for all nodes, and agreed votes
+survive a power cut.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ auto_tie_breaker = true
 
 
 def crm(cluster: Cluster, name: str, *words: str) -> tuple[int, str, str]:
-    """A command on a node, in this process."""
+    """Run a command for a node in this process."""
     output, errors = io.StringIO(), io.StringIO()
     with (
         mock.patch.dict(os.environ, {"VIGIL_RUN_DIR": str(cluster.nodes[name].run_dir)}),
@@ -46,12 +46,12 @@ def quorum(cluster: Cluster, name: str) -> dict[str, Any]:
 
 
 def wait_expected(cluster: Cluster, votes: int, *names: str) -> None:
-    """Until each of these nodes expects so many votes."""
+    """Wait until each of these nodes expects this number of votes."""
     for name in names:
         wait_for(lambda name=name: quorum(cluster, name)["expected_votes"] == votes, f"{name} to expect {votes} votes")  # type: ignore[misc]
 
 
-def test_a_cluster_goes_on_to_the_last_man_and_its_word_outlives_a_power_cut(tmp_path: Path) -> None:
+def test_last_man_standing_continues_and_its_votes_survive_a_power_cut(tmp_path: Path) -> None:
     with Cluster(tmp_path / "cluster", 3, quorum=LAST_MAN) as cluster:
         cluster.start()
         cluster.wait_online()
@@ -71,14 +71,14 @@ def test_a_cluster_goes_on_to_the_last_man_and_its_word_outlives_a_power_cut(tmp
         wait_for(lambda: cluster.online("n3") == {"n2", "n3"}, "two nodes to be together")
         answer = quorum(cluster, "n3")
         assert not answer["quorate"], answer["reason"]
-        assert answer["electorate"] == ["n1", "n2"], "n1 may have gone on without them, for all that they know"
+        assert answer["electorate"] == ["n1", "n2"], "n1 may have continued without them"
 
         code, _, errors = crm(cluster, "n3", "cluster", "quorum", "unblock")
         assert code == 1
         assert "n1" in errors
-        assert "--force" in errors, "nobody is there to be asked"
+        assert "--force" in errors, "there is no terminal for a confirmation"
         assert crm(cluster, "n3", "--force", "cluster", "quorum", "unblock")[0] == 0
-        assert not quorum(cluster, "n3")["quorate"], "one of two votes, and n1 decides"
+        assert not quorum(cluster, "n3")["quorate"], "n3 has one of two votes, and n1 breaks the tie"
         code, _, errors = crm(cluster, "n3", "cluster", "expected-votes", "2")
         assert code == 1
         assert "DANGER: not here: n1" in errors

@@ -33,12 +33,12 @@ def block(page: str, language: str) -> str:
 
 
 def here(text: str) -> str:
-    """The pages' addresses are those of documentation; the lab has its own network."""
+    """Replace the example addresses of a page with addresses of the lab's network."""
     return text.replace("192.0.2.", f"{SUBNET}.")
 
 
 def of_the_second(text: str) -> str:
-    """As the page says: the priorities are the other way round."""
+    """Return the configuration of the second machine, with swapped priorities as the page describes."""
     return (
         text.replace("router_id n1", "router_id n2")
         .replace("priority 100", "priority X")
@@ -48,12 +48,12 @@ def of_the_second(text: str) -> str:
 
 
 class Room(LabCluster):
-    """Two machines for all recipes, one after the other, and what is around them."""
+    """Two machines that run all recipes in turn, and the machines around them."""
 
     outside: Outside
 
     def take_over(self, page: str, folder: Path) -> str:
-        """What `crm import` makes of the page's old configuration; the page must show the same."""
+        """Return the result of `crm import` for the page's old configuration. The page must show the same."""
         old = block(page, "keepalived")
         files = []
         for name, text in (("n1", old), ("n2", of_the_second(old))):
@@ -65,7 +65,7 @@ class Room(LabCluster):
         return here(imported)
 
     def begin(self, configuration: str) -> None:
-        """In place of what was there before."""
+        """Replace the cluster's configuration."""
         self.crm(
             "n1",
             "--force",
@@ -109,7 +109,7 @@ def test_two_addresses_crosswise_with_a_checked_program(room: Room, tmp_path: Pa
         .replace("/etc/keepalived/notify.sh", f"echo >> {tmp_path}/notices")
     )
     room.wait(lambda: room.owned({FIRST}, {SECOND}), "each node has its own address")
-    # The program of n1 is ill: its priority of 100 falls below the other's 90.
+    # The check on n1 fails, so its priority of 100 falls below the 90 of the other node.
     room.on("n1", "touch /run/web-is-ill")
     room.wait(lambda: room.owned(set(), {FIRST, SECOND}), "both addresses are on n2")
     room.on("n1", "rm /run/web-is-ill")
@@ -144,7 +144,7 @@ def test_load_balancers_crosswise_with_four_real_servers_and_a_sorry_page(room: 
     room.wait(lambda: outside.answers(f"http://{FIRST}/") == {"sorry\n"}, "the sorry page answers")
     outside.serve("a21", 80)
     room.wait(lambda: outside.answers(f"http://{FIRST}/") == {"a21"}, "the server is back")
-    # The first machine has to go: the second does the work of both.
+    # The first machine leaves, and the second does the work of both.
     room.crm("n1", "node", "standby", "n1")
     room.wait(lambda: room.owned(set(), {FIRST, SECOND}), "both addresses are on n2")
     room.wait(lambda: outside.answers(f"http://{FIRST}/") == {"a21"}, "n2 balances the first address")
@@ -174,7 +174,7 @@ def test_nginx_proxies_crosswise_whose_process_is_checked(room: Room, tmp_path: 
     room.wait(lambda: room.owned(set(), {FIRST, SECOND}), "both addresses are where nginx runs")
     room.on("n1", "nginx")
     room.wait(lambda: room.owned({FIRST}, {SECOND}), "the first address is back")
-    # As the page goes on: the cluster has nginx itself, and starts it again.
+    # Second part of the page: the cluster manages nginx itself, and restarts it.
     for node in room.lab.nodes:
         room.on(node, "nginx -s stop")
     kept = [line for line in re.split(r"\n(?! )", imported) if "chk_nginx" not in line]
@@ -223,7 +223,7 @@ SETUPS = {
         {FIRST, SECOND},
     ),
 }
-"""Those of keepalived's six classic setups that have no page: the other three are tested above."""
+"""The classic keepalived setups without a recipe page. The other three of the six are tested above."""
 
 
 @pytest.mark.parametrize("setup", SETUPS)
@@ -242,7 +242,7 @@ def test_a_classic_setup_of_keepalived_moves_its_addresses(room: Room, tmp_path:
     room.wait(lambda: room.owned(addresses, set()), "they are back")
 
 
-def test_a_proxy_follows_what_runs(room: Room) -> None:
+def test_a_proxy_follows_the_running_services(room: Room) -> None:
     room.write("/etc/nginx/proxy.conf", block("follow-what-runs.md", "nginx"))
     room.write("/etc/nginx/upstreams.j2", block("follow-what-runs.md", "jinja"))
     room.begin(here(block("follow-what-runs.md", "crm")))
@@ -301,12 +301,12 @@ def test_postgresql_with_a_standby(room: Room) -> None:
     room.wait(
         lambda: sql(other, "select n from t where not pg_is_in_recovery()") == "42", "the standby serves every row"
     )
-    # Back from the dead, with data that nobody trusts.
+    # The old primary returns with data that cannot be trusted.
     room.ask("power-on", node=primary)
     room.wait_formed()
     room.on(primary, block(page, "both"))  # /run was emptied; with systemd the package makes its folder again
     room.wait(lambda: "PGSQL.lock" in room.crm(other, "status").stdout, "the old data are refused")
-    room.wait_idle(other)  # the agent has ended all that it had begun on the old data
+    room.wait_idle(other)  # The agent has finished its operations on the old data.
     room.on(primary, here(block(page, "again")))
     room.crm(other, "resource", "cleanup", "dbs")
     room.wait(lambda: "HS:sync" in states(other), "there is a standby again")

@@ -1,7 +1,7 @@
-"""Remote nodes in a machine room: two members, and machines that are none and run services all the same.
+"""Remote nodes in a lab: two members, and machines that run services without being members.
 
-What is watched: a service on a remote node goes on whatever happens to the members and to `vigil-remote`, by the pid of
-its process; and a machine that is lost is fenced before its service runs elsewhere.
+A service on a remote node keeps its pid, whatever happens to the members and to `vigil-remote`. A lost machine is
+fenced before its service runs elsewhere.
 """
 
 from __future__ import annotations
@@ -25,12 +25,12 @@ primitive web ocf:vigil:WebServer params port=80 op monitor interval=2s
 location web-there web 1000: r1
 """
 SETTLED = 8
-"""Decisions that one change may need until there is nothing left to do."""
+"""Maximum number of decisions after one change until the cluster is idle."""
 
 
 @pytest.fixture
 def room(make_lab: MakeLab) -> LabCluster:
-    """The web server runs on the remote machine r1."""
+    """Provide a lab whose web server runs on the remote machine r1."""
     made = make_lab(timers=UNHURRIED, remotes=1)
     made.configure(CONFIGURATION.format(power=made.lab.power_address, port=made.lab.power_port()))
     made.wait(lambda: made.place("web") == "r1", "web does not run on r1")
@@ -43,19 +43,19 @@ def web_pids(made: LabCluster, node: str) -> list[int]:
 
 
 def decisions(made: LabCluster, node: str) -> int:
-    """How many transitions this node has begun."""
+    """Return how many transitions this node has begun."""
     with cluster.api(made.lab, node) as client:
         return sum(event["event"] == "transition" for event in client.call("events.recent", limit=10_000)["events"])
 
 
 def online(made: LabCluster, node: str) -> bool:
-    """`crm status` on a member shows the remote node as online."""
+    """Return whether `crm status` on a member shows the remote node as online."""
     said = made.crm(node, "status").stdout
     return any("online" in line.lower() and "r1" in line for line in said.splitlines())
 
 
 def attribute_arrives(made: LabCluster, value: str) -> bool:
-    """What an agent on the remote machine sets is known to the cluster."""
+    """Set an attribute on the remote machine, and return whether a member has it."""
     words = ["attrd_updater", "-n", "seen", "-U", value]
     if cluster.run(made.lab, "r1", words, capture_output=True).returncode:
         return False
@@ -103,8 +103,8 @@ def test_a_service_goes_on_whatever_happens_to_its_connection(room: LabCluster) 
     assert "r1" not in room.fenced_since(0.0)
 
 
-def test_what_ran_on_a_machine_that_is_shut_down_does_not_wait_for_it(room: LabCluster) -> None:
-    """The members try for a minute each to connect again; the second of a group once waited for that."""
+def test_services_of_a_machine_that_shuts_down_do_not_wait_for_it(room: LabCluster) -> None:
+    """Each member tries to reconnect for a minute. The second resource of a group must not wait for that."""
     room.configure("""
 primitive first ocf:vigil:Dummy
 primitive second ocf:vigil:Dummy
@@ -117,7 +117,7 @@ location shop-there shop 1000: r1
     room.wait(lambda: room.place("second") in room.lab.nodes, "half of the group waits for r1", limit_s=30)
 
 
-def test_a_machine_that_goes_is_let_go_one_that_is_lost_is_fenced_and_a_deleted_one_leaves_nothing(
+def test_a_remote_machine_is_shut_down_then_lost_and_fenced_then_deleted(
     room: LabCluster,
 ) -> None:
     room.crm("n1", "node", "standby", "r1")

@@ -50,7 +50,7 @@ class Node(SystemdMachine):
     """The machine with vigild in it."""
 
     def install(self) -> None:
-        """Start vigild, and give it a unit that the tests have as a resource."""
+        """Start vigild, and install a unit that the tests use as a resource."""
         self.write("/etc/vigil/vigil.toml", CONFIG)
         self.write("/etc/vigil/keys", f"1 {secrets.token_hex(32)}\n", 0o600)
         self.write("/run/systemd/system/counter.service", COUNTER)
@@ -142,7 +142,7 @@ def test_a_unit_that_is_not_installed_or_cannot_start_says_so(node: Node) -> Non
     node.tool("crm_resource", "--wait")
 
 
-def test_vigild_killed_is_started_again_and_what_it_runs_goes_on(node: Node) -> None:
+def test_a_killed_vigild_is_restarted_and_its_resources_keep_running(node: Node) -> None:
     node.tool("crm_resource", "--wait")
     unit, vigild = node.unit("counter")["MainPID"], node.unit("vigild")["MainPID"]
     node.run("kill", "-9", vigild)
@@ -153,7 +153,7 @@ def test_vigild_killed_is_started_again_and_what_it_runs_goes_on(node: Node) -> 
     assert node.runs("counter")
 
 
-def test_stopping_vigild_stops_what_it_runs_and_starting_it_starts_that_again(node: Node) -> None:
+def test_resources_stop_and_start_with_vigild(node: Node) -> None:
     node.tool("crm_resource", "--wait")
     node.run("systemctl", "stop", "vigild")
     assert node.unit("vigild")["ActiveState"] == "inactive"
@@ -162,7 +162,7 @@ def test_stopping_vigild_stops_what_it_runs_and_starting_it_starts_that_again(no
     node.wait(lambda: node.unit("counter")["ActiveState"] == "active", "the unit was not started again")
 
 
-def test_what_somebody_started_by_hand_meanwhile_is_found_and_kept(node: Node) -> None:
+def test_a_unit_started_by_hand_is_found_and_kept(node: Node) -> None:
     node.tool("crm_resource", "--wait")
     node.run("systemctl", "stop", "vigild")
     node.run("systemctl", "start", "counter")
@@ -173,7 +173,7 @@ def test_what_somebody_started_by_hand_meanwhile_is_found_and_kept(node: Node) -
     assert node.unit("counter")["MainPID"] == by_hand
 
 
-def test_a_unit_that_systemd_would_restart_is_the_clusters_to_restart(node: Node) -> None:
+def test_the_cluster_restarts_a_unit_instead_of_systemd(node: Node) -> None:
     node.write(
         "/run/systemd/system/stubborn.service",
         "[Unit]\nDefaultDependencies=no\n[Service]\nRestart=always\nRestartSec=0\nExecStart=/bin/sleep 1000\n",
@@ -193,7 +193,7 @@ def test_a_unit_that_systemd_would_restart_is_the_clusters_to_restart(node: Node
 
 
 def test_at_a_shutdown_the_clusters_order_holds(node: Node) -> None:
-    """The machine goes with this test. systemd alone would stop both at once."""
+    """This test powers the machine off. systemd alone would stop both units at once."""
     order = "/var/log/order"
     for name in ("first", "second"):
         stop = f"ExecStop=/bin/sh -c 'echo {name} begins >> {order}; sleep 1; echo {name} ends >> {order}'"
@@ -203,7 +203,7 @@ def test_at_a_shutdown_the_clusters_order_holds(node: Node) -> None:
     node.tool("crm_resource", "--wait")
     assert node.unit("second")["ActiveState"] == "active"
     node.write(order, "")
-    with node.path(order).open() as stops:  # open: the machine's files go with it
+    with node.path(order).open() as stops:  # Open it now: the files vanish with the machine.
         node.run("systemctl", "--no-block", "poweroff")
         node.wait(node.gone, "the machine is not off")
         assert stops.read().split("\n")[:-1] == ["second begins", "second ends", "first begins", "first ends"]

@@ -1,7 +1,7 @@
 """Debian's corosync and Pacemaker run a web service and a database on two servers; Vigil takes them over and gives them
 back, and not one request fails.
 
-The cluster has what others have: a fence device, a ticket without which the web service stops, a promoted database with
+The cluster has typical parts: a fence device, a ticket without which the web service stops, a promoted database with
 its address, and a tag. Where Debian's package pacemaker-remote can be loaded, it also has a remote node with a service.
 """
 
@@ -138,7 +138,7 @@ CONSTRAINTS = f"""\
 </constraints>
 """
 TAGS = '<tags><tag id="shop"><obj_ref id="front"/><obj_ref id="dbs"/></tag></tags>'
-# A request each 50 ms, each by a connection of its own; a line for each that failed. Ends when its standard input does.
+# Send a request every 50 ms, each on a new connection. Print a line for each failure. End when standard input closes.
 CLIENT = f"""\
 import select, socket, sys, time, urllib.request
 done = 0
@@ -189,7 +189,7 @@ def start_remote(server: Server, remoted: Path) -> None:
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory: pytest.TempPathFactory, remoted: Path) -> Iterator[tuple[dict[str, Server], Router]]:
-    """Pacemaker at work."""
+    """Provide a running Pacemaker cluster."""
     addresses = ADDRESSES | {REMOTE: REMOTE_ADDRESS}
     with lan(tmp_path_factory.mktemp("takeover"), addresses) as (servers, router):
         start_remote(servers[REMOTE], remoted)
@@ -197,7 +197,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory, remoted: Path) -> Iterator
             server.write("/etc/corosync/corosync.conf", COROSYNC)
             server.write("/usr/sbin/fence_test", SWITCH, 0o755)
             server.write("/etc/redis/test.conf", REDIS_CONF)
-            # Programs that only other packages of the test machine want; and shared memory is a machine's own.
+            # Remove dependencies that only other packages of the host add. Give each machine its own shared memory.
             server.type(
                 "rm -rf /etc/systemd/system/*.service.requires",
                 "systemctl daemon-reload",
@@ -295,7 +295,7 @@ def test_vigil_takes_over_and_gives_back_and_not_one_request_fails(cluster: tupl
     *failed, last = told.splitlines()
     assert failed == []
     assert int(last.removeprefix("done ")) > 100
-    # The very processes of before: nothing was restarted in between, and nobody was fenced.
+    # The processes are the same as before: nothing was restarted, and no node was fenced.
     assert {name: running(server) for name, server in servers.items()} == pids
     for server in (alpha, beta):
         assert not {"reboot", "off"} & set(server.path("/var/log/fence_test.log").read_text().split())

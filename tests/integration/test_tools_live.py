@@ -51,7 +51,7 @@ def say(cluster: Cluster, node: str, line: str, **environment: str) -> str:
 
 
 def wait_says(cluster: Cluster, node: str, line: str, expected: str) -> None:
-    """Until a command says this on a node that the news may reach a moment after the one where it was made."""
+    """Wait until a command prints this text. A change may reach this node a moment later than the node that made it."""
     wait_for(lambda: run(cluster, node, line).stdout == expected, f"{line} on {node}: {expected}")
 
 
@@ -71,7 +71,7 @@ def test_nodes_know_themselves_and_each_other(cluster: Cluster) -> None:
     assert say(cluster, "n1", f"crmadmin -S {dc}") == f"Controller on {dc} in state S_IDLE: ok\n"
 
 
-def test_quorum_is_told_in_corosyncs_words(cluster: Cluster) -> None:
+def test_quorum_is_reported_in_corosyncs_format(cluster: Cluster) -> None:
     told = say(cluster, "n2", "corosync-quorumtool -p")
     assert "Quorate:          Yes\n" in told
     assert "Total votes:      2\n" in told
@@ -88,7 +88,7 @@ def test_a_transient_attribute_set_on_one_node_is_seen_on_the_other(cluster: Clu
     say(cluster, "n1", "attrd_updater -n speed -U 100")
     told = say(cluster, "n2", "attrd_updater -n speed -N n1 -Q")
     assert told == 'name="speed" host="n1" value="100"\n', "every member has it when the command ends"
-    assert say(cluster, "n1", "crm_attribute -l reboot -n speed -Gq") == "100\n", "this node is meant"
+    assert say(cluster, "n1", "crm_attribute -l reboot -n speed -Gq") == "100\n", "the default is the local node"
     assert run(cluster, "n2", "crm_attribute -l reboot -n speed -G").returncode == 105
     say(cluster, "n2", "crm_attribute -N n1 -l reboot -n speed -v value+=5")
     assert say(cluster, "n1", "crm_attribute -N n1 -l reboot -n speed -Gq") == "105\n"
@@ -107,7 +107,7 @@ def test_a_dampened_attribute_is_known_at_once_and_written_later(cluster: Cluste
     assert run(cluster, "n1", "crm_attribute -N n1 -l reboot -n ping -G").returncode == 105
     say(cluster, "n1", "attrd_updater -n ping -U 200")
     assert run(cluster, "n1", "crm_attribute -N n1 -l reboot -n ping -G").returncode == 105, (
-        "the delay is the attribute's"
+        "the attribute keeps its delay"
     )
     say(cluster, "n1", "attrd_updater -n ping -B 250 -d 0")
     wait_says(cluster, "n2", "crm_attribute -N n1 -l reboot -n ping -Gq", "250\n")
@@ -122,7 +122,7 @@ def test_permanent_attributes_options_and_utilization_reach_every_node(cluster: 
     assert say(cluster, "n1", "crm_attribute -t nodes --node n1 -z -n cpu -q") == "8\n"
 
 
-def test_an_agent_needs_no_option_to_say_who_and_where_it_is(cluster: Cluster) -> None:
+def test_an_agent_needs_no_options_for_its_resource_and_node(cluster: Cluster) -> None:
     agent = {"OCF_RESOURCE_INSTANCE": "db", "OCF_RESKEY_CRM_meta_on_node": "n2"}
     say(cluster, "n2", "crm_attribute --promotion -v 50", **agent)
     assert say(cluster, "n2", "crm_master -l reboot -G -q", **agent) == "50\n"
@@ -163,7 +163,7 @@ def test_moving_restarting_and_cleaning_up(cluster: Cluster) -> None:
     ]
     assert [event["operation"] for event in sorted(done, key=lambda event: int(event["order"]))] == ["stop", "start"]
     (there,) = cluster.running("web")
-    assert run(cluster, node, "crm_resource -r web -m -g target-role").returncode == 105, "as it was before"
+    assert run(cluster, node, "crm_resource -r web -m -g target-role").returncode == 105, "target-role is unset again"
     assert "Cleaned up web on all nodes" in say(cluster, node, "crm_resource -C -r web")
     assert "Refreshed web on n1" in say(cluster, node, "crm_resource -R -r web -N n1")
     say(cluster, node, "crm_resource --wait")
@@ -188,14 +188,14 @@ def test_what_the_running_cluster_would_do_can_be_simulated(cluster: Cluster) ->
     other = "n2" if node == "n1" else "n1"
     simulated = say(cluster, "n1", f"crm_simulate -LS -d {node}")
     assert f"  * Taking node {node} offline" in simulated and f"Started {other}" in simulated
-    assert cluster.running("web") == [node], "nothing of it has happened"
+    assert cluster.running("web") == [node], "the simulation changed nothing"
 
 
-def test_a_node_is_fenced_and_the_history_tells(cluster: Cluster) -> None:
-    """Last: it takes a node away."""
+def test_a_node_is_fenced_and_the_history_shows_it(cluster: Cluster) -> None:
+    """This test must be the last one, because it takes a node away."""
     assert say(cluster, "n1", "stonith_admin -L") == " * power\n1 fence device found\n"
     assert run(cluster, "n1", "stonith_admin -F nx").returncode == 105
-    assert run(cluster, "n1", "stonith_admin -C n2").returncode == 103, "it is there"
+    assert run(cluster, "n1", "stonith_admin -C n2").returncode == 103, "n2 is still a member"
     say(cluster, "n1", "stonith_admin --fence n2")
     assert "n2" in cluster.fenced()
     assert "off of n2" in say(cluster, "n1", "stonith_admin -H n2")

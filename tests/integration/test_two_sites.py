@@ -20,11 +20,11 @@ primitive only-one ocf:heartbeat:anything \
     params binfile=/usr/bin/flock cmdline_options="-n -F {lock} sleep infinity" \
     op monitor interval=1s
 """
-"""Fails where the other site has the same file locked: it starts before the service and stops after it."""
+"""Fails if the other site has locked the same file. It starts before the service and stops after it."""
 
 
 def told(site: LabCluster, part: str) -> str:
-    """What a part of the page prints at the site."""
+    """Run a part of the page at the site, and return its output."""
     script = f"PATH={Path(sys.executable).parent}:$PATH\n{block(PAGE, part)}"
     ran = cluster.run(site.lab, "n1", ["sh", "-ec", script], text=True, capture_output=True)
     assert ran.returncode == 0, f"{part}: {ran.stdout}{ran.stderr}"

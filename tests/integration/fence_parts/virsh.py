@@ -1,4 +1,4 @@
-"""As much of `virsh` as fencing needs: `virsh.py FOLDER COMMAND ...`.
+"""Implements the part of `virsh` that fencing needs: `virsh.py FOLDER COMMAND ...`.
 
 The guests are the files of FOLDER, with `on` or `off`.
 """
