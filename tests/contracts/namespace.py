@@ -1,4 +1,4 @@
-"""A network of its own for contracts with the kernel: two interfaces, d0 and d1, at the ends of one cable."""
+"""A separate network for contracts with the kernel: two interfaces, d0 and d1, at the ends of one cable."""
 
 from __future__ import annotations
 

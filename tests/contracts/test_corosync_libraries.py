@@ -1,4 +1,4 @@
-"""What Vigil assumes of corosync's libraries, asked of a corosync that runs alone on a loopback interface.
+"""Vigil's assumptions about corosync's libraries, checked against a single corosync on a loopback interface.
 
 Sources: cpg_overview(3), cpg_mcast_joined(3), quorum_overview(3), votequorum(5).
 """

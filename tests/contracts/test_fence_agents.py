@@ -1,5 +1,5 @@
-"""What Vigil assumes of fence agents' `list` and `status`, asked of their common library (Debian's
-fence-agents-common), which nearly all of them use.
+"""Vigil's assumptions about `list` and `status` of fence agents. They are checked against the library that nearly all
+agents use (Debian's fence-agents-common).
 
 Source: FenceAgentAPI.md of ClusterLabs/fence-agents. The device is a file; everything else is the library's.
 """

@@ -1,4 +1,4 @@
-"""What Vigil assumes of the kernel's addresses, asked in a network of its own.
+"""Vigil's assumptions about the kernel's addresses, checked in a separate network namespace.
 
 Sources: Documentation/networking/ip-sysctl.rst, ipv6(7), rtnetlink(7), RFC 4007 (scopes), RFC 4861 7.2.5 (router flag).
 """
@@ -37,7 +37,7 @@ def test_removing_an_address_leaves_the_others_of_its_network(network: Namespace
     settings = "/proc/sys/net/ipv4/conf"
     network.run(f"echo 0 > {settings}/all/promote_secondaries; echo 0 > {settings}/d0/promote_secondaries")
     network.run("ip addr add 10.8.0.1/24 dev d0; ip addr add 10.8.0.2/24 dev d0; ip addr del 10.8.0.1/24 dev d0")
-    assert addresses(network) == [], "the kernel's default has changed: the precaution may go"
+    assert addresses(network) == [], "the kernel's default has changed: the workaround can be removed"
     if not changeable:
         network.run("mount -o bind /proc/sys /proc/sys && mount -o remount,ro,bind /proc/sys")
     for number in (10, 11, 12):
@@ -48,7 +48,7 @@ def test_removing_an_address_leaves_the_others_of_its_network(network: Namespace
     assert network.operate("monitor", ip="10.9.8.11")["rc"] == 0
 
 
-def test_an_address_outlives_others_that_somebody_else_removes(network: Namespace) -> None:
+def test_an_address_survives_the_removal_of_others_by_hand(network: Namespace) -> None:
     network.run("echo 0 > /proc/sys/net/ipv4/conf/all/promote_secondaries")
     network.run("echo 0 > /proc/sys/net/ipv4/conf/d0/promote_secondaries; ip addr add 10.8.0.1/24 dev d0")
     assert network.operate("start", ip="10.8.0.9")["rc"] == 0
@@ -56,7 +56,7 @@ def test_an_address_outlives_others_that_somebody_else_removes(network: Namespac
     assert addresses(network) == ["10.8.0.9/24"]
 
 
-def test_other_addresses_come_back_as_they_were(network: Namespace) -> None:
+def test_other_addresses_are_restored_unchanged(network: Namespace) -> None:
     """Containers cannot change the kernel's setting, so our agent adds the lost addresses again."""
     network.run("echo 0 > /proc/sys/net/ipv4/conf/d0/promote_secondaries")
     network.run("mount -o bind /proc/sys /proc/sys && mount -o remount,ro,bind /proc/sys")
@@ -68,7 +68,7 @@ def test_other_addresses_come_back_as_they_were(network: Namespace) -> None:
 
 
 @pytest.mark.parametrize("nic", [{}, {"nic": "d0"}], ids=["any interface", "d0"])
-def test_an_address_on_the_loopback_interface_is_not_the_clusters(network: Namespace, nic: dict[str, str]) -> None:
+def test_an_address_on_loopback_does_not_belong_to_the_cluster(network: Namespace, nic: dict[str, str]) -> None:
     """The real servers of a director have its address on lo. A director may be a real server, too."""
     network.run("ip addr add 10.8.0.1/24 dev d0; ip addr add 10.8.0.9/32 dev lo")
     ours = {"ip": "10.8.0.9", **nic}
@@ -88,7 +88,7 @@ def test_an_address_with_a_peer_can_be_removed(network: Namespace) -> None:
     assert addresses(network) == []
 
 
-def test_an_address_that_another_machine_has_is_no_success(network: Namespace) -> None:
+def test_the_start_of_a_duplicate_address_fails(network: Namespace) -> None:
     """The kernel shows an IPv6 address after a failed duplicate address detection, but does not use it (RFC
     4862 5.4).
     """
@@ -106,7 +106,7 @@ def test_an_address_gets_the_prefix_of_its_network(network: Namespace) -> None:
         assert network.operate("start", ip=ip, nic="d0")["rc"] == 0
         assert f"{ip}/{expected}" in addresses(network)
     assert network.operate("start", ip="192.0.2.1", nic="d0")["rc"] == 0
-    assert "192.0.2.1/32" in addresses(network), "no network holds it"
+    assert "192.0.2.1/32" in addresses(network), "the address is in no local network"
 
 
 def test_a_link_local_address_belongs_to_one_interface(network: Namespace) -> None:
@@ -123,7 +123,7 @@ def test_a_link_local_address_belongs_to_one_interface(network: Namespace) -> No
     assert refused["rc"] == 6 and "needs the parameter nic" in refused["reason"]
 
 
-def test_an_address_is_here_only_when_the_interface_has_it(network: Namespace) -> None:
+def test_an_address_is_active_only_if_an_interface_has_it(network: Namespace) -> None:
     """With `ip_nonlocal_bind`, usual on proxies, `bind` succeeds for every address."""
     network.run("echo 1 > /proc/sys/net/ipv4/ip_nonlocal_bind; echo 1 > /proc/sys/net/ipv6/ip_nonlocal_bind")
     for ip, prefix in (("10.9.8.1", 24), ("2001:db8::1", 64)):
@@ -133,7 +133,7 @@ def test_an_address_is_here_only_when_the_interface_has_it(network: Namespace) -
         assert network.run(GARP.format(f'is_here("d1", "{ip}")')) == "False\n"
 
 
-def test_a_router_says_that_it_is_one(network: Namespace) -> None:
+def test_a_router_announces_itself_with_the_router_flag(network: Namespace) -> None:
     """Neighbours drop a default router that announces itself without the router flag."""
     flags = 'advertisement(bytes(16), bytes(6), garp.forwards("d0"))[4]'
     network.run("echo 0 > /proc/sys/net/ipv6/conf/d0/forwarding")

@@ -1,4 +1,4 @@
-"""What the Director assumes of nftables and conntrack, asked in a network of its own.
+"""The Director's assumptions about nftables and conntrack, checked in a separate network namespace.
 
 Sources: nft(8), Documentation/networking/nf_conntrack-sysctl.rst. tests/unit/agents/test_director.py sends connections
 through whole tables.
@@ -48,7 +48,7 @@ def test_a_table_can_be_removed_whether_it_is_there_or_not(network: Namespace) -
     assert network.run("nft list ruleset") == ""
 
 
-def test_a_table_is_taken_as_a_whole_or_not_at_all(network: Namespace) -> None:
+def test_a_table_is_loaded_atomically(network: Namespace) -> None:
     load(network, nft.rules(WEB, (Real("10.9.8.2", 80),)))
     before = network.run("nft list ruleset")
     broken = nft.rules(WEB, (Real("10.9.8.3", 80),)) + "add rule ip no_such_table chain accept\n"
@@ -67,7 +67,7 @@ def test_learnt_clients_are_listed_as_json(network: Namespace) -> None:
     assert "elem" not in network.run(" ".join(("nft", *nft.list_learnt(WEB))))
 
 
-def test_conntrack_remembers_a_server_until_it_is_told_to_forget(network: Namespace) -> None:
+def test_conntrack_remembers_a_server_until_its_entry_is_deleted(network: Namespace) -> None:
     """A datagram to the virtual address makes an entry, which the kernel deletes on demand (nfnetlink_conntrack.h)."""
     network.run("ip addr add 10.9.8.1/24 dev d0; ip neigh add 10.9.8.2 lladdr 02:00:00:00:00:02 dev d0")
     network.run("ip route add 10.9.8.100 dev d0")

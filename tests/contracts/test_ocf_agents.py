@@ -1,7 +1,6 @@
-"""What `crm ra test` assumes of OCF agents, tried on agents of Debian that have worked for years.
+"""The assumptions of `crm ra test` about OCF agents, checked against Debian agents that have worked for years.
 
-Sources: the OCF resource agent API 1.1, and the agents' own meta-data. An agent that is called broken here is a wrong
-rule of ours.
+Sources: the OCF resource agent API 1.1, and the agents' own meta-data. If one of these agents fails, our rule is wrong.
 """
 
 from __future__ import annotations
@@ -40,7 +39,7 @@ def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SystemdMachine
 
 
 @pytest.mark.parametrize("agent", AGENTS)
-def test_a_good_agent_is_called_good(machine: SystemdMachine, agent: str) -> None:
+def test_a_good_agent_passes(machine: SystemdMachine, agent: str) -> None:
     crm = Path(sys.executable).with_name("crm")
     ran = machine.run(str(crm), "ra", "test", "--json", agent, *AGENTS[agent].split(), check=False)
     told = json.loads(ran.stdout)

@@ -1,5 +1,5 @@
-"""What the service of the poison pill assumes of systemd, asked of a real one: who is started, stopped and restarted
-with whom.
+"""The assumptions of the poison pill's service about systemd, checked against a real one: which units start, stop and
+restart together.
 
 Sources: systemd.unit(5), `Requires=` and `Wants=`; systemd.service(5), `ExecStartPre=`, `ExecStop=` and `Restart=`. The
 watcher is the real one, on a disk that is a file and an emulated watchdog; vigild is a program that only sleeps.
@@ -51,7 +51,7 @@ def machine(tmp_path: Path) -> Iterator[Machine]:
 
 def test_the_cluster_runs_only_beside_a_watcher_and_survives_its_death(machine: Machine) -> None:
     machine.run("systemctl", "start", "vigild")
-    machine.run("systemctl", "stop", "vigild")  # without poison pills nobody waits for a watcher
+    machine.run("systemctl", "stop", "vigild")  # Without poison pills, vigild needs no watcher.
     machine.run("systemctl", "enable", "vigil-sbd")
 
     # The storage is late, as after a power cut.

@@ -1,4 +1,4 @@
-"""What Vigil assumes of SBD's tools and fence agents, asked of Debian's.
+"""Vigil's assumptions about SBD's tools and fence agents, checked against Debian's packages.
 
 Sources: sbd(8); /lib/systemd/system/sbd.service. `fencing.sbd` draws the conclusions.
 """
@@ -47,21 +47,21 @@ def test_sbds_daemon_runs_only_beside_corosync() -> None:
     assert {"PartOf=corosync.service", "RefuseManualStart=true"} <= set(lines)
 
 
-def test_sbds_agent_reports_a_node_as_fenced_whose_mailbox_nobody_reads(disk: str) -> None:
+def test_sbds_agent_reports_success_although_the_mailbox_is_not_read(disk: str) -> None:
     ran = run(str(AGENT), text=f"action=off\nplug=n2\ndevices={disk}\n")
     assert ran.returncode == 0, ran.stderr
     assert run(str(SBD), "-d", disk, "list").stdout.split()[3:6] == ["1", "n2", "off"], "the message is still there"
 
 
 @pytest.mark.parametrize(("agent", "disks"), sorted(sbd.AGENTS.items()))
-def test_the_fencer_does_not_believe_that_without_a_watcher(disk: str, agent: str, disks: str) -> None:
+def test_the_fencer_distrusts_sbds_agent_without_a_watcher(disk: str, agent: str, disks: str) -> None:
     run(str(SBD), "-d", disk, "message", "n2", "clear")
     answer = Room([device("pill", agent, pcmk_off_timeout="10s", **{disks: disk})]).fence("n2", "off")
     assert not answer.confirmed
     assert "no watcher has ever run on n2" in answer.text
 
 
-def test_the_list_of_sbds_agent_names_the_nodes_and_its_status_tells_of_messages(disk: str) -> None:
+def test_sbds_agent_lists_the_nodes_and_reports_messages_in_its_status(disk: str) -> None:
     listed = run(str(AGENT), text=f"action=list\ndevices={disk}\n")
     assert listed.returncode == 0
     assert {line.split(",")[0] for line in listed.stdout.splitlines()} >= {"n1", "n2"}

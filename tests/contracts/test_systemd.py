@@ -1,4 +1,4 @@
-"""What Vigil assumes of systemd, asked of a real one that is process 1 of a machine of its own.
+"""Vigil's assumptions about systemd, checked against a real systemd that is process 1 of a separate machine.
 
 Sources: systemd.unit(5), systemd.service(5), systemd.resource-control(5), systemd.special(7).
 """
@@ -37,7 +37,7 @@ class Machine(SystemdMachine):
         return dict(line.split("=", 1) for line in shown.splitlines())
 
     def operate(self, *wanted: tuple[str, str]) -> list[tuple[int, str]]:
-        """Run our operations there: exit code and reason of each."""
+        """Run our operations on the machine. Return the exit code and the reason of each."""
         text = json.dumps([(agent, action, {}) for agent, action in wanted])
         words = (sys.executable, str(ROOT / "tests/contracts/operate.py"), "/run/agents")
         lines = self.run(*words, input=text).stdout.splitlines()
@@ -53,7 +53,7 @@ def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machine]:
         yield made
 
 
-def test_the_oom_killers_victim_does_not_take_its_unit_along(machine: Machine) -> None:
+def test_an_oom_kill_does_not_stop_the_whole_unit(machine: Machine) -> None:
     """`OOMPolicy=` is `stop` by default (systemd.service(5)); resources run in the control group of these units."""
     machine.unit("plain.service", "[Service]\nExecStart=/bin/sleep 1000\n")
     assert machine.show("plain", "OOMPolicy") == {"OOMPolicy": "stop"}
@@ -76,7 +76,7 @@ def test_a_unit_is_restarted_however_often_it_dies(machine: Machine) -> None:
         assert machine.show(Path(path).name, "StartLimitIntervalUSec") == {"StartLimitIntervalUSec": "0"}, path
 
 
-def test_nobody_waits_for_a_time_server_that_may_never_come(machine: Machine) -> None:
+def test_the_start_does_not_wait_for_a_time_server(machine: Machine) -> None:
     """`time-sync.target` is reached only when the clock is right, if systemd-time-wait-sync is enabled
     (systemd.special(7)).
     """
@@ -195,14 +195,14 @@ def test_the_triggers_of_a_unit_are_active_only_where_the_cluster_runs_it(
     machine.run(sys.executable, "-c", f"import socket; {pull}", check=False)
     assert states() == ["inactive", "inactive"]
     assert machine.operate(stop, start) == [(0, "")] * 2
-    assert states() == ["active", "active"], "they return with the unit"
+    assert states() == ["active", "active"], "the triggers start with the unit"
     assert machine.operate(stop) == [(0, "")]
     machine.run("systemctl", "start", "called")
-    assert states() == ["active", "active"], "also if somebody starts the unit by hand"
+    assert states() == ["active", "active"], "the triggers also start if the unit is started by hand"
     assert machine.operate(stop, start) == [(0, "")] * 2
     machine.run("systemctl", "stop", trigger)
     assert machine.operate(stop, start) == [(0, "")] * 2
-    assert states()[1] == ("active" if trigger.endswith("socket") else "inactive"), "one that was off stays off"
+    assert states()[1] == ("active" if trigger.endswith("socket") else "inactive"), "an inactive trigger stays inactive"
     assert machine.operate(stop) == [(0, "")]
     machine.run("rm", "-f", "/run/wanted", str(UNITS / trigger))
 
@@ -226,7 +226,7 @@ def test_units_that_start_without_the_cluster_are_found(machine: Machine) -> Non
 
 
 def test_the_stop_of_a_trigger_ends_what_it_has_started(machine: Machine) -> None:
-    """systemd leaves that running, and the trigger on the next node would start the same again."""
+    """systemd leaves the triggered unit running, and the trigger on the next node would start it a second time."""
     machine.unit("nightly.service", "[Service]\nExecStart=/bin/sleep 1000\n")
     machine.unit("nightly.timer", "[Timer]\nOnActiveSec=0\n")
     assert machine.operate(("systemd:nightly.timer", "start")) == [(0, "")]
@@ -240,7 +240,7 @@ def test_the_stop_of_a_trigger_ends_what_it_has_started(machine: Machine) -> Non
 
 
 def test_the_stop_of_a_target_ends_what_only_the_target_has_started(machine: Machine) -> None:
-    """Without `PartOf=` systemd leaves all of it running, and the next node would start the same again."""
+    """Without `PartOf=`, systemd leaves these units running, and the next node would start them a second time."""
     service = "[Service]\nExecStart=/bin/sleep 1000\n"
     for name in ("worker", "shared", "user"):
         machine.unit(f"{name}.service", f"{'Wants=shared.service' if name == 'user' else ''}\n{service}")
@@ -276,7 +276,7 @@ def test_a_trigger_that_is_a_resource_is_left_to_the_cluster(machine: Machine) -
         ),
     ],
 )
-def test_a_unit_that_is_started_during_its_stop_makes_no_stop_fail(
+def test_a_stop_succeeds_although_the_unit_is_started_meanwhile(
     machine: Machine, name: str, service: str, state: str, other: str, text: str
 ) -> None:
     """Each start job cancels the stop, also the second one, and a failed stop would have the node fenced."""

@@ -1,4 +1,4 @@
-"""What Vigil assumes of the kernel's watchdog interface, read from the kernel's own header.
+"""Vigil's assumptions about the kernel's watchdog interface, checked against the kernel's header.
 
 Source: linux/watchdog.h, Documentation/watchdog/watchdog-api.rst. A real device is never opened: that would start it.
 """
