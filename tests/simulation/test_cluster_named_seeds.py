@@ -69,6 +69,7 @@ ONCE_FAILED = {
     "a slow probe looked before a live migration arrived": 1770002373,
     "a guest runs on while its node restarts in maintenance": 1770002501,
     "a running resource was deleted in maintenance before its node left": 1770000550,
+    "the daemons of a sound cluster are back before deadtime": 1900000212,
 }
 
 

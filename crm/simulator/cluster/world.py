@@ -246,6 +246,8 @@ class ClusterWorld(World):
             return
         self.kill(node_id)
         delay_ms = self.dice.of("boot").randint(1, self.cluster_swarm.restart_ms)
+        if self.cluster_swarm.sound:  # a node that is silent for deadtime is rightly fenced
+            delay_ms = min(delay_ms, self.swarm.timers.deadtime_ms - 2 * self.swarm.timers.keepalive_ms)
         self.clock.after(delay_ms, partial(self._start_messaging, box, box.boots))
 
     def stand_still(self, node_id: int, how_long_ms: int) -> None:
