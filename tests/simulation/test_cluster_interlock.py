@@ -1,5 +1,5 @@
-"""The interlock alone: a policy engine that starts resources at random makes nothing run twice, whatever else happens
-to the cluster.
+"""The interlock alone keeps every resource from running twice, under any faults and with a policy engine that starts
+resources at random.
 """
 
 from __future__ import annotations
@@ -14,13 +14,13 @@ from crm.simulator.cluster.swarm import draw
 from crm.simulator.cluster.world import ClusterWorld
 
 SEEDS = [seed for seed in range(1, 40) if draw(Dice(seed)).fencing and draw(Dice(seed)).configuration.primitives][:8]
-"""Without fencing nobody can say when a node that is gone has given up what it ran."""
+"""Seeds with fencing. Without fencing, it is unknown when a lost node has stopped its resources."""
 TWICE = ("active twice", "start before fencing is confirmed")
 
 
 @pytest.fixture
 def careless(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Checkers that mind nothing but what runs twice: under a mad policy engine all else goes wrong, too."""
+    """Make the checkers report only resources that run twice. A random policy engine violates all other checks, too."""
     fail = ClusterWorld.fail
 
     def mind(world: ClusterWorld, text: str) -> None:
@@ -40,7 +40,7 @@ def test_the_interlock_alone_keeps_every_resource_single() -> None:
 
 
 @pytest.mark.usefixtures("careless")
-def test_without_it_they_run_twice(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_without_the_interlock_resources_run_twice(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Interlock, "refusal", lambda *_: ())
     with mutants.installed("start-at-random"):
         assert any(run(seed).failure.startswith(TWICE) for seed in SEEDS)

@@ -33,12 +33,12 @@ FOUND = {
     "trust-in-flight": (10, "a crm begins with a wrong idea"),
     "forget-absent": (75, "active twice"),
 }
-"""Mutant -> a seed that finds it, and what is found."""
+"""By mutant: a seed that finds it, and the expected finding."""
 
 
 @pytest.mark.parametrize("name", sorted(FOUND))
 def test_a_rule_broken_on_purpose_is_found(name: str) -> None:
-    """By its seed; where the daemon has changed since and other things happen under that seed, by another one."""
+    """The recorded seed is tried first. If a change of the daemon has changed that run, other seeds are tried."""
     known, wanted = FOUND[name]
     with mutants.installed(name):
         outcomes = (run(seed) for seed in itertools.chain([known], range(1, LIMIT + 1)))

@@ -1,4 +1,4 @@
-"""Seeds under which a cluster once failed, by what went wrong.
+"""Regression seeds of whole clusters, named after the fault that each one found.
 
 The rules behind them have tests of their own in tests/unit/controller.
 """
@@ -74,13 +74,13 @@ ONCE_FAILED = {
 
 
 @pytest.mark.parametrize("seed", ONCE_FAILED.values(), ids=ONCE_FAILED)
-def test_what_once_failed_holds(seed: int) -> None:
+def test_regression_seeds_pass(seed: int) -> None:
     assert run(seed).failure == ""
 
 
 def test_a_refresh_of_everything_starts_nothing_that_runs_in_a_guest() -> None:
-    """The guest counted as gone while its machine was being probed; only the interlock kept its services from being
-    started elsewhere.
+    """The trap: a guest can count as gone while its machine is being probed. Then only the interlock keeps its services
+    from starting elsewhere.
     """
     outcome = run(692398588)
     assert (outcome.failure, outcome.refused) == ("", [])

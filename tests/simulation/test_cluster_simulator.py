@@ -1,4 +1,4 @@
-"""Whole clusters in the simulator: sixty seeds hold, a run repeats, and what once failed is named."""
+"""Whole clusters in the simulator: sixty seeds pass, runs are repeatable, and failing seeds are named."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from crm.simulator.cluster.swarm import Fault, draw
 from crm.simulator.swarm import Mode
 
 SEEDS = 60
-"""`make soak` runs others, as many as there is time for."""
+"""`make soak` runs further seeds for as long as there is time."""
 BLOCK = 5
 
 
@@ -31,7 +31,7 @@ def test_nothing_runs_twice_nothing_acknowledged_is_lost_and_the_cluster_settles
 
 def test_the_same_seed_gives_the_same_run_and_tracing_changes_nothing() -> None:
     def told(log: list[str]) -> list[str]:
-        # Without what differs: the process id, and the folder that the run has for itself.
+        # Remove the parts that differ: the process id and the folder of the run.
         return [re.sub(r"/vigil-sim-\w+/", "", line) for line in log if " crm_started " not in line]
 
     first, again, silent = run(2, trace=True), run(2, trace=True), run(2)
@@ -66,7 +66,7 @@ def test_the_command_runs_clusters_and_prints_the_totals(capsys: pytest.CaptureF
     assert "machines fenced" in lines[1]
 
 
-def test_seeds_in_several_processes_find_what_one_finds_and_the_command_fails(
+def test_several_processes_find_the_same_failure_as_one_and_the_command_fails(
     capsys: pytest.CaptureFixture[str],
 ) -> None:
     assert main(["--scope", "cluster", "--seeds", "1-2", "--mutant", "two-dcs", "--jobs", "2"]) == 1

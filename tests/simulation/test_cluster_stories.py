@@ -1,5 +1,5 @@
-"""The event logs of whole simulated clusters, faults and all: nothing is without a cause, and causes come before what
-came of them.
+"""The event logs of simulated clusters with faults: every record that needs a cause has one, and causes come before
+their effects.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ ALERTS = """<cib><configuration><crm_config/><nodes/><resources/><constraints/><
 
 @cache
 def records_of(seed: int) -> list[Record]:
-    """Of all nodes and all their lives, as they happened."""
+    """Return the records of all nodes and all their incarnations, in the order in which they happened."""
     found: list[Record] = []
     heard = ClusterWorld.on_event
 
@@ -46,7 +46,7 @@ def records_of(seed: int) -> list[Record]:
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_every_decision_order_and_result_has_a_cause_that_is_told_before(
+def test_every_decision_order_and_result_has_a_cause_that_is_recorded_earlier(
     seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     records = records_of(seed)
@@ -62,7 +62,7 @@ def test_every_decision_order_and_result_has_a_cause_that_is_told_before(
     last: dict[str, tuple[int, int]] = {}
     for record in records:
         seq, order = last.get(record["node"], (0, 0))
-        # The next of the same life; the last word of a life that has ended may come later.
+        # Compare only within one incarnation. The last record of an ended incarnation may come later.
         assert record["seq"] != seq + 1 or record["order"] > order, f"seed {seed}: {record['node']} goes back"
         last[record["node"]] = (record["seq"], record["order"])
 
@@ -82,10 +82,10 @@ def test_the_story_of_a_fencing_has_its_beginning_and_its_end() -> None:
             assert "fence_requested" in names, f"seed {seed}, {cause}: {names}"
             assert names.index("fence_requested") < names.index("fenced")
             stories += 1
-    assert stories >= STORIES, "the seeds have fenced too little to say anything"
+    assert stories >= STORIES, "the seeds have too few fencings for this check"
 
 
-def test_alerts_of_a_whole_clusters_life_come_in_order_and_all_of_them() -> None:
+def test_all_alerts_of_a_run_arrive_in_order() -> None:
     counts = []
     for seed in SEEDS:
         records = records_of(seed)
@@ -93,11 +93,11 @@ def test_alerts_of_a_whole_clusters_life_come_in_order_and_all_of_them() -> None
             told = alerted([record for record in records if record["node"] == node])
             assert told == list(range(1, len(told) + 1)), f"seed {seed}, {node}"
             counts.append(len(told))
-    assert max(counts) > 20, "the seeds have too little to tell of to say anything"
+    assert max(counts) > 20, "the seeds have too few alerts for this check"
 
 
 def alerted(records: list[Record]) -> list[int]:
-    """The numbers of the alerts that a slow agent was given, in its order."""
+    """Return the numbers of the alerts that a slow agent received, in order."""
     alerts = Alerts("0")
     alerts.configure(Configuration(xml.parse(ALERTS)))
     alerts.joined(0)

@@ -1,5 +1,5 @@
-"""Two nodes with plain `two_node`, and a gateway that answers whoever has its network: whose cable is cut fences
-nobody.
+"""Two nodes with plain `two_node`, and a gateway that answers every connected node. A node whose cable is cut never
+fences its peer.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ def pair(seed: int, *, witnesses: bool = True) -> World:
 
 
 def pull(world: World, victim: int, how: str = "cut") -> None:
-    """The cable of one node: to the other and to the gateway."""
+    """Cut the cable of one node, to its peer and to the gateway."""
     ends = {1: victim, 0: 3 - victim}
     world.cut = {(ends[a], ends[b]) for a, b in DIRECTIONS[how]}
     world.see_outside({3 - victim})
@@ -47,14 +47,14 @@ def serving(world: World) -> bool:
 
 
 def claims(world: World, node_id: int) -> list[str]:
-    """The views in which this node was alone and might have fenced the other."""
+    """Return the views in which this node was alone and might have fenced its peer."""
     views = world.machines[node_id].views
     return [view.reason for view in views if view.quorate and view.member_ids == {node_id}]
 
 
 @pytest.mark.parametrize("how", DIRECTIONS)
 @pytest.mark.parametrize("victim", [1, 2])
-def test_whose_cable_is_cut_has_no_quorum_and_the_other_goes_on_in_time(victim: int, how: str) -> None:
+def test_a_node_with_a_cut_cable_has_no_quorum_and_its_peer_continues_in_time(victim: int, how: str) -> None:
     for seed in range(5):
         world = pair(seed)
         pull(world, victim, how)
@@ -65,7 +65,7 @@ def test_whose_cable_is_cut_has_no_quorum_and_the_other_goes_on_in_time(victim: 
         assert quorate(world, 3 - victim)
 
 
-def test_a_dead_switch_makes_nobody_shoot_and_when_it_is_back_all_go_on() -> None:
+def test_a_dead_switch_causes_no_fencing_and_all_continue_when_it_is_back() -> None:
     for seed in range(10):
         world = pair(seed)
         world.split({1}, {2})
@@ -82,7 +82,7 @@ def test_a_dead_switch_makes_nobody_shoot_and_when_it_is_back_all_go_on() -> Non
         assert not claims(world, 1) + claims(world, 2), f"seed {seed}"
 
 
-def test_when_the_other_is_dead_the_survivor_goes_on_and_keeps_its_quorum_whatever_becomes_of_its_network() -> None:
+def test_a_survivor_keeps_its_quorum_whatever_happens_to_its_network() -> None:
     world = pair(1)
     world.crash(1)
     world.wait(lambda: quorate(world, 2) and world.agree({2}), 1500, "the survivor goes on")
@@ -91,7 +91,7 @@ def test_when_the_other_is_dead_the_survivor_goes_on_and_keeps_its_quorum_whatev
     assert quorate(world, 2)
 
 
-def test_a_gateway_that_answered_nobody_before_the_death_says_nothing() -> None:
+def test_a_gateway_that_was_silent_before_the_death_is_ignored() -> None:
     world = pair(2)
     world.see_outside(())
     world.run_for(30_000)
@@ -118,8 +118,8 @@ def test_the_operator_can_say_that_the_other_is_off() -> None:
     assert quorate(world, 1)
 
 
-def test_what_a_node_wrote_down_when_its_daemon_was_killed_its_next_life_knows() -> None:
-    """Seed 700058 of the simulator: three nodes together for a moment, and one is killed while it writes that down."""
+def test_the_next_incarnation_knows_what_a_killed_daemon_was_saving() -> None:
+    """Seed 700058: three nodes share a view for a moment, and one is killed while it saves that."""
     world = World(5, 3, None)
     world.machines[2].disk.slow_ms = 400
     for node_id in (1, 2, 3):

@@ -1,5 +1,5 @@
-"""The network is cut in two equal halves, and then the master of the quorum disk dies: the other half may win only when
-the rest of the first one has noticed that it lost its quorum.
+"""The network is cut into two equal halves, and then the master of the quorum disk dies. The other half may win only
+after the master's half has noticed its loss of quorum.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from test_quorum_forecast import TIMERS, DiskWorld, disk_world, master, restart,
 
 
 def quorate(world: DiskWorld) -> list[frozenset[int]]:
-    """The quorate views that somebody who is alive is in."""
+    """Return the quorate views that have a living member."""
     found = []
     for node_id, machine in world.machines.items():
         view = machine.installed

@@ -1,7 +1,7 @@
-"""Fence devices that say "ok" and do nothing, in whole simulated clusters: their word alone starts nothing elsewhere.
+"""Fence devices that report success and do nothing, in simulated clusters. Their report alone starts nothing elsewhere.
 
-The devices are asked to switch off, and tell the true state of a plug when they are asked for it. The checkers of the
-world know what really runs.
+The devices ignore the order to switch off, but report the true state of a plug. The simulator's checkers know what
+really runs.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from crm.simulator.cluster.power import Power
 
 LIES = 0.4
 SEEDS = range(1, 6)
-"""Where the devices are believed, seed 2 has a resource on two machines."""
+"""If the devices are trusted, seed 2 has a resource on two machines."""
 
 
 def test_a_device_that_says_ok_and_does_nothing_starts_nothing_elsewhere(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -38,7 +38,7 @@ def test_a_device_that_says_ok_and_does_nothing_starts_nothing_elsewhere(monkeyp
     def says_ok(power: Power, box: Box, job: Job) -> None:
         target = power.world.box_named(job.operation.parameters["nodename"])
         if target is not None and not target.powered:
-            power.end(box, job, target, OcfCode.OK)  # it is true by chance
+            power.end(box, job, target, OcfCode.OK)  # The report is true by chance.
         elif job.alive:
             job.alive = False
             box.jobs.remove(job)

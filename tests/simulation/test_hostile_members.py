@@ -1,4 +1,4 @@
-"""A member that has the key and talks nonsense: whatever it says, no node of the others ends for it, and none spins."""
+"""A member that has the key and sends nonsense cannot make another node crash or loop."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from messaging.types import ViewId
 
 
 def spoilt(rng: random.Random, honest: bytes) -> bytes:
-    """Something that was said, with bytes changed, missing, or at their limits."""
+    """Return a recorded message with bytes that are changed, missing, or at their limits."""
     data = bytearray(honest)
     for _ in range(rng.choice([1, 1, 2, 5])):
         at = rng.randrange(len(data)) if data else 0
@@ -32,7 +32,7 @@ def spoilt(rng: random.Random, honest: bytes) -> bytes:
 
 
 class Taped(World):
-    """With what its nodes said."""
+    """A world that records the messages of its nodes."""
 
     def _perform(self, machine: object, effect: Effect) -> None:
         if isinstance(effect, SendDatagram | SendStream):
@@ -45,7 +45,7 @@ class Taped(World):
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_nothing_that_a_member_says_ends_another_node(seed: int) -> None:
+def test_no_message_of_a_member_ends_another_node(seed: int) -> None:
     rng, world = random.Random(seed), Taped(seed, 3)
     for node_id in world.machines:
         world.boot(node_id)
@@ -69,7 +69,7 @@ def test_nothing_that_a_member_says_ends_another_node(seed: int) -> None:
             core.handle(StreamReceived(sender, payload), now_ms)
 
 
-def test_a_view_id_beyond_all_bounds_is_nonsense_and_no_ballot_follows_it() -> None:
+def test_a_huge_view_id_is_rejected_and_no_ballot_follows_it() -> None:
     world = World(1, 2)
     for node_id in world.machines:
         world.boot(node_id)

@@ -1,5 +1,5 @@
-"""Of two nodes with a quorum disk or an arbiter, one's messaging is killed and started again: the other keeps its
-quorum throughout.
+"""Two nodes have a quorum disk or an arbiter. While the messaging of one is killed and restarted, the other keeps its
+quorum.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
-"""A node that was delayed suspects itself first; who is silent is late before it is dead; all in the time that
-was set.
+"""A delayed node suspects itself first. A silent node is late before it is dead. Both happen within the configured
+times.
 """
 
 from __future__ import annotations
@@ -25,29 +25,29 @@ def cluster(count: int, timers: Timers = TIMERS, seed: int = 1) -> World:
 
 
 def said(world: World, node_id: int, words: str) -> list[int]:
-    """When a node said so."""
+    """Return the times at which a node logged these words."""
     return [int(line.split()[0]) for line in world.log if f" n{node_id} " in line and words in line]
 
 
 @pytest.mark.parametrize("timers", [TIMERS, FAST])
 @pytest.mark.parametrize("part", [0.55, 0.75, 0.95])
 @pytest.mark.parametrize("seed", range(5))
-def test_a_node_that_was_stopped_for_less_than_deadtime_accuses_nobody(timers: Timers, part: float, seed: int) -> None:
+def test_a_node_paused_for_less_than_deadtime_accuses_no_peer(timers: Timers, part: float, seed: int) -> None:
     world = cluster(3, timers, seed)
     views = len(world.machines[1].views)
     stopped_ms = int(part * timers.deadtime_ms)
     world.pause(2, stopped_ms)
     world.run_for(3 * timers.deadtime_ms)
     for accused in ("n1", "n3"):
-        assert not said(world, 2, f"node {accused} is late"), "the silence was its own"
+        assert not said(world, 2, f"node {accused} is late"), "the node itself was paused"
         assert not said(world, 2, f"node {accused} is dead")
     assert len(world.machines[2].views) == len(world.machines[1].views)
-    assert len(world.machines[1].views) - views in (0, 2), "it is given up and taken back, or neither"
+    assert len(world.machines[1].views) - views in (0, 2), "the node leaves and rejoins, or stays"
 
 
 @pytest.mark.parametrize("timers", [TIMERS, FAST])
 @pytest.mark.parametrize("seed", range(5))
-def test_who_dies_is_late_first_and_dead_within_a_tenth_more_than_deadtime(timers: Timers, seed: int) -> None:
+def test_a_dying_node_is_late_first_and_dead_within_a_tenth_more_than_deadtime(timers: Timers, seed: int) -> None:
     world = cluster(3, timers, seed)
     died_ms = world.now
     world.crash(3)
@@ -74,7 +74,7 @@ def heard_by_crm(world: World, node_id: int) -> list[object]:
     return told
 
 
-def test_crm_is_told_who_is_late_before_the_view_without_it() -> None:
+def test_crm_learns_of_a_late_node_before_the_view_without_it() -> None:
     world = cluster(2)
     told = heard_by_crm(world, 1)
     world.crash(2)
@@ -88,7 +88,7 @@ def test_crm_is_told_who_is_late_before_the_view_without_it() -> None:
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_crm_is_told_that_a_lost_node_is_deaf_before_the_view_without_it(seed: int) -> None:
+def test_crm_learns_of_a_deaf_node_before_the_view_without_it(seed: int) -> None:
     world = cluster(3, seed=seed)
     told = heard_by_crm(world, 1)
     world.cut = {(1, 3), (2, 3)}
@@ -97,8 +97,10 @@ def test_crm_is_told_that_a_lost_node_is_deaf_before_the_view_without_it(seed: i
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_crm_of_a_node_that_stood_still_is_told_that_the_others_went_on(seed: int) -> None:
-    """Seed 1770001605: it took the other one for a node that restarts, and started what that one had started."""
+def test_crm_of_a_paused_node_learns_that_the_others_went_on(seed: int) -> None:
+    """Seed 1770001605: otherwise the node assumes that its peer is restarting, and starts resources that the peer
+    already runs.
+    """
     world = cluster(2, seed=seed)
     told = heard_by_crm(world, 2)
     world.pause(2, 2 * TIMERS.deadtime_ms)
@@ -106,7 +108,7 @@ def test_crm_of_a_node_that_stood_still_is_told_that_the_others_went_on(seed: in
     assert told[0] == PeerDeaf(1) and type(told[1]).__name__ == "View"
 
 
-def test_crm_is_told_when_a_late_node_is_back() -> None:
+def test_crm_learns_when_a_late_node_is_back() -> None:
     world = cluster(3)
     told = heard_by_crm(world, 1)
     world.pause(2, (TIMERS.warntime_ms + TIMERS.deadtime_ms) // 2)

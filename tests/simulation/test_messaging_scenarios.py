@@ -1,4 +1,4 @@
-"""Named courses of events: what a cluster of messaging nodes does, and within which time."""
+"""Scenarios for a cluster of messaging nodes, with their time limits."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from messaging.network_state import LEAST_SETTLE_MS
 from messaging.types import View, ViewId
 
 AGREE_MS = 60
-"""From everybody knowing to everybody having installed, in a network with 3 ms of delay."""
+"""Time from when all nodes know of a change until all have installed the view, with a network delay of 3 ms."""
 
 
 def cluster(count: int, quorum: QuorumConfig | None = None, seed: int = 1) -> World:
-    """All nodes up, in one view with their crms."""
+    """Return a world whose nodes are all up, in one view with their crms."""
     world = World(seed, count, quorum)
     for node_id in world.machines:
         world.boot(node_id)
@@ -100,14 +100,14 @@ def test_a_crm_that_dies_leaves_the_group_at_once_while_its_node_stays_a_member(
     assert view(world, 1).graceful == frozenset()
 
 
-def test_a_crm_that_says_goodbye_is_told_from_one_that_dies() -> None:
+def test_a_goodbye_of_a_crm_is_distinguished_from_its_death() -> None:
     world = cluster(3)
     world.detach(3, graceful=True)
     world.wait(lambda: view(world, 1).group == {1, 2}, 1000, "a view with the group shrunk")
     assert view(world, 1).graceful == {3}
 
 
-def test_a_crm_that_comes_back_at_once_was_seen_away_by_everybody() -> None:
+def test_all_members_notice_a_crm_that_restarts_at_once() -> None:
     world = cluster(2)
     seen_before = len(world.machines[1].views)
     world.detach(2)
@@ -120,9 +120,9 @@ def test_a_crm_that_comes_back_at_once_was_seen_away_by_everybody() -> None:
 
 def test_a_crm_that_stops_vouching_leaves_the_group() -> None:
     world = cluster(2)
-    world.stop_vouching(2)  # but the connection stands
+    world.stop_vouching(2)  # The connection stays open.
     world.wait(lambda: view(world, 1).group == {1}, TIMERS.vouch_ms + 200, "a view with the group shrunk")
-    assert not world.machines[2].attached, "and its connection was ended"
+    assert not world.machines[2].attached, "its connection was closed"
 
 
 def test_partitions_go_on_apart_and_merge_when_the_network_heals() -> None:
@@ -137,14 +137,14 @@ def test_partitions_go_on_apart_and_merge_when_the_network_heals() -> None:
     assert {member.node_id for member in view(world, 4).joined} == {1, 2}
 
 
-def test_where_two_nodes_do_not_hear_each_other_all_agree_on_who_goes() -> None:
+def test_if_two_nodes_do_not_hear_each_other_all_agree_on_which_one_leaves() -> None:
     world = cluster(3)
     world.cut = {(2, 3)}
     world.wait(lambda: world.agree({1, 2}) and world.agree({3}), 3000, "a view without node 3")
     world.run_for(20_000)
     assert world.agree({1, 2})
     assert world.agree({3})
-    assert len(world.machines[1].views) < 10, "and they do not go back and forth"
+    assert len(world.machines[1].views) < 10, "the view does not flap"
     world.heal()
     world.wait(lambda: world.agree({1, 2, 3}), 3000, "one view")
 
@@ -156,7 +156,7 @@ def test_the_well_connected_majority_wins_over_the_lowest_id() -> None:
     assert view(world, 2).quorate
 
 
-def test_who_notices_a_death_first_neither_goes_off_alone_nor_is_left_alone() -> None:
+def test_the_first_node_to_notice_a_death_stays_with_the_others() -> None:
     """Found by the simulator: its heartbeats to node 6 were lost before node 1 died, so node 6 noticed 300
     ms earlier.
     """
@@ -178,12 +178,12 @@ def test_a_node_that_was_paused_beyond_deadtime_knows_that_it_was_away_and_comes
     world.wait(lambda: world.agree({2}), 1500, "the other goes on alone")
     assert view(world, 2).quorate
     world.wait(lambda: view(world, 1).member_ids == {1}, 4000, "it stands alone when it wakes")
-    assert not view(world, 1).quorate, "although two_node would let it: it has not listened yet"
+    assert not view(world, 1).quorate, "two_node would allow it, but the node has not listened for its peer yet"
     world.wait(lambda: world.agree({1, 2}), 2000, "they are together again")
     assert {member.node_id for member in view(world, 2).joined} == {1}
 
 
-def test_a_short_pause_is_nobodys_death() -> None:
+def test_a_short_pause_kills_no_node() -> None:
     world = cluster(3)
     seen = len(world.machines[2].views)
     for node_id in (1, 2, 3):
@@ -193,7 +193,7 @@ def test_a_short_pause_is_nobodys_death() -> None:
 
 
 @pytest.mark.parametrize("seed", range(1, 6))
-def test_a_quarter_of_all_heartbeats_lost_is_nobodys_death(seed: int) -> None:
+def test_losing_a_quarter_of_all_heartbeats_kills_no_node(seed: int) -> None:
     world = cluster(3, seed=seed)
     seen = len(world.machines[1].views)
     world.loss = 0.25
@@ -247,7 +247,7 @@ def test_evidence_that_comes_or_goes_after_the_split_changes_the_verdict() -> No
     assert not view(world, 2).quorate
     world.set_evidence(2, True)
     world.run_for(LEAST_SETTLE_MS - 100)
-    assert not view(world, 2).quorate, "the other may be about to be heard"
+    assert not view(world, 2).quorate, "the peer may still be heard"
     world.wait(lambda: view(world, 2).quorate, 200, "quorum by evidence")
     world.set_evidence(2, False)
     world.wait(lambda: not view(world, 2).quorate, 100, "no quorum without")
@@ -271,7 +271,7 @@ def test_wait_for_all_holds_after_a_boot_and_not_after_a_restart_of_the_daemon()
     assert view(world, 2).quorate
 
 
-def test_a_node_that_leaves_politely_waits_for_all_when_it_comes_back() -> None:
+def test_a_node_that_left_cleanly_waits_for_all_when_it_returns() -> None:
     world = cluster(2, pair(two_node=True))
     world.leave(1)
     world.wait(lambda: world.machines[1].core is None, 1000, "the end of the goodbye")
@@ -321,7 +321,7 @@ def test_a_direct_message_from_before_a_split_does_not_arrive_after_it() -> None
     assert world.machines[2].directs == [(1, b"new")]
 
 
-def test_what_the_dead_sequencer_gave_to_one_survivor_reaches_all_and_the_rest_is_reported() -> None:
+def test_a_message_that_one_survivor_got_from_a_dead_sequencer_reaches_all_and_the_rest_is_reported() -> None:
     for seed in range(1, 40):
         world = cluster(3, seed=seed)
         for number in range(10):
@@ -335,7 +335,7 @@ def test_what_the_dead_sequencer_gave_to_one_survivor_reaches_all_and_the_rest_i
 
 
 @pytest.mark.parametrize(("end", "other"), [(1, 2), (2, 1), (1, 3), (3, 1), (2, 3), (3, 2)])
-def test_a_stream_that_ended_at_one_end_only_is_dialed_anew_before_anybody_is_missed(end: int, other: int) -> None:
+def test_a_half_closed_stream_is_redialed_before_any_node_is_missed(end: int, other: int) -> None:
     world = cluster(3)
     world.run_for(TIMERS.deadtime_ms)  # the stream has settled
     views = {n: len(world.machines[n].views) for n in world.machines}
@@ -366,7 +366,7 @@ def test_a_member_that_takes_no_messages_is_left_out_before_it_comes_back(
     world = cluster(3)
     world.run_for(TIMERS.deadtime_ms)
     views = len(world.machines[other].views)
-    world.half_break(slow, other)  # and what is sent meanwhile is more than is kept
+    world.half_break(slow, other)  # The messages below overflow the buffer.
     for number in range(8):
         world.send(other, slow, b"%d" % number * 1000)
         world.multicast(slow, b"%d" % number)
@@ -381,7 +381,7 @@ def test_a_member_that_takes_no_messages_is_left_out_before_it_comes_back(
 
 
 @pytest.mark.parametrize(("end", "other"), [(1, 3), (3, 1)])
-def test_who_was_given_up_and_is_back_before_a_view_without_it_stands_has_lost_no_message(end: int, other: int) -> None:
+def test_a_node_that_returns_before_the_view_without_it_loses_no_message(end: int, other: int) -> None:
     given_up = 0
     for silence_ms in range(TIMERS.deadtime_ms - 60, TIMERS.deadtime_ms + 60, 4):
         world = cluster(3, seed=5)
@@ -403,12 +403,12 @@ def test_who_was_given_up_and_is_back_before_a_view_without_it_stands_has_lost_n
             given_up += any("is dead" in line for line in world.log)
             received = [payload for _, payload in world.machines[other].directs]
             assert received == [b"%d" % number for number in range(silence_ms // 20)], silence_ms
-    assert given_up, "no silence was long enough to give somebody up and short enough to keep the view"
+    assert given_up, "no pause was long enough to give a node up and short enough to keep the view"
 
 
-def test_a_node_installed_anew_uses_no_view_id_that_a_node_out_of_reach_may_still_have() -> None:
-    """Seed 869104392: it had led a view with a node that it does not reach now, and gave the same id to a view with
-    another.
+def test_a_reinstalled_node_uses_no_view_id_that_an_unreachable_node_may_still_have() -> None:
+    """Seed 869104392: the node had led a view with a peer that it cannot reach now. It must not reuse that id for a
+    view with another peer.
     """
     world = cluster(3)
     world.split({1, 2}, {3})

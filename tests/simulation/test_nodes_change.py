@@ -1,5 +1,5 @@
-"""Nodes are added and removed while the cluster runs: everybody goes on, votes follow, and it is safe at
-every moment.
+"""Nodes are added and removed while the cluster runs.
+All members continue, the votes follow, and every moment is safe.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ LIMIT_MS = 4 * TIMERS.deadtime_ms
 
 
 def cluster(running: int, machines: int, **rules: object) -> World:
-    """`running` nodes that know of each other, in a world that has room for more."""
+    """Return a world with `running` nodes that know each other, and room for more."""
     world = World(1, machines, QuorumConfig(running, **rules))  # type: ignore[arg-type]
     world.count = running
     for node_id in range(1, running + 1):
@@ -52,7 +52,7 @@ def relist(world: World, nodes: set[int], count: int, **rules: object) -> None:
     world.count, world.quorum_config = count, quorum
 
 
-def test_a_node_is_added_and_nobody_notices_but_by_its_vote() -> None:
+def test_adding_a_node_changes_nothing_but_the_votes() -> None:
     world = cluster(3, 4)
     before = view(world, 1).members
     relist(world, {1, 2, 3}, 4)
@@ -60,7 +60,7 @@ def test_a_node_is_added_and_nobody_notices_but_by_its_vote() -> None:
     world.run_for(TIMERS.keepalive_ms)
     for node_id in (1, 2, 3):
         assert core(world, node_id).membership.roll.current.members == (1, 2, 3), (
-            "who never comes costs nobody the quorum"
+            "a node that never joins must not affect quorum"
         )
         assert all(not seen.left or seen.left == before for seen in world.machines[node_id].views)
     assert view(world, 1).members == before
@@ -108,7 +108,7 @@ def test_two_nodes_remain_a_pair_until_the_third_has_joined(lost: int) -> None:
     world.split({1}, {2, 3})
     together(world, 1)
     together(world, 2, 3)
-    assert not view(world, 1).quorate, "a pair no more"
+    assert not view(world, 1).quorate, "the nodes are no longer a pair"
     assert view(world, 2).quorate
 
 
@@ -154,7 +154,7 @@ def test_no_watchdog_is_relied_on_while_two_nodes_remain_a_pair() -> None:
     assert core(world, 1).watched()["n2"], "one half at most has quorum now"
 
 
-def test_whoever_was_cut_off_as_one_of_a_pair_is_not_left_to_its_watchdog_by_the_others() -> None:
+def test_a_node_cut_off_from_a_pair_is_not_left_to_its_watchdog() -> None:
     world = pair_with_an_invited_third()
     for node_id in (1, 2):
         core(world, node_id).announce_watchdog(True)
@@ -220,7 +220,7 @@ def test_a_node_is_removed_and_expected_votes_follow(count: int) -> None:
     for node_id in rest:
         node = core(world, node_id)
         said = (answers.quorum(node), answers.peers(node, world.now), node.watched())
-        assert f"n{count}" not in str(said), "nobody speaks of it any more"
+        assert f"n{count}" not in str(said), "the node is no longer mentioned"
     for node_id in rest:
         world.crash(node_id)
     for node_id in rest:
@@ -229,7 +229,7 @@ def test_a_node_is_removed_and_expected_votes_follow(count: int) -> None:
     assert view(world, 1).quorate
 
 
-def test_a_removed_node_that_starts_again_is_nobody_and_has_no_quorum() -> None:
+def test_a_removed_node_that_starts_again_is_no_member_and_has_no_quorum() -> None:
     world = cluster(2, 2)
     world.give(1, WishMade(electorate_requests.plan_retirement(core(world, 1), 2)))
     world.run_for(TIMERS.keepalive_ms)

@@ -1,5 +1,5 @@
-"""Whose votes count changes while the cluster runs: the last man, polite leaving, the operator's word; and it stays
-safe.
+"""The voters change while the cluster runs: last man standing, clean leaving, and commands of the operator. Every
+change is safe.
 """
 
 from __future__ import annotations
@@ -83,7 +83,7 @@ def test_within_the_window_the_votes_of_the_lost_still_count() -> None:
     together(world, 1, 2)
     assert not view(world, 1).quorate
     settle(world)
-    assert not view(world, 1).quorate, "and who has no quorum counts nobody out"
+    assert not view(world, 1).quorate, "a partition without quorum removes no voters"
 
 
 def test_nodes_that_were_counted_out_and_restart_have_no_quorum_beside_the_last_man() -> None:
@@ -95,7 +95,7 @@ def test_nodes_that_were_counted_out_and_restart_have_no_quorum_beside_the_last_
     together(world, 1, 2)
     together(world, 3, 4, 5)
     assert view(world, 1).quorate
-    assert not view(world, 3).quorate, "three of five, but of those whose votes count only one"
+    assert not view(world, 3).quorate, "three of five nodes, but only one of them is a voter"
     settle(world)
     for node_id in (3, 4, 5):
         world.crash(node_id)
@@ -110,7 +110,7 @@ def test_nodes_that_were_counted_out_and_restart_have_no_quorum_beside_the_last_
     assert roll(world, 4).current.members == (1, 2, 3, 4, 5)
 
 
-def test_who_is_back_is_counted_again_at_once() -> None:
+def test_a_returning_node_is_counted_again_at_once() -> None:
     world = cluster(3, **LAST_MAN)
     world.crash(3)
     together(world, 1, 2)
@@ -144,7 +144,7 @@ def test_a_split_at_any_moment_of_counting_out_leaves_one_quorate_side_at_most(
 # --- allow_downscale
 
 
-def test_a_node_that_leaves_politely_is_not_expected_any_more() -> None:
+def test_a_node_that_leaves_cleanly_is_no_longer_expected() -> None:
     world = cluster(5, allow_downscale=True, least_votes=2)
     for leaving in (5, 4, 3):
         world.leave(leaving)
@@ -166,7 +166,7 @@ def test_a_node_that_dies_is_expected_as_before() -> None:
     assert roll(world, 1).current.expected == 5
 
 
-def test_polite_leaving_stops_at_the_least_votes() -> None:
+def test_clean_leaving_stops_at_the_minimum_of_votes() -> None:
     world = cluster(4, allow_downscale=True, least_votes=3)
     for leaving in (4, 3):
         world.leave(leaving)
@@ -179,7 +179,7 @@ def test_polite_leaving_stops_at_the_least_votes() -> None:
 # --- the operator
 
 
-def test_expected_votes_are_what_the_operator_says_until_who_was_absent_is_back() -> None:
+def test_expected_votes_set_by_the_operator_hold_until_the_absent_node_returns() -> None:
     world = cluster(5)
     for dead in (4, 5):
         world.crash(dead)
@@ -214,7 +214,7 @@ def test_fewer_expected_votes_than_are_here_are_refused() -> None:
         expected_votes(world, 1, 2)
 
 
-def test_what_the_operator_said_survives_a_restart_of_everybody() -> None:
+def test_votes_set_by_the_operator_survive_a_restart_of_all_nodes() -> None:
     world = cluster(3)
     world.crash(3)
     together(world, 1, 2)

@@ -1,8 +1,8 @@
-"""`crm cluster quorum what-if` says what the cluster then does: for every split, and every set of dead nodes, in every
+"""`crm cluster quorum what-if` predicts what the cluster does: for every split and every set of dead nodes, in every
 mode.
 
-The forecast is asked of a node of the whole cluster, as the command does; then the network is cut (or the nodes lose
-power), and what each side installs is compared. Afterwards all must come together again, with everybody's vote.
+The test asks a node of the whole cluster for the forecast, as the command does. Then it cuts the network or the power,
+and compares the view of each side. Afterwards all nodes must rejoin with their votes.
 """
 
 from __future__ import annotations
@@ -53,7 +53,7 @@ MODES = {
 
 
 def partitions(nodes: list[int]) -> Iterator[list[set[int]]]:
-    """Every way to divide the nodes into sides."""
+    """Return every way to divide the nodes into sides."""
     if not nodes:
         yield []
         return
@@ -79,7 +79,7 @@ def ask(world: World, sides: list[set[int]], seeing: set[int]) -> tuple[Side, ..
 
 
 def compare(world: World, foretold: tuple[Side, ...], what: str) -> None:
-    """What each side does, at once and after the window."""
+    """Compare the forecast with the result on each side, at once and after the window."""
     for side in foretold:
         world.wait(partial(world.agree, set(side.members)), LIMIT_MS, f"a view of {set(side.members)}")
     world.run_for(TIMERS.keepalive_ms)
@@ -105,7 +105,7 @@ def compare(world: World, foretold: tuple[Side, ...], what: str) -> None:
 
 
 def restore(world: World) -> None:
-    """All together again; everybody's vote counts."""
+    """Bring all nodes together again, and wait until all their votes count."""
     world.heal()
     for node_id, machine in world.machines.items():
         if machine.core is None:
@@ -119,11 +119,11 @@ def restore(world: World) -> None:
         )
 
     world.wait(whole, LIMIT_MS, "the whole cluster, everybody with a vote")
-    world.run_for(TIMERS.keepalive_ms)  # and everybody knows what the others know
+    world.run_for(TIMERS.keepalive_ms)  # All nodes exchange their state.
 
 
 def cases(mode: str) -> list[tuple[str, int]]:
-    most = {"two_node": 2, "ignore": 3}  # more of the same
+    most = {"two_node": 2, "ignore": 3}  # More nodes would add no new case.
     return [(mode, count) for count in (2, 3, 4, 5) if count <= most.get(mode, 5)]
 
 
@@ -205,7 +205,7 @@ def test_what_if_agrees_with_what_a_cluster_with_an_arbiter_then_does(count: int
     deaths = [([], dead) for size in range(1, count) for dead in itertools.combinations(nodes, size)]
     for given, dead in [*splits, *deaths]:
         restore(world)
-        world.run_for(2 * TIMERS.deadtime_ms)  # no vote is given away any more
+        world.run_for(2 * TIMERS.deadtime_ms)  # The arbiter's grants expire.
         sides = given or [set(nodes) - set(dead)]
         foretold = ask(world, sides, set())
         world.split(*sides)
@@ -259,7 +259,7 @@ def run_until(world: DiskWorld, condition: Callable[[], bool], what: str) -> Non
 
 
 def restart(world: DiskWorld) -> None:
-    """Everybody is up, hears everybody, and there is a master."""
+    """Wait until all nodes are up and hear each other, and one of them is master."""
     world.network.cut.clear()
     for node_id, machine in world.machines.items():
         if machine.core is None:
@@ -268,7 +268,7 @@ def restart(world: DiskWorld) -> None:
     def whole() -> bool:
         for node_id, machine in world.machines.items():
             if machine.session is None:
-                world.attach(node_id)  # a new life enters when another has followed it on the disk
+                world.attach(node_id)  # A new incarnation joins after another node has become master.
         return world.agree(set(world.machines), fates=False) and master(world) is not None
 
     run_until(world, whole, "all together")

@@ -29,7 +29,7 @@ def cluster(running: int, machines: int) -> World:
 
 
 def test_a_node_that_cannot_save_its_state_stays_while_others_come_and_go() -> None:
-    """Whoever starts leads views with much higher numbers, and each member wants to remember them."""
+    """A starting node leads views with much higher numbers, and each member tries to save them."""
     world = cluster(3, 3)
     world.set_read_only(2, True)
     first = core(world, 2).me
@@ -60,7 +60,7 @@ def test_an_electorate_comes_into_force_when_the_last_disk_has_it() -> None:
     assert pending.members == (1, 2, 3, 4)
     views = core(world, 1).membership.view_changes
     world.run_for(10 * LIMIT_MS)
-    assert core(world, 1).membership.view_changes == views, "nobody tries it again and again"
+    assert core(world, 1).membership.view_changes == views, "the view change is not retried again and again"
 
     world.set_read_only(2, False)
     world.wait(lambda: {core(world, each).membership.roll.pending for each in (1, 2, 3, 4)} == {None}, LIMIT_MS, "it")

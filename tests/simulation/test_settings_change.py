@@ -1,4 +1,4 @@
-"""Which settings of messaging change while it runs, and what it says of the others."""
+"""The settings of messaging that can change while it runs, and the refusal of the others."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ from messaging.config import Endpoint, MessagingConfig, NodeConfig, TieBreakerCo
 
 
 def elsewhere(config: MessagingConfig) -> MessagingConfig:
-    """The same cluster with other addresses and timers."""
+    """Return the same cluster with other addresses and timers."""
     nodes = tuple(
         NodeConfig(node.node_id, node.name, node.votes, (Endpoint("10.9.9.9", node.node_id),)) for node in config.nodes
     )
     return replace(config, nodes=nodes, timers=replace(config.timers, deadtime_ms=60_000, vouch_ms=9999))
 
 
-def test_timers_links_and_addresses_change_and_what_the_crm_and_the_device_know_stays() -> None:
+def test_timers_links_and_addresses_change_and_the_settings_of_crm_and_device_stay() -> None:
     present = make_config(1, 3)
     wanted = replace(elsewhere(present), watchdog=WatchdogConfig("", 5000))
     settings_change.check(present, wanted)

@@ -1,6 +1,4 @@
-"""What a node at rest does by a shorter way is what it would do by the long one: both are run side by side through
-storms.
-"""
+"""The fast path of an idle node has the same effects as the slow path. Both run side by side through many faults."""
 
 from __future__ import annotations
 
@@ -16,7 +14,7 @@ from messaging.tiebreak import Surroundings
 
 
 class Long(Node):
-    """Takes each event as if much had happened before, and forgets what it was asked last."""
+    """A node without fast paths and caches: it handles each event in full."""
 
     def _everyday(self, event: Event, now_ms: int) -> list[Effect] | None:
         return None
@@ -30,7 +28,7 @@ class Long(Node):
 
 
 class Both(Node):
-    """A node, and beside it one that goes the long way."""
+    """A normal node that compares itself with a node on the slow path."""
 
     short = 0
 
@@ -43,8 +41,8 @@ class Both(Node):
         assert self.long.handle(event, now_ms) == effects, (event, now_ms)
         assert self.long.due_ms is not None
         assert self.due_ms is not None
-        assert self.due_ms <= self.long.due_ms, "it may look too early, but never too late"
-        self.long.due_ms = self.due_ms  # from when on it would be late is from when it was called
+        assert self.due_ms <= self.long.due_ms, "the timer may be too early, but never too late"
+        self.long.due_ms = self.due_ms  # Both nodes measure their delay from the same time.
         return effects
 
     def heard_again(self, event: DatagramReceived, now_ms: int) -> bool:
@@ -66,7 +64,7 @@ class Both(Node):
 
 
 @pytest.mark.parametrize("seed", range(1, 7))
-def test_the_short_way_and_the_long_way_come_to_the_same(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_fast_path_and_the_slow_path_agree(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(world, "Node", Both)
     Both.short = 0
     assert run(seed).failure == ""

@@ -1,4 +1,4 @@
-"""The simulator over the membership cores: sixty seeds hold, a run repeats, and what once failed is named."""
+"""The membership cores in the simulator: sixty seeds and the regression seeds pass, and runs are repeatable."""
 
 from __future__ import annotations
 
@@ -48,8 +48,8 @@ def test_all_seeds_together_meet_every_mode_and_fault() -> None:
 
 
 @pytest.mark.parametrize("seed", [1, 2, 3, 238])
-def test_who_is_about_to_leave_when_the_faults_end_has_to_come_back_first(seed: int) -> None:
-    """Seed 238: all shared a view, one of them had been asked to leave it, and then nobody started that node again."""
+def test_a_node_that_is_leaving_when_the_faults_end_is_restarted_first(seed: int) -> None:
+    """Seed 238: all nodes share a view, but one was asked to leave. The simulator must start that node again."""
     rng = random.Random(seed)
     world = World(replace(draw(rng), core_only=False), rng)
     course = Course(world)
@@ -65,42 +65,44 @@ def test_who_is_about_to_leave_when_the_faults_end_has_to_come_back_first(seed: 
     assert world.up() == sorted(everybody)
 
 
-def test_a_view_that_another_one_follows_at_once_is_seen_from_outside() -> None:
-    """Seed 5626086: who leads the first view of all is about to leave; the other installs that view, and the next one
-    within the same event.
+def test_a_view_that_is_replaced_at_once_is_still_observed() -> None:
+    """Seed 5626086: the leader of the first view is about to leave. Its peer installs that view and the next one within
+    the same event.
     """
     outcome = run(5626086, trace=True)
     assert not outcome.failure
     views = [line.split(maxsplit=2) for line in outcome.log if "   view " in line]
     pairs = itertools.pairwise(views)
     assert any(a[:2] == b[:2] and ": n1 n2;" in a[2] and ": n1 n2;" not in b[2] for a, b in pairs), (
-        "the seed shows it no more"
+        "the seed no longer produces this case"
     )
 
 
-def test_who_lost_its_disk_may_lead_again_what_it_once_installed_alone() -> None:
-    """Seed 5626197: the checker forgot who had accepted the second view of that id together with the first one."""
+def test_a_node_that_lost_its_disk_may_reuse_the_id_of_a_view_it_had_alone() -> None:
+    """Seed 5626197: when the checker forgets the first view with that id, it must keep the nodes that accepted the
+    second one.
+    """
     outcome = run(5626197, trace=True)
     assert not outcome.failure
     assert any("n2 has lost its disk" in line for line in outcome.log)
 
 
-def test_who_has_promised_a_view_is_not_led_away_from_it_by_a_node_that_starts() -> None:
-    """Seed 355107273: one node was killed and back at once, and led a second one into a view while the third had
-    installed another with it.
+def test_a_starting_node_does_not_pull_a_member_from_its_promised_view() -> None:
+    """Seed 355107273: a node is killed and returns at once. It must not lead a second node into a view while the third
+    has installed another view with that node.
     """
     assert not run(355107273).failure
 
 
 def test_the_other_half_wins_when_the_members_of_a_dead_master_have_noticed() -> None:
-    """Seed 872462630: the master of the quorum disk died, and the other half had quorum before the master's half had
-    lost it.
+    """Seed 872462630: the master of the quorum disk dies. The other half must not have quorum before the master's half
+    has lost it.
     """
     assert not run(872462630).failure
 
 
-def test_an_evicted_leader_holds_nobody_to_a_promise() -> None:
-    """Seed 872462651: a leader was evicted, forgot whom it led, and a member waited 8 seconds for its view."""
+def test_an_evicted_leader_releases_its_members_from_their_promise() -> None:
+    """Seed 872462651: an evicted leader that forgets its members makes one of them wait 8 seconds for its view."""
     assert not run(872462651).failure
 
 
@@ -109,12 +111,12 @@ def test_without_a_witness_the_arbiter_tells_whose_cable_is_cut(seed: int) -> No
     assert not run(seed).failure
 
 
-def test_the_word_of_a_death_may_be_lost_twice() -> None:
-    """Seed 901845395: of the heartbeats that told it, a tenth of which were lost, two in a row were."""
+def test_the_report_of_a_death_may_be_lost_twice() -> None:
+    """Seed 901845395: with a tenth of all heartbeats lost, two successive ones that report a death are lost."""
     assert not run(901845395).failure
 
 
-def test_a_ping_target_that_nobody_reached_does_not_stop_the_one_who_stays() -> None:
+def test_a_ping_target_that_no_node_reached_does_not_stop_the_remaining_node() -> None:
     """Seed 1224200657: two nodes had lost the ping target together, then one of them left."""
     assert not run(1224200657).failure
 
@@ -126,7 +128,7 @@ def test_a_run_without_failure_ends_with_the_totals_and_zero(capsys: pytest.Capt
     assert "simulated hours" in lines[-1]
 
 
-def test_in_several_processes_the_same_comes_out(capsys: pytest.CaptureFixture[str]) -> None:
+def test_several_processes_give_the_same_result(capsys: pytest.CaptureFixture[str]) -> None:
     printed = []
     for jobs in ("1", "2"):
         assert main(["--seeds", "3-5", "--jobs", jobs]) == 0
@@ -151,7 +153,7 @@ def test_a_failing_seed_is_named_with_the_command_that_replays_it(capsys: pytest
 
 
 @pytest.mark.parametrize("text", ["x", "5-1", ""])
-def test_seeds_that_are_none_are_refused(text: str) -> None:
+def test_invalid_seeds_are_refused(text: str) -> None:
     with pytest.raises(ValueError, match=r".*"):
         seeds(text)
 
@@ -167,7 +169,7 @@ def test_it_runs_from_the_command_line_and_prints_the_seed_first() -> None:
     assert done.stdout.startswith("seed 4\nswarm: ")
 
 
-def test_the_simulator_ends_silently_when_nobody_reads_on() -> None:
+def test_the_simulator_ends_silently_when_its_output_is_closed() -> None:
     reader, writer = os.pipe()
     os.close(reader)
     command = [sys.executable, "-m", "crm.simulator", "--seeds", "1", "--trace"]

@@ -42,7 +42,7 @@ FOUND = {
     "broken-promise": (18, "a view of the others: not within"),
     "no-patience": (3, "which nothing has happened to"),
 }
-"""Mutant -> a seed that finds it, and what is found."""
+"""By mutant: a seed that finds it, and the expected finding."""
 
 
 def test_every_mutant_has_a_seed_that_finds_it() -> None:
@@ -50,8 +50,8 @@ def test_every_mutant_has_a_seed_that_finds_it() -> None:
 
 
 @pytest.mark.parametrize("seed", sorted({seed for seed, _ in FOUND.values() if seed > 60}))
-def test_the_same_seeds_hold_where_nothing_is_broken(seed: int) -> None:
-    """Those up to 60 are run in any case (test_simulator_membership.py)."""
+def test_the_same_seeds_pass_without_the_mutants(seed: int) -> None:
+    """test_simulator_membership.py already runs the seeds up to 60."""
     assert not run(seed).failure
 
 

@@ -1,4 +1,4 @@
-"""Timers are changed while the cluster runs, node by node: nobody is ever taken for dead, whatever the order."""
+"""Timers change node by node while the cluster runs. No node is declared dead, whatever the order."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ QUICK = Timers(keepalive_ms=40, warntime_ms=100, deadtime_ms=200, initdead_ms=22
 
 
 def use(world: World, timers: Timers, rng: random.Random) -> None:
-    """One node after the other, in any order, at any distance in time."""
+    """Apply the timers to one node after the other, in random order and with random pauses."""
     for node_id in rng.sample(range(1, world.count + 1), world.count):
         world.give(node_id, Relisted(make_config(node_id, world.count, timers=timers)))
         world.run_for(rng.randrange(3 * TIMERS.deadtime_ms))
@@ -34,7 +34,7 @@ def test_in_two_steps_no_node_is_taken_for_dead(wanted: Timers, seed: int) -> No
     use(world, transitional(TIMERS, wanted), rng)
     use(world, wanted, rng)
     world.run_for(3 * wanted.deadtime_ms)
-    assert views == [len(world.machines[node_id].views) for node_id in (1, 2, 3)], "nobody was lost"
+    assert views == [len(world.machines[node_id].views) for node_id in (1, 2, 3)], "no node was lost"
     world.crash(3)
     took_ms = world.wait(lambda: world.agree({1, 2}), 2 * wanted.deadtime_ms + 1000, "a death to be noticed")
     assert took_ms >= wanted.deadtime_ms // 2

@@ -1,4 +1,6 @@
-"""What the watchdog is told of a node: by the view, by whom it really hears, and by its crm."""
+"""The health of a node for its watchdog. It depends on the view, on the peers that the node really hears, and on its
+crm.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +29,7 @@ def health(world: World, node_id: int, later_ms: int = 0) -> tuple[bool, bool]:
 def test_a_member_of_a_whole_cluster_is_well_as_long_as_it_really_hears_the_others() -> None:
     world = formed(3)
     assert health(world, 1) == (True, True)
-    # Excused or not: what was heard too long ago does not count, though the view still stands.
+    # An old heartbeat does not count, even if the silence is excused and the view still stands.
     assert health(world, 1, TIMERS.deadtime_ms + 2 * TIMERS.keepalive_ms) == (False, True)
 
 
