@@ -8,14 +8,14 @@ development tool, not a test).
     python tests/properties/compare_with_pacemaker.py --reduce /tmp/differing/17-3.xml
 
 A history starts from `RandomCluster(seed)`, or from one of the CIBs of `--start`, which `--remix` gives other
-constraints first. After each random event both engines decide on the same CIB; then our decision is carried out on
-paper. What differs is kept in `--keep`. `--reduce` takes elements out of such a CIB for as long as the two differ in
-the same way, so that the rule behind it can be seen.
+constraints first. After each random event both engines decide on the same CIB; then our decision is simulated. CIBs
+with different decisions are kept in `--keep`. `--reduce` takes elements out of such a CIB for as long as the two differ
+in the same way, so that the rule behind it can be seen.
 
 The installed version may be older than the one that our engine follows (3.0.2), and its scores of colocated and
 promotable resources differ. So decisions are compared only where the scores are the same, unless `--all` is given.
-Actions of Pacemaker that would wait forever are left out, too. `--inputs` also compares what each action waits for, but
-for instances of one clone, whose order among each other has changed since.
+Actions of Pacemaker that would wait forever are left out, too. `--inputs` also compares what each action waits for,
+except among instances of one clone, whose order differs between the versions.
 """
 
 from __future__ import annotations

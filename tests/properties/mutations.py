@@ -1,9 +1,8 @@
 """Damages a CIB at random, as editors, scripts and broken disks do.
 
-`mutate` changes an lxml tree in place and says what it did. Attributes are lost, emptied, or get values that mean
-something elsewhere in the document or nothing anywhere; ids come twice, references point at themselves or at anything;
-elements are lost, repeated, or stand where they do not belong. What comes out is still XML, and hardly ever a valid
-CIB.
+`mutate` changes an lxml tree in place and returns a description. Attributes are lost or emptied, or get misplaced or
+meaningless values. Ids are duplicated, and references point at themselves or at random elements. Elements are lost,
+repeated or misplaced. The result is still XML, but hardly ever a valid CIB.
 """
 
 from __future__ import annotations

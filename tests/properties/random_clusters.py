@@ -1,7 +1,7 @@
 """Random clusters, all from one seed.
 
 `RandomCluster(seed)` makes a configuration with every kind of resource and constraint, and nodes that are online with
-an empty history. `perturb` lets something happen to it (`random_events`). The CIB is an lxml tree, changed in place.
+an empty history. `perturb` applies a random event (`random_events`). The CIB is an lxml tree, changed in place.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
 """Applies random events to any CIB, one after the other, all from one random source.
 
-`Events(cib, source).happen(now)` changes the CIB in place and returns a few words on what it did: nodes are lost,
-leave, come back, go into standby or maintenance; operations fail or are under way; attributes, promotion scores and
-tickets change; an administrator edits the configuration.
+`Events(cib, source).happen(now)` changes the CIB in place and returns a short description: nodes are lost, leave, come
+back, go into standby or maintenance; operations fail or are under way; attributes, promotion scores and tickets change;
+an administrator edits the configuration.
 """
 
 from __future__ import annotations

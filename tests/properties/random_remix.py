@@ -101,7 +101,7 @@ class Remix:
         return f' {attribute}="{role}"' if role else ""
 
     def _sets(self, name: str, score: str) -> str:
-        """Two to four resources in one set or two."""
+        """Return two to four resources in one or two sets."""
         pick, members = (
             self.random.choice,
             self.random.sample(self.tops, min(len(self.tops), self.random.randint(2, 4))),

@@ -1,5 +1,5 @@
-"""A decision about a part of the cluster is the one that the whole cluster would get: over random lives, and over
-recorded situations where they lie beside the checkout.
+"""A decision about a part of the cluster equals the decision about the whole cluster. This is checked for random
+histories, and for recorded situations if they lie beside the checkout.
 
 `VIGIL_POLICY_SEEDS=0-2000 pytest tests/properties/test_partial_decisions.py` tries more.
 """
@@ -36,7 +36,9 @@ def seeds() -> range:
 
 
 def graph(text: str) -> dict[str, tuple[object, ...]]:
-    """Each action with all that it carries and waits for; without the numbers of actions, which only have to differ."""
+    """Return each action with its attributes and inputs. The numbers of actions are left out, because they only have to
+    be unique.
+    """
     root = etree.fromstring(text.encode())
 
     def name(action: _Element) -> str:
@@ -54,10 +56,10 @@ def graph(text: str) -> dict[str, tuple[object, ...]]:
 
 
 def live(cib: _Element, events: Events, now: int, where: str) -> Counter[str]:
-    """After each event, until nothing is left to do: the part is asked first, then the whole."""
+    """Apply random events. After each one, decide for the part and then for the whole, until the cluster is idle."""
     standing, counted = SmallChanges(), Counter[str]()
     for _ in range(EVENTS):
-        # What this is for comes often, everything else too.
+        # Failed monitors are the main use of partial decisions, so they are the most frequent event.
         event = events.fail_monitor(now) if events.random.random() < 0.7 else events.happen(now)
         for _ in range(STEPS):
             now += 10
@@ -77,7 +79,9 @@ def live(cib: _Element, events: Events, now: int, where: str) -> Counter[str]:
 
 
 def sticky(cib: _Element) -> None:
-    """As most clusters are: without it the emptiest node wins, which only the whole schedule knows."""
+    """Add stickiness, as most clusters have. Without it the emptiest node wins, and only a whole schedule knows that
+    node.
+    """
     defaults = cib.find("configuration/rsc_defaults")
     if defaults is None:
         configuration = cib.find("configuration")
@@ -91,7 +95,9 @@ def sticky(cib: _Element) -> None:
 
 
 def simple(seed: int) -> _Element:
-    """Primitives and groups with all kinds of constraints; what the part leaves to the whole has its own lives."""
+    """Return a cluster of primitives and groups with all kinds of constraints. Every fourth seed keeps the resources
+    that always need a whole schedule.
+    """
     cib = RandomCluster(seed).cib
     for kind in ("bundle", "clone", "primitive[@template]"):
         for element in cib.findall(f"configuration/resources/{kind}") if seed % 4 else ():
@@ -116,7 +122,7 @@ def simple(seed: int) -> _Element:
     return cib
 
 
-def test_a_part_is_decided_as_in_the_whole_in_random_lives() -> None:
+def test_a_part_is_decided_as_in_the_whole_in_random_histories() -> None:
     counted = Counter[str]()
     for seed in seeds():
         cib = simple(seed)
@@ -125,7 +131,7 @@ def test_a_part_is_decided_as_in_the_whole_in_random_lives() -> None:
 
 
 @pytest.mark.skipif(not RECORDED.exists(), reason="the recorded situations are not beside this checkout")
-def test_a_part_is_decided_as_in_the_whole_in_lives_that_begin_in_recorded_situations() -> None:
+def test_a_part_is_decided_as_in_the_whole_after_recorded_situations() -> None:
     paths = sorted(RECORDED.glob("*/*.xml"))
     for seed in seeds():
         path = paths[(seed * 37) % len(paths)]
@@ -139,7 +145,7 @@ def test_a_part_is_decided_as_in_the_whole_in_lives_that_begin_in_recorded_situa
 
 
 def test_the_worker_answers_for_a_part_what_it_answers_for_the_whole() -> None:
-    """Through its own door, with what it writes at the root of a graph."""
+    """The test uses the worker's own entry point, and includes the attributes at the root of the graph."""
     parts = 0
     for seed in range(6):
         cib, now = simple(seed), 1_700_000_000
@@ -164,7 +170,7 @@ def test_the_worker_answers_for_a_part_what_it_answers_for_the_whole() -> None:
     assert parts, "no part was ever decided"
 
 
-def test_a_fault_in_the_short_way_leaves_the_decision_to_the_whole(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_error_in_the_partial_decision_falls_back_to_the_whole(monkeypatch: pytest.MonkeyPatch) -> None:
     document = xml.to_bytes(simple(1))
 
     def fails(*_: object) -> None:

@@ -1,6 +1,4 @@
-"""Assignment held against random small clusters: a slow literal version of gathering, and what must be true of every
-result.
-"""
+"""Assignment on small random clusters, checked against a slow literal version of gathering and against invariants."""
 
 from __future__ import annotations
 
@@ -43,8 +41,8 @@ def primitive(name: str, values: dict[str, str] | None = None, agent: str = "Dum
 
 @st.composite
 def clusters(draw: st.DrawFn, kinds: str = "pgcq") -> str:
-    """A CIB: one to four nodes, up to five resources of these kinds (primitive, group, clone,
-    promotable), constraints.
+    """Generate a CIB with one to four nodes, up to five resources of these kinds (primitive, group, clone, promotable),
+    and constraints.
     """
     nodes = [f"n{i}" for i in range(1, draw(st.integers(1, 4)) + 1)]
     resources, names, history = [], [], dict.fromkeys(nodes, "")
@@ -157,7 +155,7 @@ def assigned(text: str) -> tuple[ClusterState, Assignment]:
 
 
 def exact_single(value: Fraction) -> Fraction:
-    """Nearest number with 24 significant bits, ties to even."""
+    """Return the nearest number with 24 significant bits, ties to even."""
     if value == 0:
         return value
     scale, exponent = abs(value), 0
@@ -170,7 +168,7 @@ def exact_single(value: Fraction) -> Fraction:
 
 
 class Literal:
-    """Sections 10.3 and 10.4 as they are written: every path, every pair of nodes, exact fractions."""
+    """A literal implementation of sections 10.3 and 10.4: every path, every pair of nodes, exact fractions."""
 
     def __init__(self, run: Run) -> None:
         self.run = run
@@ -249,7 +247,7 @@ class Literal:
 
 @SLOW
 @given(clusters(), st.booleans(), st.booleans(), st.booleans())
-def test_gathering_gives_what_its_literal_description_gives(text: str, prune: bool, soft: bool, quiet: bool) -> None:
+def test_gathering_agrees_with_its_literal_description(text: str, prune: bool, soft: bool, quiet: bool) -> None:
     state, constraints = read(text)
     run = Run(state, constraints.locations, constraints.colocations, {})
     apply_criteria(run)
@@ -266,7 +264,7 @@ def test_gathering_gives_what_its_literal_description_gives(text: str, prune: bo
 
 @st.composite
 def large_groups(draw: st.DrawFn) -> str:
-    """A CIB with a cloned group of up to eight members, and with a primitive that may follow one of them or
+    """Generate a CIB with a cloned group of up to eight members, and with a primitive that may follow one of them or
     the clone.
     """
     members = [f"m{i}" for i in range(draw(st.integers(2, 8)))]
@@ -289,7 +287,7 @@ def large_groups(draw: st.DrawFn) -> str:
 def test_members_with_equal_scores_are_merged_as_if_one_by_one(
     text: str, prune: bool, soft: bool, data: st.DataObject
 ) -> None:
-    """Also after the scores of some members have changed, as they do while the members are assigned."""
+    """This also holds after the scores of some members have changed, as they do during assignment."""
     state, constraints = read(text)
     run = Run(state, constraints.locations, constraints.colocations, {})
     apply_criteria(run)
@@ -315,7 +313,7 @@ def test_members_with_equal_scores_are_merged_as_if_one_by_one(
 
 @SLOW
 @given(clusters())
-def test_nothing_that_is_managed_gets_a_node_that_is_not_available(text: str) -> None:
+def test_no_managed_resource_gets_an_unavailable_node(text: str) -> None:
     state, found = assigned(text)
     for rsc in state.all_resources:
         node = found.node[rsc.index]
@@ -340,7 +338,9 @@ def test_mandatory_colocations_of_managed_primitives_hold(text: str) -> None:
 
 
 def looped(constraints: Constraints, c: Colocation) -> bool:
-    """Whether the primary is in turn placed relative to the dependent; then one of both must give way."""
+    """Return whether the primary is also placed relative to the dependent.
+    Then one of the colocations must give way.
+    """
     seen, todo = set(), [c.primary]
     while todo:
         rsc = todo.pop()

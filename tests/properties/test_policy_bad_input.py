@@ -1,5 +1,4 @@
-"""Whatever is in a CIB: the policy engine treats it leniently, never raises, changes nothing of it, and what it plans
-can be carried out.
+"""The policy engine is lenient with any CIB: it never raises, never changes its input, and its plans can be executed.
 
 `VIGIL_POLICY_DAMAGE=0-20000` runs other seeds than the built-in ones.
 """
@@ -83,6 +82,6 @@ def test_a_result_is_recorded_beside_any_call_id_and_fail_count(count: str) -> N
 
 
 @pytest.mark.parametrize("text", ["p_monitor_²@n1=1", f"p_monitor_{'9' * 5000}@n1=1", "p_monitor_0@n1=²", "p@n1=1", ""])
-def test_an_operation_that_is_none_is_refused(text: str) -> None:
+def test_an_invalid_operation_is_refused(text: str) -> None:
     with pytest.raises(inject.InjectionError):
         inject.parse_spec(text)

@@ -1,7 +1,7 @@
-"""`crm why` never says what the policy engine does not do, and never keeps quiet about what it does.
+"""`crm why` reports everything that the policy engine does, and nothing else.
 
-Random clusters and what befalls them (`random_clusters`); the sentences about some of the resources are held against
-the transition.
+The test uses random clusters and events (`random_clusters`). It compares the explanations of some resources with the
+transition.
 """
 
 from __future__ import annotations
@@ -30,7 +30,7 @@ _CLAIMS = (
 
 
 @pytest.mark.parametrize("seed", range(12))
-def test_what_is_said_about_a_resource_is_what_happens_to_it(seed: int) -> None:
+def test_the_explanation_of_a_resource_matches_the_transition(seed: int) -> None:
     source = random.Random(seed)
     cluster = RandomCluster(seed)
     now = NOW

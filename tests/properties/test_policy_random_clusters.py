@@ -1,7 +1,7 @@
-"""Random clusters live through random events; after each one the policy engine is asked until nothing is left to do.
+"""Random clusters go through random events. After each event, the policy engine decides until the cluster is idle.
 
-Every life follows from its seed, which is part of the test's name and of every message. More lives than the built-in
-ones: `VIGIL_POLICY_SEEDS=1000-2000 pytest tests/properties/test_policy_random_clusters.py`.
+Every history follows from its seed, which is part of the test's name and of every message. To run more seeds than the
+built-in ones: `VIGIL_POLICY_SEEDS=1000-2000 pytest tests/properties/test_policy_random_clusters.py`.
 """
 
 from __future__ import annotations
@@ -22,8 +22,8 @@ from crm.policy.schedule import Transition, schedule
 from crm.policy.simulate import execute
 
 EVENTS = 6
-RESTLESS: frozenset[int] = frozenset()  # of the built-in lives
-STEPS = 12  # transitions until nothing is left to do, at the most
+RESTLESS: frozenset[int] = frozenset()  # built-in seeds whose placement never settles
+STEPS = 12  # maximum number of transitions until the cluster is idle
 
 
 def seeds() -> list[int]:
@@ -35,9 +35,10 @@ def seeds() -> list[int]:
 
 
 def is_idle(transition: Transition) -> bool:
-    """Nothing changes any more.
+    """Return whether the transition changes nothing.
 
-    As Pacemaker does, we go on asking a guest that nobody may bring back, and notifying of what may not be restarted.
+    Like Pacemaker, the engine keeps probing a guest that cannot be recovered, and keeps sending notifications for
+    resources that may not be restarted.
     """
     online = transition.plan.online
     return all(
@@ -49,7 +50,7 @@ def is_idle(transition: Transition) -> bool:
 
 
 @pytest.mark.parametrize("seed", seeds())
-def test_a_cluster_comes_to_rest_after_every_event_and_nothing_forbidden_happens(seed: int) -> None:
+def test_a_cluster_becomes_idle_after_every_event_and_breaks_no_rule(seed: int) -> None:
     cluster = RandomCluster(seed)
     world = World(cluster.fencing, cluster.nodes)
     now = 1_700_000_000
@@ -71,9 +72,8 @@ def test_a_cluster_comes_to_rest_after_every_event_and_nothing_forbidden_happens
             if is_idle(transition):
                 break
         else:
-            # The field's placement rules can be restless (load balanced anew after each move; clones that must be apart
-            # but cover all nodes): then it is the placement that goes back and forth, in a round, as Pacemaker's does
-            # on the same CIBs.
+            # Pacemaker's placement rules may never settle: load is balanced again after each move, or clones must be
+            # apart but cover all nodes. Then the placement cycles, as it does in Pacemaker on the same CIBs.
             assert placements[-1] != placements[-2], f"{where}: the same is done again and again"
             assert placements[-1] in placements[:-1], f"{where}: still not at rest after {STEPS} transitions"
             assert seed in RESTLESS or "VIGIL_POLICY_SEEDS" in os.environ, (
@@ -111,7 +111,7 @@ def test_the_same_cluster_gives_the_same_bytes_whatever_the_hash_seed(tmp_path: 
     assert len(results) == 1
 
 
-def test_what_most_histories_say_is_read_by_a_short_way_that_comes_to_the_same_as_the_long_one() -> None:
+def test_the_fast_path_for_common_histories_agrees_with_the_slow_path() -> None:
     """A lone probe that found nothing is recognised by its text; written with a leading zero, it is read entry by
     entry.
     """
@@ -130,7 +130,7 @@ def test_what_most_histories_say_is_read_by_a_short_way_that_comes_to_the_same_a
 
 
 def _unexplained(transition: Transition) -> list[str]:
-    """Actions that will be carried out and do not say why."""
+    """Return the actions that will be executed but have no reason."""
     explained = {reason.action for reason in transition.reasons() if reason.text}
     return [action.key for action in transition.synapses if not action.flags & PSEUDO and action.key not in explained]
 
@@ -139,7 +139,7 @@ def _everything(transition: Transition) -> tuple[str, list[str], list[str]]:
     return transition.to_xml(), transition.assignment.score_lines, transition.summary.lines()
 
 
-def test_scheduling_changes_nothing_of_what_it_is_given() -> None:
+def test_scheduling_does_not_change_its_input() -> None:
     for seed in range(6):
         cib = RandomCluster(seed).cib
         before = etree.tostring(cib)

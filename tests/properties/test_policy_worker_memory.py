@@ -1,5 +1,5 @@
-"""The policy worker remembers what it has parsed: over the life of a random cluster that changes no answer, byte for
-byte.
+"""The policy worker caches parsed parts of the CIB. Over the history of a random cluster, this changes no byte of any
+answer.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from crm.policy.simulate import execute
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_a_worker_that_remembers_answers_as_one_that_does_not(seed: int) -> None:
+def test_the_cache_of_the_worker_changes_no_answer(seed: int) -> None:
     cluster, documents, now = RandomCluster(seed), Documents(), 1_700_000_000
     for number in range(5):
         event = cluster.perturb(now) if number else "the cluster starts"

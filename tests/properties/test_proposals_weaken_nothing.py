@@ -1,5 +1,4 @@
-"""The commands that `crm why` proposes help, and none weakens a protection, whatever the cluster and whatever befell
-it.
+"""The commands that `crm why` proposes help and weaken no protection, in any cluster after any events.
 
 Random clusters get guards (rules on attributes and dates, capacity, tickets, separation) that keep resources stopped.
 Each proposed command is typed into the shell on a copy of the CIB, and the protections are compared. After all commands
@@ -35,7 +34,7 @@ SWITCHES = ("maintenance-mode", "stop-all-resources")
 ONLY_LIVE = re.compile(
     r"crm (resource cleanup|cluster start|site ticket activate|configure primitive NAME stonith:AGENT)\b"
 )
-"""Commands that need a running cluster, or something to fill in, and take nothing away."""
+"""Commands that need a running cluster, or have a placeholder, and remove no protection."""
 ASSUMING = re.compile(
     r"crm (node clearstate|site ticket grant|node status-attr \S+ delete '#health|cluster quorum unblock)"
 )
