@@ -1,4 +1,4 @@
-"""Recorded situations with what Pacemaker 3.0.2 decides for each: graph, scores and the text of a simulation.
+"""Recorded situations with the decision of Pacemaker 3.0.2 for each: graph, scores and the text of a simulation.
 
 These 94 run every line and branch of `crm/policy` that the 702 situations of the whole collection run. They were chosen
 greedily by coverage; the whole collection is tested by test_scheduler_conformance.py where it is at hand.

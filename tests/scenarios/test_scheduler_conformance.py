@@ -5,8 +5,8 @@ are three sets: `cases`, `reduced` (a small cluster for each rule) and `random` 
 clusters).
 
 Where our engine decides otherwise on purpose, the case is named below with the reason; the reasons are explained in
-docs/conformance.md. A case that is named and agrees fails the test, too. Everything else has to agree, but for the few
-in `SHORT`: what has been reached is the floor.
+docs/conformance.md. A case that is named and agrees fails the test, too. All other cases must agree, except for the few
+that `SHORT` allows. Their number must not grow.
 """
 
 from __future__ import annotations
@@ -110,7 +110,7 @@ def _differing(name: str) -> dict[str, list[str]]:
 
 
 @pytest.mark.parametrize("name", DELIBERATE)
-def test_decisions_are_the_same_as_in_the_cases_but_for_those_that_differ_on_purpose(name: str) -> None:
+def test_decisions_match_the_cases_except_for_intended_differences(name: str) -> None:
     if not CHECK.exists():
         pytest.skip(f"the scheduler cases are not beside this checkout ({CHECK} is missing)")
     levels = _differing(name)
@@ -123,7 +123,7 @@ def test_decisions_are_the_same_as_in_the_cases_but_for_those_that_differ_on_pur
     assert not worse
 
 
-def test_every_difference_on_purpose_is_explained() -> None:
+def test_every_intended_difference_is_explained() -> None:
     text = (ROOT / "docs" / "conformance.md").read_text(encoding="utf-8")
     reasons = {reason for cases in DELIBERATE.values() for reason in cases.values()}
     assert sorted(reason for reason in reasons if f"| {reason} |" not in text) == []

@@ -1,4 +1,4 @@
-"""Parts of small clusters beyond what `policy_cib` writes: operations, parameters, histories with monitors, fence
+"""More parts of small clusters than `policy_cib` writes: operations, parameters, histories with monitors, fence
 devices, remote nodes.
 """
 
@@ -34,17 +34,17 @@ def op(name: str, interval: str = "0", *, of: str, **extra: str) -> str:
 
 
 def with_ops(text: str, *ops: str) -> str:
-    """A primitive with operations."""
+    """Return a primitive with operations."""
     return text.replace("</primitive>", f"<operations>{''.join(ops)}</operations></primitive>", 1)
 
 
 def monitored(name: str, interval: str = "10s", meta: Mapping[str, str] | None = None, **extra: str) -> str:
-    """A Dummy with a recurring monitor."""
+    """Return a Dummy with a recurring monitor."""
     return with_ops(primitive(name, meta), op("monitor", interval, of=name, **extra))
 
 
 def with_parameters(text: str, owner: str, **values: str) -> str:
-    """A primitive with instance attributes."""
+    """Return a primitive with instance attributes."""
     return text.replace("</primitive>", f"{pairs('instance_attributes', owner, values)}</primitive>", 1)
 
 
@@ -77,7 +77,7 @@ def with_status(text: str, element: str) -> str:
 
 
 def remote(name: str, meta: Mapping[str, str] | None = None) -> str:
-    """The connection to a remote node."""
+    """Return the connection to a remote node."""
     text = primitive(name, meta).replace('type="Dummy"', 'type="remote"')
     return with_parameters(text, name, server=f"{name}.example")
 

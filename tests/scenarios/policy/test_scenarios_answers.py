@@ -1,4 +1,4 @@
-"""What an administrator reads who asks `crm why` in the situations in which people ask most."""
+"""The answers of `crm why` in the most common situations."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def why(text: str, resource: str = "web", node: str | None = None) -> str:
 
 
 def with_parameter(text: str, value: str) -> str:
-    """The same primitive with a parameter that it was not started with."""
+    """Return the primitive with a parameter that it was not started with."""
     parameter = (
         f'<instance_attributes id="ia"><nvpair id="ia-state" name="state" value="{value}"/></instance_attributes>'
     )
@@ -47,7 +47,7 @@ def test_stickiness_is_weighed_against_the_preference_it_outweighs() -> None:
     ]
 
 
-def test_what_moves_says_where_from_and_what_drives_it_away() -> None:
+def test_a_moving_resource_names_its_source_and_the_reason() -> None:
     web = primitive("web", {"migration-threshold": "2"})
     text = cib(web, active={"n1": ("web",)}, attributes={"n1": {"fail-count-web#monitor_10000": "2"}})
     said = why(text).splitlines()
@@ -55,7 +55,7 @@ def test_what_moves_says_where_from_and_what_drives_it_away() -> None:
     assert said[-1] == "web moves from n1 to n2."
 
 
-def test_what_failed_too_often_everywhere_says_so_for_each_node() -> None:
+def test_a_resource_past_its_threshold_everywhere_says_so_for_each_node() -> None:
     counts = {"n1": {"fail-count-web#monitor_10000": "2"}, "n2": {"fail-count-web#start_0": "INFINITY"}}
     text = cib(primitive("web", {"migration-threshold": "2"}), nodes=2, attributes=counts)
     assert why(text).splitlines() == [
@@ -65,7 +65,7 @@ def test_what_failed_too_often_everywhere_says_so_for_each_node() -> None:
     ]
 
 
-def test_who_must_be_with_something_stopped_says_so_once_and_names_the_constraint() -> None:
+def test_the_dependent_of_a_stopped_resource_names_the_constraint_once() -> None:
     db = primitive("db", {"target-role": "Stopped"})
     text = cib(primitive("web"), db, nodes=2, constraints=(colocation("web", "db", "INFINITY"),))
     assert why(text).splitlines() == [
@@ -92,7 +92,7 @@ def test_bad_health_names_the_attribute(strategy: str, colour: str, reason: str)
     assert why(text, node="n1") == f"web cannot run on n1: {reason}."
 
 
-def test_without_quorum_what_runs_is_to_stop_and_what_does_not_run_is_not_started() -> None:
+def test_without_quorum_resources_stop_and_none_starts() -> None:
     text = cib(primitive("web"), primitive("db"), quorate=False, active={"n1": ("web",)})
     assert why(text).startswith(f"web is to stop: {NO_QUORUM.format('stop')}.")
     assert why(text, "db").startswith(f"db is not started: {NO_QUORUM.format('stop')}.")
@@ -114,14 +114,14 @@ def test_a_frozen_cluster_keeps_what_runs_and_starts_nothing() -> None:
         ({}, {}, {"n1": {"maintenance": "true"}}, "n1 is in maintenance mode"),
     ],
 )
-def test_what_the_cluster_leaves_alone_says_who_told_it_to(
+def test_an_unmanaged_resource_names_the_setting(
     meta: dict[str, str], options: dict[str, str], attributes: dict[str, dict[str, str]], reason: str
 ) -> None:
     text = cib(primitive("web", meta), options=options, attributes=attributes, active={"n1": ("web",)})
     assert why(text) == why(text, node="n2") == f"web stays on n1: {reason}."
 
 
-def test_what_is_blocked_names_the_failure_and_the_way_out() -> None:
+def test_a_blocked_resource_names_the_failure_and_the_fix() -> None:
     stop = '<operations><op id="web-stop" name="stop" interval="0" on-fail="block"/></operations></primitive>'
     text = cib(primitive("web").replace("</primitive>", stop), active={"n1": ("web",)})
     text = text.replace('operation="start"', 'operation="stop"').replace('rc-code="0"', 'rc-code="1"')
@@ -130,7 +130,7 @@ def test_what_is_blocked_names_the_failure_and_the_way_out() -> None:
     )
 
 
-def test_a_changed_parameter_restarts_and_whoever_is_ordered_after_it_says_why_it_restarts_too() -> None:
+def test_a_changed_parameter_explains_the_restart_and_those_ordered_after_it() -> None:
     text = cib(
         with_parameter(primitive("web"), "/new"),
         primitive("db"),
@@ -144,7 +144,7 @@ def test_a_changed_parameter_restarts_and_whoever_is_ordered_after_it_says_why_i
     )
 
 
-def test_who_waits_for_something_that_cannot_start_names_the_ordering() -> None:
+def test_a_resource_that_waits_for_an_unstartable_one_names_the_ordering() -> None:
     db = primitive("db", {"target-role": "Stopped"})
     text = cib(primitive("web"), db, constraints=(order("db", "web"),))
     assert why(text).splitlines()[0] == (
@@ -176,7 +176,7 @@ def test_a_node_that_must_be_fenced_says_why() -> None:
     )
 
 
-def test_a_node_that_is_too_small_says_what_is_lacking() -> None:
+def test_a_node_that_is_too_small_names_the_missing_capacity() -> None:
     text = cib(
         primitive("web", utilization="cpu=4 memory=1"),
         capacity={"n1": {"cpu": "2", "memory": "8"}},
@@ -187,7 +187,7 @@ def test_a_node_that_is_too_small_says_what_is_lacking() -> None:
     )
 
 
-def test_members_after_a_stopped_one_say_whom_they_must_be_with() -> None:
+def test_members_after_a_stopped_one_name_it() -> None:
     text = cib(group("g", primitive("a"), primitive("b", {"target-role": "Stopped"}), primitive("c")), nodes=1)
     assert why(text, "g").splitlines() == [
         "b is stopped because its target-role is Stopped.",
@@ -197,9 +197,9 @@ def test_members_after_a_stopped_one_say_whom_they_must_be_with() -> None:
     ]
 
 
-def test_the_reasons_are_those_of_the_cluster_itself_which_hides_no_parameter() -> None:
-    """In a CIB file for others' eyes a difference in private parameters alone says nothing; the cluster acts on it, and
-    says so.
+def test_a_changed_private_parameter_is_a_reason_in_a_live_cluster() -> None:
+    """In a sanitized CIB file, a difference in private parameters alone means nothing. A live cluster acts on it, and
+    reports it.
     """
     text = cib(with_parameter(primitive("web"), "secret"), active={"n1": ("web",)})
     private = f'op-secure-params="state" op-secure-digest="{attribute_digest({})}" op-digest='
@@ -208,12 +208,12 @@ def test_the_reasons_are_those_of_the_cluster_itself_which_hides_no_parameter() 
     assert why(text).splitlines()[-1].startswith("web restarts on n1: the parameters of web")
 
 
-def test_what_failed_and_is_recovered_says_what_failed() -> None:
+def test_a_recovered_resource_names_its_failure() -> None:
     text = runs_monitor(cib(monitored("web"), nodes=2, active={"n1": ("web",)}), 1, "web", rc=1)
     assert why(text).splitlines()[-1] == "web restarts on n1: its monitor failed on n1 (error)."
 
 
-def test_two_members_with_the_same_preference_both_tell_it() -> None:
+def test_two_members_with_the_same_preference_both_report_it() -> None:
     constraint = '<rsc_location id="l" rsc-pattern="a|b" node="n1" score="5"/>'
     said = why(cib(primitive("a"), primitive("b"), group("g", primitive("x")), constraints=(constraint,)), "a")
     assert "            +5  location constraint l" in said.splitlines()
@@ -249,7 +249,7 @@ def test_every_action_that_is_required_has_a_reason() -> None:
     }
 
 
-def test_an_action_that_is_blocked_says_by_what() -> None:
+def test_a_blocked_action_names_its_blocker() -> None:
     text = cib(primitive("web"), nodes=1, quorate=False, options={"enable-startup-probes": "false"})
     assert reasons(text) == {"start web n1": ("blocked", "no quorum")}
 
@@ -286,7 +286,7 @@ def test_members_that_only_follow_do_not_repeat_the_reason() -> None:
     assert said[2] == "web must be with ip."
 
 
-def test_a_ping_without_answer_is_said_in_words() -> None:
+def test_a_failed_ping_is_explained_in_words() -> None:
     parameter = '<instance_attributes id="ga"><nvpair id="gh" name="host_list" value="10.0.0.1 10.0.0.2"/></instance_attributes>'
     ping = f'<primitive id="gw" class="ocf" provider="pacemaker" type="ping">{parameter}</primitive>'
     rule = '<rule id="r" score="-INFINITY"><expression id="e" attribute="pingd" operation="lte" value="0"/></rule>'

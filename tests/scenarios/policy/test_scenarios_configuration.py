@@ -15,7 +15,7 @@ EMPTY = [state(), state()]
 
 
 def sets(*given: tuple[str, str, str]) -> str:
-    """meta_attributes of (id and score, name, value)."""
+    """Return meta_attributes from tuples of (score, name, value)."""
     found = ""
     for index, (score, name, value) in enumerate(given):
         extra = f' score="{score}"' if score else ""
@@ -118,11 +118,11 @@ def test_instances_of_a_clone_stick_a_little_unless_something_says_otherwise() -
         ({}, "needs", Needs.QUORUM),
     ],
 )
-def test_what_meta_attributes_say(meta: dict[str, str], field: str, value: object) -> None:
+def test_meta_attributes_are_interpreted(meta: dict[str, str], field: str, value: object) -> None:
     assert getattr(read([dummy("r", meta=meta)], EMPTY).state.by_id["r"], field) == value
 
 
-def test_what_a_resource_needs_follows_from_fencing_and_what_it_is() -> None:
+def test_the_default_of_requires_depends_on_fencing_and_the_kind_of_resource() -> None:
     found = read([DEVICE, dummy("r"), dummy("rem", agent="remote")], EMPTY, options={"fencing-enabled": "true"})
     needs = [found.state.by_id[name].needs for name in ("fencer", "r", "rem")]
     assert needs == [Needs.QUORUM, Needs.FENCING, Needs.QUORUM]
@@ -223,7 +223,7 @@ def test_the_current_name_of_an_option_wins_and_an_invalid_value_means_the_defau
     assert [(item.code, item.id) for item in invalid.state.problems] == [("invalid-option", "fencing-enabled")]
 
 
-def test_of_two_sections_none_counts() -> None:
+def test_a_duplicated_section_is_ignored() -> None:
     found = read([dummy("r")], EMPTY, more="<crm_config/>")
     assert found.state.options.fencing_enabled, "the default"
 
@@ -237,7 +237,7 @@ def test_of_two_sections_none_counts() -> None:
         ("", "nonsense", (NOW, "clock")),
     ],
 )
-def test_what_time_it_is(attribute: str, argument: str | None, expected: tuple[int, str]) -> None:
+def test_the_current_time_is_determined(attribute: str, argument: str | None, expected: tuple[int, str]) -> None:
     cib = read([], EMPTY, root=attribute).state.cib
     assert effective_now(cib, argument, NOW) == expected
 

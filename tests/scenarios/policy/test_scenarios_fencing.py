@@ -1,4 +1,6 @@
-"""Fencing and unfencing, quorum, tickets and shutdown locks: what is done to nodes, and what waits for it."""
+"""Fencing and unfencing, quorum, tickets and shutdown locks: the actions on nodes, and the actions that wait for
+them.
+"""
 
 from __future__ import annotations
 
@@ -26,9 +28,9 @@ def test_a_lost_node_is_fenced_in_the_way_that_is_configured(action: str | None,
     assert plan.changes[0] == f"Fence ({shown}) n1 'peer is no longer part of the cluster'"
 
 
-def test_without_a_fence_device_a_lost_node_keeps_what_it_may_be_running() -> None:
+def test_without_a_fence_device_the_resources_of_a_lost_node_do_not_move() -> None:
     plan = planned(cib(primitive("A"), active={"n1": ("A",)}, state=LOST, options=FENCING))
-    assert plan.real == [], "it may still run there, and nobody can make sure"
+    assert plan.real == [], "it may still run there, and nothing can confirm its stop"
 
 
 def test_a_watchdog_counts_as_a_fence_device() -> None:
@@ -37,7 +39,7 @@ def test_a_watchdog_counts_as_a_fence_device() -> None:
     assert plan.real == ["start A on n2", "stonith on n1"]
 
 
-def test_where_everything_is_unmanaged_nobody_is_fenced() -> None:
+def test_no_node_is_fenced_if_everything_is_unmanaged() -> None:
     unmanaged = DEVICE.replace(
         "/>", '><meta_attributes id="m"><nvpair id="m1" name="is-managed" value="false"/></meta_attributes></primitive>'
     )
@@ -50,8 +52,8 @@ def test_fencing_can_be_asked_for_by_an_attribute() -> None:
     assert "Fence (reboot) n1 'fencing was requested'" in planned(transient(text, 1, terminate="true")).changes
 
 
-def test_what_needs_only_quorum_waits_for_fencing_only_where_nobody_knows_whether_it_runs_there() -> None:
-    """What needs fencing waits for it even when it was found not to run on the lost node."""
+def test_requires_quorum_waits_for_fencing_only_if_the_state_there_is_unknown() -> None:
+    """A resource that requires fencing waits even if it was found inactive on the lost node."""
     quorum = primitive("Q", {"requires": "quorum"})
     unknown = planned(cib(quorum, DEVICE, state=LOST, options=FENCING))
     assert unknown.before("stonith on n1", "start Q")
@@ -81,7 +83,7 @@ def test_a_node_that_was_never_seen_is_fenced_unless_startup_fencing_is_off(star
     assert ("stonith on n2" in planned(text).real) == startup_fencing
 
 
-def test_a_stop_that_failed_costs_the_node_its_life_and_the_resource_is_recovered() -> None:
+def test_a_failed_stop_fences_the_node_and_the_resource_is_recovered() -> None:
     text = cib(primitive("A"), DEVICE, active={"n1": ("A",)}, options=FENCING)
     text = text.replace('operation="start"', 'operation="stop"').replace('rc-code="0"', 'rc-code="1"')
     plan = planned(text.replace("A_start_0", "A_stop_0").replace("0:0;", "0:1;"))
@@ -89,7 +91,7 @@ def test_a_stop_that_failed_costs_the_node_its_life_and_the_resource_is_recovere
     assert plan.before("stonith on n1", "start A on n2")
 
 
-def test_the_other_instances_are_told_what_a_fenced_node_took_with_it() -> None:
+def test_instances_are_notified_of_those_lost_with_a_fenced_node() -> None:
     ms = clone("c", primitive("x"), {"notify": "true"})
     plan = planned(cib(ms, DEVICE, nodes=2, active={"n1": ("x",), "n2": ("x",)}, state=LOST, options=FENCING))
     told = [a for a in plan.transition.synapses if a.task == "notify" and a.node is not None and a.node.name == "n2"]
@@ -121,7 +123,7 @@ def test_a_resource_may_do_without_unfencing() -> None:
     assert not plan.before("stonith on n1", "start A")
 
 
-def test_when_the_device_changed_the_node_is_unfenced_again_and_what_needs_that_restarts() -> None:
+def test_a_changed_device_unfences_again_and_restarts_resources_that_require_it() -> None:
     text = cib(primitive("A"), UNFENCING_DEVICE, nodes=1, options=FENCING, active={"n1": ("A",)})
     attributes = {
         "#node-unfenced": str(NOW),
@@ -146,7 +148,7 @@ def test_when_the_device_changed_the_node_is_unfenced_again_and_what_needs_that_
         ("nonsense", ["stop A on n1"]),
     ],
 )
-def test_what_happens_without_quorum(policy: str, real: list[str]) -> None:
+def test_the_effect_of_each_no_quorum_policy(policy: str, real: list[str]) -> None:
     """A runs, B does not."""
     options = {**NO_PROBES, "no-quorum-policy": policy}
     assert (
@@ -180,25 +182,25 @@ def state_of_ticket(text: str, **state: str) -> str:
     return with_status(text, f'<tickets><ticket_state id="site"{more}/></tickets>')
 
 
-def test_what_needs_a_ticket_starts_when_it_is_granted_and_not_before() -> None:
+def test_a_resource_that_needs_a_ticket_starts_only_when_it_is_granted() -> None:
     text = cib(primitive("A"), constraints=(ticket("stop"),), options=NO_PROBES)
     assert planned(text).real == []
     assert planned(state_of_ticket(text, granted="false")).real == []
     assert planned(state_of_ticket(text, granted="true")).real == ["start A on n1"]
 
 
-def test_a_ticket_in_standby_stops_nothing_that_loss_would_not_but_lets_nothing_start() -> None:
+def test_a_ticket_in_standby_lets_nothing_start() -> None:
     text = cib(primitive("A"), constraints=(ticket("freeze"),), options=NO_PROBES)
     assert planned(state_of_ticket(text, granted="true", standby="true")).real == []
 
 
 @pytest.mark.parametrize(("policy", "real"), [("stop", ["stop A on n1"]), ("freeze", []), ("fence", ["stop A on n1"])])
-def test_what_a_lost_ticket_costs_without_fencing(policy: str, real: list[str]) -> None:
+def test_the_effect_of_a_lost_ticket_without_fencing(policy: str, real: list[str]) -> None:
     text = cib(primitive("A"), constraints=(ticket(policy),), options=NO_PROBES, active={"n1": ("A",)})
     assert planned(state_of_ticket(text, granted="false")).real == real
 
 
-def test_a_lost_ticket_may_cost_the_node_its_life() -> None:
+def test_a_lost_ticket_may_fence_the_node() -> None:
     text = cib(primitive("A"), DEVICE, constraints=(ticket("fence"),), options=FENCING, active={"n1": ("A",)})
     plan = planned(state_of_ticket(text, granted="false"))
     assert "Fence (reboot) n1 'deadman ticket was lost'" in plan.changes
@@ -251,13 +253,13 @@ LOCK = {**NO_PROBES, "shutdown-lock": "true"}
     ("locked", "real"),
     [(True, ["do_shutdown on n1", "stop A on n1"]), (False, ["do_shutdown on n1", "start A on n2", "stop A on n1"])],
 )
-def test_what_runs_on_a_node_that_shuts_down_waits_for_it_if_it_is_locked(locked: bool, real: list[str]) -> None:
+def test_a_locked_resource_waits_for_its_node_that_shuts_down(locked: bool, real: list[str]) -> None:
     text = cib(primitive("A"), options=LOCK if locked else NO_PROBES, active={"n1": ("A",)})
     assert planned(transient(text, 1, shutdown=str(NOW))).real == real
 
 
 def down_and_locked(since: int, limit: str = "0") -> str:
-    """n1 was shut down properly; its history remembers the lock."""
+    """Return a CIB in which n1 was shut down cleanly and its history has the lock."""
     text = cib(primitive("A"), options={**LOCK, "shutdown-lock-limit": limit}, active={"n1": ("A",)}, state={"n1": OFF})
     text = text.replace('operation="start"', 'operation="stop"').replace("A_start_0", "A_stop_0")
     return text.replace('<lrm_resource id="A"', f'<lrm_resource id="A" shutdown-lock="{since}"')
@@ -287,7 +289,7 @@ def test_clones_and_fence_devices_are_never_locked() -> None:
     assert [name.split(" on ")[1] for name in plan.real if name.startswith("start")] == ["n2"]
 
 
-def test_a_lost_node_is_no_node_that_shuts_down() -> None:
+def test_shutdown_locks_do_not_apply_to_a_lost_node() -> None:
     """Its resources are recovered after fencing, lock or not."""
     options = {**FENCING, "shutdown-lock": "true"}
     plan = planned(cib(primitive("A"), DEVICE, active={"n1": ("A",)}, state={"n1": GONE}, options=options))

@@ -1,4 +1,4 @@
-"""What operations leave behind, and what it means: one small history for each rule (docs/policy-engine/state.md)."""
+"""The meaning of operation histories: one small history for each rule (docs/policy-engine/state.md)."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ START = entry("start", call=1)
 
 
 def one(*entries: str, rsc: str | None = None, options: dict[str, str] | None = None) -> Cluster:
-    """Two nodes, one resource r, and its history on n1."""
+    """Read a cluster with two nodes and one resource r, which has this history on n1."""
     return read([rsc or dummy("r", "monitor 10s")], [state(history("r", *entries)), state()], options=options)
 
 
@@ -51,7 +51,7 @@ FAILED, FAILED_PROMOTED = "FAILED n1", "FAILED Promoted n1"
         (9, FAILED_PROMOTED, []),
     ],
 )
-def test_what_a_probe_finds(rc: int, shown: str, banned: list[str]) -> None:
+def test_the_results_of_a_probe(rc: int, shown: str, banned: list[str]) -> None:
     found = one(entry("monitor", rc))
     assert found.shown("r") == shown
     assert found.banned("r") == banned
@@ -89,7 +89,7 @@ def test_how_a_start_can_end(rc: int, shown: str, banned: list[str]) -> None:
         (8, FAILED_PROMOTED, []),
     ],
 )
-def test_what_a_recurring_monitor_finds(rc: int, shown: str, banned: list[str]) -> None:
+def test_the_results_of_a_recurring_monitor(rc: int, shown: str, banned: list[str]) -> None:
     found = one(START, entry("monitor", rc, every=10, call=2))
     assert found.shown("r") == shown
     assert found.banned("r") == banned
@@ -134,7 +134,7 @@ def test_an_error_that_was_expected_is_a_success() -> None:
     assert one(START, entry("monitor", 0, every=10, status=4, call=2)).shown("r") == "Started n1"
 
 
-def test_an_entry_that_expects_nothing_is_a_failure() -> None:
+def test_an_entry_without_an_expected_result_is_a_failure() -> None:
     assert one(entry("start", transition_key="")).shown("r") == FAILED
 
 
@@ -143,7 +143,7 @@ def test_a_promoted_monitor_that_finds_it_only_started_has_failed() -> None:
     assert found.shown("r") == FAILED_PROMOTED
 
 
-def test_a_probe_that_finds_what_should_not_be_there_is_no_failure() -> None:
+def test_a_probe_that_finds_an_active_resource_is_no_failure() -> None:
     found = one(entry("monitor", 0))
     assert not found.state.failed_ops
     assert found.state.by_id["r"].known_on == {found.state.nodes[0]}
@@ -195,12 +195,12 @@ def test_a_failed_demotion_reacts_as_the_promoted_monitor_does() -> None:
     assert found.shown("r") == "FAILED Promoted n1 (blocked)", "the last such monitor decides"
 
 
-def test_an_ignored_probe_failure_pretends_what_was_expected() -> None:
+def test_an_ignored_probe_failure_counts_as_the_expected_result() -> None:
     found = one(entry("monitor", 1), rsc=dummy("r", "monitor 0 on-fail=ignore"))
     assert found.shown("r") == "Stopped (failure ignored)"
 
 
-def test_an_ignored_stop_failure_pretends_that_it_stopped() -> None:
+def test_an_ignored_stop_failure_counts_as_stopped() -> None:
     assert one(START, entry("stop", 1, call=2), rsc=dummy("r", "stop 0 on-fail=ignore")).shown("r") == (
         "Stopped (failure ignored)"
     )
@@ -226,7 +226,7 @@ def test_an_unmanaged_resource_that_stopped_by_itself_is_just_stopped() -> None:
 # --- order ------------------------------------------------------------------------------------------------------------
 
 
-def test_call_ids_order_entries_whatever_the_document_does() -> None:
+def test_call_ids_order_entries_regardless_of_document_order() -> None:
     assert one(entry("stop", call=7), entry("start", call=5)).shown("r") == "Stopped"
 
 
@@ -247,7 +247,9 @@ EXPIRING = {"failure-timeout": "60s"}
 
 
 def failed(age: int, *, since: int | None = None) -> Cluster:
-    """A start that failed `age` seconds ago, with its fail count; the resource was stopped since."""
+    """Return a cluster with a start that failed `age` seconds ago, and its fail count.
+    The resource was stopped since.
+    """
     rsc = dummy("r", meta=EXPIRING)
     last = str(1_700_000_000 - (age if since is None else since))
     attributes = {"fail-count-r#start_0": "1", "last-failure-r#start_0": last}
@@ -255,7 +257,7 @@ def failed(age: int, *, since: int | None = None) -> Cluster:
     return read([rsc], [state(history("r", *entries), transient=attributes), state()])
 
 
-def test_a_failure_past_its_time_is_forgotten() -> None:
+def test_an_expired_failure_is_forgotten() -> None:
     found = failed(61)
     assert not found.state.failed_ops
     assert found.requests(ClearFailCount) == ["r n1"]
@@ -269,11 +271,11 @@ def test_a_failure_counts_to_the_last_second_and_says_when_that_ends() -> None:
     assert min(found.state.recheck_candidates) == 1_700_000_000 + 1
 
 
-def test_a_count_whose_failure_is_in_no_history_any_more_is_looked_at_again_when_the_last_entry_is_as_old() -> None:
+def test_a_count_without_a_recorded_failure_expires_with_the_last_entry() -> None:
     attributes = {"fail-count-r#start_0": "1", "last-failure-r#start_0": str(1_700_000_000 - 61)}
     young = history("r", entry("start", call=3, age=20))
     found = read([dummy("r", meta=EXPIRING)], [state(young, transient=attributes), state()])
-    assert found.requests(ClearFailCount) == [], "nothing that is recorded is as old as that"
+    assert found.requests(ClearFailCount) == [], "the last entry is younger than the timeout"
     assert min(found.state.recheck_candidates) == 1_700_000_000 - 20 + 60
     old = history("r", entry("start", call=3, age=60))
     found = read([dummy("r", meta=EXPIRING)], [state(old, transient=attributes), state()])
@@ -290,7 +292,9 @@ NOW = 1_700_000_000
 
 
 def failures(*ages: int, count: str = "", expiry: str = "each", threshold: str = "3") -> Cluster:
-    """Monitors of a running resource that failed so many seconds ago, oldest first. Each failure counts for 60 s."""
+    """Return a cluster whose running resource had monitors fail this many seconds ago, oldest first. Each failure
+    counts for 60 s.
+    """
     rsc = dummy("r", meta={**EXPIRING, "failure-expiry": expiry, "migration-threshold": threshold})
     attributes: dict[str, str] = {}
     for age in ages:
@@ -305,7 +309,7 @@ def counted(found: Cluster) -> int:
     return counts.get(found.state.nodes[0], 0)
 
 
-def test_each_failure_is_forgotten_by_itself_if_that_is_wanted() -> None:
+def test_each_failure_expires_separately_if_configured() -> None:
     assert counted(failures(100, 50, 10, expiry="together")) == 3
     found = failures(100, 50, 10)
     assert counted(found) == 2
@@ -318,16 +322,16 @@ def test_each_failure_is_forgotten_by_itself_if_that_is_wanted() -> None:
 @pytest.mark.parametrize(
     ("ages", "count", "expected"),
     [
-        ((100, 50), "INFINITY", 1_000_000),  # A failed start: nobody may repeat it.
+        ((100, 50), "INFINITY", 1_000_000),  # A failed start must not be repeated.
         ((100, 70), "INFINITY", 0),
-        ((50, 10), "7", 7),  # Somebody has set the count.
+        ((50, 10), "7", 7),  # The count was set by hand.
         ((100, 10), "7", 1),
         ((10,), "2", 2),  # A node of an older version has kept no times.
         (tuple(range(150, 0, -1)), "", 60),
-        (tuple(range(59, 0, -1)) * 2, "", 118),  # More than are kept: all may count.
+        (tuple(range(59, 0, -1)) * 2, "", 118),  # More failures than stored times: all may count.
     ],
 )
-def test_counts_that_are_not_all_of_single_failures(ages: tuple[int, ...], count: str, expected: int) -> None:
+def test_counts_that_do_not_match_the_recorded_failures(ages: tuple[int, ...], count: str, expected: int) -> None:
     assert counted(failures(*ages, count=count)) == expected
 
 
@@ -380,7 +384,7 @@ def test_only_monitors_since_the_last_start_are_known_to_run() -> None:
 # --- lost nodes -------------------------------------------------------------------------------------------------------
 
 
-def test_what_a_lost_node_ran_is_thought_to_run_there_still_and_the_node_is_fenced() -> None:
+def test_a_lost_node_is_fenced_and_its_resources_count_as_active_until_then() -> None:
     states = [state(history("r", START), like=OFFLINE), state()]
     found = read([dummy("r") + DEVICE], states, options=FENCING)
     assert found.fenced == {"n1": "r is thought to be active there"}
@@ -397,7 +401,7 @@ def test_shutdown_locks_make_the_history_of_offline_nodes_count() -> None:
     assert read([dummy("r")], states, options={"shutdown-lock": "true"}).shown("r") == "Started n1"
 
 
-def test_active_in_two_places() -> None:
+def test_a_resource_active_on_two_nodes() -> None:
     states = [state(history("r", START)), state(history("r", START))]
     assert read([dummy("r")], states).shown("r") == "Started [ n1 n2 ]"
     blocked = read([dummy("r", meta={"multiple-active": "block"})], states)

@@ -22,7 +22,7 @@ def test_instances_of_a_unique_clone_spread_once_a_node_has_its_share() -> None:
     assert [found.node(f"x:{i}") for i in range(4)] == ["n1", "n1", "n2", "n2"]
 
 
-def test_an_instance_is_kept_unless_a_better_node_is_not_needed_by_others() -> None:
+def test_an_instance_moves_only_to_a_better_node_that_others_do_not_need() -> None:
     """Each try prints its scores: two for x:0 (given up), two for x:1 (kept), and x:0 again in the second pass."""
     found = placed(
         cib(
@@ -110,7 +110,7 @@ def test_a_node_without_capacity_is_left_out_after_the_scores_are_shown() -> Non
     assert (found.node("A"), found.node("B")) == ("n1", "n2")
 
 
-def test_what_must_be_together_needs_room_together() -> None:
+def test_colocated_resources_need_capacity_together() -> None:
     found = placed(
         cib(
             primitive("A", utilization="cpu=2"),

@@ -1,5 +1,5 @@
-"""What clusters come to in the course of their lives: leftovers of history, of roles and of failures that a prepared
-situation rarely has.
+"""States that clusters reach over time: leftovers of history, roles and failures that a prepared situation rarely
+has.
 """
 
 from __future__ import annotations
@@ -18,22 +18,22 @@ def remote_state(name: str, *histories: str) -> str:
 
 
 def expired(expected: int = 0) -> str:
-    """A monitor that failed long ago."""
+    """Return the entry of a monitor that failed long ago."""
     return entry("monitor", 1, every=10, expected=expected, age=3000, name="last_failure_0")
 
 
 # --- monitors ---------------------------------------------------------------------------------------------------------
 
 
-def test_the_stop_of_what_gets_no_node_ends_its_monitors_so_that_none_is_cancelled() -> None:
-    """The monitor is not configured any more: of a resource that stays it is cancelled."""
+def test_the_stop_of_an_unplaced_resource_ends_its_monitors_without_a_cancel() -> None:
+    """The monitor is no longer configured. It would be cancelled if the resource kept running."""
     stays = planned(text([dummy("A")], [state(history("A", *STARTED))], options=OPTIONS))
     assert stays.real == ["cancel=10000 A on n1"]
     leaves = dummy("A", meta={"target-role": "Stopped"})
     assert planned(text([leaves], [state(history("A", *STARTED))], options=OPTIONS)).real == ["stop A on n1"]
 
 
-def test_a_cancel_on_a_remote_node_waits_for_its_connection_as_every_order_there_does() -> None:
+def test_a_cancel_on_a_remote_node_waits_for_its_connection() -> None:
     there = remote_state("r", history("A", *STARTED))
     here = state(history("r", entry("start"), agent="remote"))
     managed = text([dummy("r", agent="remote"), dummy("A")], [here, there], options=OPTIONS)
@@ -52,7 +52,7 @@ def test_an_expired_failure_leaves_a_monitor_that_runs_alone() -> None:
 
 
 def test_an_expired_failure_does_not_keep_a_monitor_of_another_role() -> None:
-    """The resource turned out to be promoted, and its only monitor is one for those that are not."""
+    """The resource turned out to be promoted, and its only monitor is for the unpromoted role."""
     meta = {"failure-timeout": "60s", "is-managed": "false"}
     entries = (entry("monitor", 8, every=10, expected=8, age=10), expired(expected=8))
     monitored = dummy("A", "monitor 10s", meta=meta, agent="Stateful")
@@ -93,7 +93,7 @@ def test_removing_the_last_fence_device_does_not_freeze_the_cluster() -> None:
 # --- inside other resources -------------------------------------------------------------------------------------------
 
 
-def test_nothing_else_is_looked_for_inside_a_bundle_also_when_a_constraint_names_its_node() -> None:
+def test_nothing_else_is_probed_in_a_bundle_even_if_a_constraint_names_its_node() -> None:
     bundle = (
         '<bundle id="b"><podman image="i"/><network control-port="3121"/>'
         '<primitive id="in" class="ocf" provider="pacemaker" type="Dummy"/></bundle>'
@@ -107,7 +107,7 @@ def test_nothing_else_is_looked_for_inside_a_bundle_also_when_a_constraint_names
 
 
 def test_a_failed_connection_restarts_its_guest_where_it_failed() -> None:
-    """What runs elsewhere is another matter: the guest is not known to be anywhere yet."""
+    """Unlike a running resource, the guest is not known to be active on any node yet."""
     guest = dummy("vm", meta={"remote-node": "g"})
     failed = history("g", entry("stop", 1, status=2), agent="remote")
     plan = planned(text([DEVICE, guest], [state(failed)], options=FENCING))
@@ -137,7 +137,7 @@ def test_instances_with_unmanaged_members_are_placed_after_those_with_fewer() ->
 
 
 def test_nothing_is_started_over_an_instance_that_is_blocked() -> None:
-    """Instances have no names of their own: a start on that node would touch the one that must be left alone."""
+    """Instances are anonymous, so a start on that node would touch the blocked instance."""
     monitored = dummy("A", "monitor 10s on-fail=block", agent="Stateful")
     promotable = clone("C", monitored, {"promotable": "true"})
     failed = (entry("start"), entry("monitor", 1, every=10))
@@ -148,7 +148,7 @@ def test_nothing_is_started_over_an_instance_that_is_blocked() -> None:
 
 
 def test_an_instance_looks_for_its_partner_on_its_best_node_wherever_it_is_now() -> None:
-    """Both nodes are equally good for D: it is first tried where the name says, not where it runs."""
+    """Both nodes are equally good for D. It is first tried on the first node by name, not on its current node."""
     interleaved = {"interleave": "true", "resource-stickiness": "0"}
     base, above = clone("B", primitive("b"), interleaved), clone("D", primitive("d"), interleaved)
     constraints = (colocation("D", "B", "INFINITY"), location("D", "n1", 1), location("D", "n2", 1))
@@ -156,16 +156,18 @@ def test_an_instance_looks_for_its_partner_on_its_best_node_wherever_it_is_now()
     assert placed(text_).all_scores("d:0")[0][1] < 0 <= placed(text_).all_scores("d:0")[0][0]
 
 
-def test_a_bundle_is_where_its_containers_are_when_places_are_scarce() -> None:
+def test_with_limited_capacity_only_its_containers_make_a_bundle_active() -> None:
     bundle = '<bundle id="b"><podman image="i"/><network ip-range-start="10.0.0.5"/></bundle>'
     address = '<lrm_resource id="b-ip-10.0.0.5" class="ocf" provider="heartbeat" type="IPaddr2">'
     only_address = address + entry("start").replace("RSC", "b-ip-10.0.0.5") + "</lrm_resource>"
     options = {"placement-strategy": "utilization"}
     result = placed(text([bundle, dummy("A")], [state(only_address, history("A", entry("start")))], options=options))
-    assert [rsc.id for rsc in result.assignment.resource_order] == ["A", "b"], "an address alone is no bundle"
+    assert [rsc.id for rsc in result.assignment.resource_order] == ["A", "b"], (
+        "an active address alone does not make the bundle active"
+    )
 
 
-def test_a_connection_to_a_bundle_may_run_everywhere_though_resources_have_to_opt_in() -> None:
+def test_a_bundle_connection_may_run_anywhere_in_an_opt_in_cluster() -> None:
     bundle = (
         '<bundle id="b"><podman image="i"/><network control-port="3121"/>'
         '<primitive id="in" class="ocf" provider="pacemaker" type="Dummy"/></bundle>'
@@ -186,14 +188,14 @@ def test_an_ordering_that_is_optional_and_mandatory_at_once_is_reported() -> Non
     assert plan.real == [], "both hold: B waits for A"
     assert [(problem.code, problem.id) for problem in plan.transition.problems] == [("ordered-twice", "again-A-then-B")]
     other_way = planned(cib(primitive("A"), primitive("B"), constraints=twice[::-1], options=NO_PROBES))
-    assert other_way.transition.problems == [], "what comes later adds nothing"
+    assert other_way.transition.problems == [], "the later ordering adds nothing"
 
 
 # --- what is under way ------------------------------------------------------------------------------------------------
 
 
-def test_nothing_passes_a_start_that_is_under_way_whoever_may_manage_it() -> None:
-    """What cannot be in the graph cannot be waited for there: what follows is decided when the start has ended."""
+def test_nothing_overtakes_a_pending_start_even_of_an_unmanaged_resource() -> None:
+    """The graph cannot wait for an action that it lacks. So later actions are decided when the start has ended."""
     follows = order("A", "B")
     for meta in ({"is-managed": "false"}, {}):
         first = dummy("A", meta=meta)
@@ -207,7 +209,9 @@ def test_nothing_passes_a_start_that_is_under_way_whoever_may_manage_it() -> Non
 
 
 def test_a_container_that_is_inside_itself_does_not_end_the_decision() -> None:
-    """Nothing real can look like this, yet a history can say so: its host is asked for the host of its host."""
+    """This cannot happen in reality, but a history can claim it. The search for the container's host then leads in a
+    circle.
+    """
     bundle = (
         '<bundle id="b"><podman image="i" replicas="2" promoted-max="1"/><network ip-range-start="10.0.8.1"/>'
         '<primitive id="inner" class="ocf" provider="pacemaker" type="Stateful"/></bundle>'
@@ -220,8 +224,8 @@ def test_a_container_that_is_inside_itself_does_not_end_the_decision() -> None:
 # --- what must not be in the way --------------------------------------------------------------------------------------
 
 
-def test_a_failure_that_is_left_of_a_connection_does_not_keep_its_container_from_starting() -> None:
-    """The container has stopped since: there is nothing to stop any more before it starts."""
+def test_an_old_failure_of_a_connection_does_not_block_its_container() -> None:
+    """The container has stopped since, so nothing has to stop before it starts."""
     bundle = (
         '<bundle id="b"><podman image="i"/><network control-port="3121"/>'
         '<primitive id="in" class="ocf" provider="pacemaker" type="Dummy"/></bundle>'
@@ -231,8 +235,8 @@ def test_a_failure_that_is_left_of_a_connection_does_not_keep_its_container_from
     assert {"start b-podman-0 on n1", "start b-0 on n1", "start in:0 on b-0"} <= set(plan.real)
 
 
-def test_who_is_only_demoted_needs_no_unfencing() -> None:
-    """It goes on running, so nothing is started that shared storage would have to wait for."""
+def test_a_demotion_needs_no_unfencing() -> None:
+    """The instance keeps running, so no start has to wait for shared storage."""
     stopped = {"provides": "unfencing", "target-role": "Stopped"}
     device = dummy("F", meta=stopped).replace('class="ocf" provider="pacemaker"', 'class="stonith"')
     database = clone("c", primitive("x", stateful=True), {"promotable": "true", "target-role": "Unpromoted"})
@@ -250,8 +254,8 @@ def test_serialized_interleaved_clones_take_turns_on_each_node() -> None:
         assert first in plan.transition.inputs[then.synapse]
 
 
-def test_a_cloned_group_keeps_together_where_its_colocation_has_no_partner_for_it() -> None:
-    """The site has a partner, the node itself has none: that matters to no member alone."""
+def test_a_cloned_group_stays_together_on_a_node_without_a_partner() -> None:
+    """The partner runs at the same site, but not on this node. That must not affect a single member."""
     wanted = {"promotable": "true", "interleave": "true"}
     databases = clone("D", group("g", primitive("x", stateful=True), primitive("y", stateful=True)), wanted)
     near = colocation("D", "C", "INFINITY", node_attribute="site")

@@ -1,5 +1,5 @@
-"""Which instance a history belongs to, and what stands behind bundles, tickets and locks (spec: Bundles; Tickets;
-Mapping history to resources; Shutdown locks).
+"""Which instance a history belongs to, and how bundles, tickets and locks are read (spec: Bundles; Tickets; Mapping
+history to resources; Shutdown locks).
 """
 
 from __future__ import annotations
@@ -73,7 +73,7 @@ def test_members_of_a_cloned_group_follow_the_first_that_is_found() -> None:
     assert (where(found, "a:1"), where(found, "b:1")) == (["n1"], [])
 
 
-def test_a_lost_node_keeps_no_number_from_the_living_unless_it_must_be_fenced() -> None:
+def test_a_lost_node_yields_its_instance_number_unless_it_must_be_fenced() -> None:
     few = {"clone-max": "2", "requires": "quorum"}
     lost = state(history("r", START), in_ccm="false", crmd="offline")
     found = read([DEVICE, clone("c", dummy("r"), few)], [lost, active("r"), state()], options=FENCING)
@@ -83,7 +83,7 @@ def test_a_lost_node_keeps_no_number_from_the_living_unless_it_must_be_fenced() 
     assert where(fencing, "r:0") == ["n1"]
 
 
-def test_an_unremarkable_instance_is_gathered_and_the_others_are_listed() -> None:
+def test_healthy_instances_are_summarized_and_the_others_are_listed() -> None:
     failed = state(history("r", START, entry("monitor", 1, every=10, call=2)))
     unable = state(history("r", entry("monitor", 5)))
     found = read([clone("c", dummy("r", "monitor 10s"))], [active("r"), failed, state(), unable])
@@ -105,12 +105,12 @@ def test_a_promotable_clone_lists_by_role() -> None:
     assert found.clone("c") == ["Promoted: [ n1 ]", "Unpromoted: [ n2 ]", "Stopped: [ n3 ]"]
 
 
-def test_a_clone_of_nothing_still_has_one_instance_that_must_go() -> None:
+def test_with_clone_max_0_an_active_instance_counts_as_removed() -> None:
     found = read([clone("c", dummy("r"), {"clone-max": "0"})], [active("r"), state()])
     assert found.state.by_id["r:0"].removed
 
 
-def test_clones_have_an_instance_a_node_and_more_only_within_reason() -> None:
+def test_clones_default_to_one_instance_per_node_and_have_an_upper_limit() -> None:
     found = read([clone("c", dummy("r")), clone("d", dummy("s"), {"clone-max": "9" * 30})], [state(), state()])
     assert len(found.state.by_id["c"].children) == 2
     assert len(found.state.by_id["d"].children) == 256
@@ -172,7 +172,7 @@ def test_a_container_runs_with_everything_that_the_bundle_describes() -> None:
     assert parameters["run_cmd"] == "/usr/sbin/pacemaker-remoted"
 
 
-def test_addresses_count_on_in_the_next_net() -> None:
+def test_addresses_continue_in_the_next_subnet() -> None:
     found = read([bundle(dummy("in"), 'ip-range-start="10.0.0.253"', 'replicas="3"')], [state()])
     b = found.state.by_id["B"]
     assert isinstance(b, Bundle)
@@ -221,17 +221,17 @@ def test_a_granted_ticket_changes_nothing() -> None:
     assert ticket("stop", "true").banned("r") == []
 
 
-def test_a_lost_ticket_bans_what_needs_it() -> None:
+def test_a_lost_ticket_bans_the_resources_that_need_it() -> None:
     found = ticket("stop", "false")
     assert found.banned("r") == ["n1", "n2"]
-    assert found.shown("r") == "Started n1", "it still runs: that is for the transition to change"
-    assert ticket("stop").banned("r") == ["n1", "n2"], "a ticket that nobody knows is not granted"
+    assert found.shown("r") == "Started n1", "it still runs until the transition stops it"
+    assert ticket("stop").banned("r") == ["n1", "n2"], "an unknown ticket is not granted"
 
 
-def test_a_lost_ticket_may_cost_the_node() -> None:
+def test_a_lost_ticket_may_fence_the_node() -> None:
     found = ticket("fence", "false", options=FENCING)
     assert found.fenced == {"n1": "deadman ticket was lost"}
-    assert "Online: [ n1 n2 ]" in found.lines, "the listing shows what is, not what will be"
+    assert "Online: [ n1 n2 ]" in found.lines, "the listing shows the current state, not the planned one"
 
 
 def test_a_lost_ticket_may_freeze() -> None:
@@ -249,7 +249,7 @@ def locked(since: int, **options: str) -> Cluster:
     return read([dummy("r")], [gone, state()], options={**LOCKS, **options})
 
 
-def test_a_lock_that_history_remembers() -> None:
+def test_a_lock_is_read_from_the_history() -> None:
     found = locked(NOW - 100)
     rsc = found.state.by_id["r"]
     assert isinstance(rsc, Primitive)

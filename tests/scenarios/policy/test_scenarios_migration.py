@@ -21,7 +21,7 @@ PROBED = entry("monitor", 7, call=1, age=500)
 
 
 def moved(source: tuple[str, ...], target: tuple[str, ...], **target_state: str) -> Cluster:
-    """r, started on n1 at first, and what both nodes say since."""
+    """Return a cluster in which r was started on n1, and both nodes have these later entries."""
     histories = [history("r", *target)] if target else []
     return read(
         [dummy("r", meta={"allow-migrate": "true"})],
@@ -47,7 +47,9 @@ def moved(source: tuple[str, ...], target: tuple[str, ...], **target_state: str)
         pytest.param((entry("migrate_to", 193, status=-1, call=-1, like=SIDES),), (), "Migrating n1", id="being sent"),
     ],
 )
-def test_where_it_is(source: tuple[str, ...], target: tuple[str, ...], shown: str) -> None:
+def test_the_location_of_a_resource_in_each_stage_of_a_migration(
+    source: tuple[str, ...], target: tuple[str, ...], shown: str
+) -> None:
     assert moved(source, target).shown("r") == shown
 
 
@@ -71,7 +73,7 @@ def test_a_target_that_went_away_leaves_it_failed_on_the_source() -> None:
     assert moved((to(),), (), **OFFLINE).shown("r") == "FAILED n1"
 
 
-def test_an_entry_that_does_not_name_its_own_node_says_nothing() -> None:
+def test_an_entry_that_does_not_name_its_own_node_is_ignored() -> None:
     elsewhere = entry("migrate_to", call=5, migrate_source="n2", migrate_target="n1")
     assert moved((elsewhere,), ()).shown("r") == "Started n1"
 

@@ -1,4 +1,4 @@
-"""What the status section says about nodes (spec: Nodes; Status of nodes; Node list)."""
+"""The state of nodes according to the status section (spec: Nodes; Status of nodes; Node list)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ START = entry("start", call=1)
 
 
 def fenced_cluster(first: str, options: Mapping[str, str] | None = None) -> Cluster:
-    """n1 as given, n2 online, fencing with a device."""
+    """Return a cluster with a fence device, in which n1 has the given state and n2 is online."""
     return read([DEVICE, dummy("r")], [first, state()], options={**FENCING, **(options or {})})
 
 
@@ -87,7 +87,7 @@ def test_a_node_that_shuts_down_is_clean_as_long_as_it_takes() -> None:
 
 
 @pytest.mark.parametrize("value", ["", "00", "false", "1"])
-def test_any_shutdown_value_but_zero_asks_for_it(value: str) -> None:
+def test_any_shutdown_value_but_zero_requests_a_shutdown(value: str) -> None:
     assert fenced_cluster(state(transient={"shutdown": value})).state.nodes[0].shutdown
     assert not fenced_cluster(state(transient={"shutdown": "0"})).state.nodes[0].shutdown
 
@@ -117,7 +117,7 @@ def test_a_node_that_was_never_heard_of_is_unclean_unless_startup_fencing_is_off
     assert "OFFLINE: [ n2 ]" in trusting.lines
 
 
-def test_without_quorum_the_fence_policy_shoots_everyone_if_there_was_quorum_before() -> None:
+def test_without_quorum_the_fence_policy_fences_all_nodes_if_there_was_quorum_before() -> None:
     options = {**FENCING, "no-quorum-policy": "fence"}
     states = [state(), state()]
     reason = "cluster does not have quorum"
@@ -138,7 +138,7 @@ def test_standby_and_maintenance_show_and_transient_attributes_win() -> None:
     assert "Online: [ n1 ]" in kept.lines
 
 
-def test_what_runs_on_a_node_in_maintenance_is_left_alone() -> None:
+def test_resources_on_a_node_in_maintenance_are_left_alone() -> None:
     found = read([dummy("r")], [state(history("r", START), transient={"maintenance": "true"}), state()])
     assert found.shown("r") == "Started n1 (maintenance)"
 
@@ -152,7 +152,7 @@ def test_health_shows_by_the_colour_of_its_attributes() -> None:
     assert "Online: [ n3 ]" in found.lines
 
 
-def test_names_sort_as_people_count() -> None:
+def test_node_names_sort_naturally() -> None:
     found = read([dummy("r")], [state() for _ in range(11)])
     assert "Online: [ n1 n2 n3 n4 n5 n6 n7 n8 n9 n10 n11 ]" in found.lines
 
@@ -176,7 +176,7 @@ def test_history_of_a_remote_node_counts_while_its_connection_runs() -> None:
     assert read([CONNECTION, dummy("r")], [state(), remote]).shown("r") == "Stopped"
 
 
-def test_a_lost_connection_costs_the_remote_node_its_life() -> None:
+def test_a_lost_connection_fences_the_remote_node() -> None:
     lost = history("rem", START, entry("monitor", 1, every=30, call=2), agent="remote")
     found = read([DEVICE, CONNECTION, dummy("r")], [state(lost), state(remote="rem")], options=FENCING)
     assert found.fenced == {"rem": "remote connection is unrecoverable"}
@@ -222,7 +222,7 @@ def test_a_failed_connection_restarts_the_guest() -> None:
     ] == ["ForceStop"]
 
 
-def test_a_connection_that_is_no_longer_configured_brings_its_node_to_shut_down() -> None:
+def test_a_removed_connection_shuts_its_node_down() -> None:
     gone = history("old", START, agent="remote")
     found = read([dummy("r")], [state(gone), state(history("r", START), remote="old")])
     assert "RemoteOnline: [ old ]" in found.lines

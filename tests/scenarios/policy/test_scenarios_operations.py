@@ -1,4 +1,4 @@
-"""Operations of resources: recurring ones, what cancels them, and what a changed definition leads to."""
+"""Operations of resources: recurring ones, their cancellation, and the effects of a changed definition."""
 
 from __future__ import annotations
 
@@ -17,10 +17,10 @@ def test_a_recurring_monitor_begins_once_the_resource_has_started() -> None:
     assert plan.before("start A", "monitor=10000 A")
 
 
-def test_what_runs_and_is_monitored_is_left_in_peace() -> None:
+def test_a_running_monitored_resource_needs_no_action() -> None:
     text = cib(monitored("A"), options=NO_PROBES, active={"n1": ("A",)})
     assert planned(runs_monitor(text, 1, "A")).real == []
-    assert planned(text).real == ["monitor=10000 A on n1"], "a monitor that nobody has seen run is begun"
+    assert planned(text).real == ["monitor=10000 A on n1"], "a monitor without a history entry is started"
 
 
 @pytest.mark.parametrize("twice", ["10s", "10", "10000ms"])
@@ -84,7 +84,7 @@ def test_a_monitor_with_an_origin_begins_at_the_next_of_its_times() -> None:
     assert plan.transition.attributes(plan.action("monitor=86400000 A"))["CRM_meta_start_delay"] == str(17200 * 1000)
 
 
-def test_limits_for_the_one_who_carries_it_out_are_in_the_graph() -> None:
+def test_the_graph_carries_the_limits_for_its_execution() -> None:
     options = {**NO_PROBES, "batch-limit": "7", "migration-limit": "2", "cluster-delay": "90s"}
     text = planned(cib(primitive("A"), options=options)).transition.to_xml()
     assert 'batch-limit="7"' in text and 'migration-limit="2"' in text and 'cluster-delay="90s"' in text
@@ -94,7 +94,9 @@ def test_limits_for_the_one_who_carries_it_out_are_in_the_graph() -> None:
 
 
 def started_with(text: str, name: str, value: str, **digests: str) -> str:
-    """The text of a CIB whose started resources had one parameter, with a digest of that and whatever is given."""
+    """Return the text of a CIB whose resources were started with one parameter. The history gets its digest and the
+    given further digests.
+    """
     extra = "".join(f' {key.replace("_", "-")}="{text}"' for key, text in digests.items())
     return text.replace(
         'op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"', f'op-digest="{attribute_digest({name: value})}"{extra}'
@@ -116,7 +118,7 @@ def test_a_changed_parameter_that_the_agent_can_reload_is_reloaded() -> None:
     head = started_with(head, "fake", "old", op_force_restart=" state ", op_restart_digest=attribute_digest({}))
     plan = planned((head + mark + tail).replace("lrm_resource_b", "lrm_resource"))
     assert plan.changes == ["Reload A ( n1 )"]
-    assert plan.real == ["reload-agent A on n1"], "what is ordered after it is not restarted"
+    assert plan.real == ["reload-agent A on n1"], "resources ordered after it are not restarted"
 
 
 def test_a_changed_parameter_that_needs_a_restart_restarts_with_all_that_follows() -> None:
@@ -146,7 +148,7 @@ def test_a_monitor_with_another_interval_replaces_the_one_that_runs() -> None:
     assert sorted(action.task for action in planned(text).transition.synapses) == ["cancel", "monitor"]
 
 
-def test_another_agent_under_the_same_name_is_stopped_cleaned_up_and_started() -> None:
+def test_a_changed_agent_means_stop_clean_up_and_start() -> None:
     text = cib(primitive("A"), options=NO_PROBES, active={"n1": ("A",)})
     plan = planned(
         text.replace(
@@ -166,9 +168,9 @@ def test_a_difference_in_private_parameters_counts_only_where_nothing_is_hidden(
     assert not schedule(parsed(text), NOW, masked=False).idle
 
 
-def test_tracing_restarts_nothing_in_the_cluster_whose_executor_leaves_it_out_of_its_digests() -> None:
-    """For a CIB file nobody knows whose executor wrote its histories; Pacemaker's digests contain the parameter, and it
-    restarts.
+def test_tracing_restarts_nothing_in_a_live_cluster() -> None:
+    """Our executor leaves the parameter out of its digests. A CIB file may come from Pacemaker, whose digests contain
+    it, so the resource restarts there.
     """
     resource = with_parameters(primitive("A"), "A", trace_ra="1")
     text = cib(resource, options=NO_PROBES, active={"n1": ("A",)})
@@ -206,7 +208,7 @@ def test_a_failed_monitor_recovers_in_place_until_the_threshold_sends_it_away() 
         ("block", []),
     ],
 )
-def test_what_is_active_twice_is_dealt_with_as_multiple_active_says(policy: str, real: list[str]) -> None:
+def test_a_resource_active_twice_follows_multiple_active(policy: str, real: list[str]) -> None:
     resource = primitive("A", {"multiple-active": policy, "resource-stickiness": "1"})
     constraints = ('<rsc_location id="l" rsc="A" node="n1" score="10"/>',)
     text = cib(resource, constraints=constraints, options=NO_PROBES, active={"n1": ("A",), "n2": ("A",)})

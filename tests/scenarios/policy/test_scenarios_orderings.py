@@ -14,14 +14,14 @@ KEPT = {"resource-stickiness": "1"}
 
 
 def ordered(*constraints: str, names: str = "ABCD", active: str = "", **meta: dict[str, str]) -> Planned:
-    """Primitives A to D on one node, none active unless named."""
+    """Return the plan for primitives A to D on one node. Only those in `active` are running."""
     resources = [primitive(name, meta.get(name)) for name in names]
     running = {"n1": tuple(active)} if active else {}
     return planned(cib(*resources, constraints=constraints, nodes=1, options=NO_PROBES, active=running))
 
 
 def ordered_set(*sets: str, **extra: str) -> str:
-    """A constraint of sets, each `A B` or `A B|sequential=false`."""
+    """Return a constraint of sets, each `A B` or `A B|sequential=false`."""
     more = "".join(f' {name.replace("_", "-")}="{value}"' for name, value in extra.items())
     parts = []
     for number, text in enumerate(sets):
@@ -63,7 +63,7 @@ def test_an_ordering_may_be_about_other_actions_than_starts() -> None:
     assert plan.before("stop A", "start B")
 
 
-def test_what_is_unknown_in_an_ordering_is_reported_and_ignored() -> None:
+def test_unknown_values_in_an_ordering_are_reported_and_ignored() -> None:
     plan = ordered(order("A", "nobody"), names="A")
     assert plan.real == ["start A on n1"]
     assert [(item.code, item.element, item.id) for item in plan.transition.problems] == [
@@ -75,7 +75,7 @@ def test_what_is_unknown_in_an_ordering_is_reported_and_ignored() -> None:
 
 
 def pairs_of(plan: Planned, task: str = "start", names: str = "ABCD") -> set[str]:
-    """The pairs that are ordered, of a task: `AB` for A before B."""
+    """Return the ordered pairs of a task: `AB` for A before B."""
     return {f"{x}{y}" for x in names for y in names if x != y and plan.before(f"{task} {x}", f"{task} {y}")}
 
 
@@ -173,7 +173,7 @@ def test_an_ordering_by_promotion_waits_for_the_role_and_a_colocation_follows_it
     assert plan.before("promote x:0", "start ip")
 
 
-def test_a_demotion_waits_for_what_needs_the_role() -> None:
+def test_a_demotion_waits_for_the_resources_that_need_the_role() -> None:
     constraints = (order("ms", "ip", first_action="promote", then_action="start"), ban("ip", "n2"))
     plan = promotable(primitive("ip"), constraints=constraints, n1=("x unpromoted", "ip"), n2=("x promoted",))
     assert plan.before("stop ip", "demote x:1")
@@ -182,7 +182,7 @@ def test_a_demotion_waits_for_what_needs_the_role() -> None:
 # --- notifications ----------------------------------------------------------------------------------------------------
 
 
-def test_instances_are_told_before_and_after_what_happens_to_others() -> None:
+def test_instances_are_notified_before_and_after_actions_on_others() -> None:
     text = cib(clone("c", primitive("x"), {"notify": "true"}), nodes=2, options=NO_PROBES, active={"n1": ("x",)})
     plan = planned(text)
     tasks = [
@@ -200,7 +200,7 @@ def test_instances_are_told_before_and_after_what_happens_to_others() -> None:
     assert attributes["CRM_meta_notify_active_uname"] == "n1"
 
 
-def test_nobody_is_told_where_nothing_happens() -> None:
+def test_no_action_means_no_notification() -> None:
     text = cib(clone("c", primitive("x"), {"notify": "true"}), nodes=1, options=NO_PROBES, active={"n1": ("x",)})
     assert planned(text).real == []
 
@@ -208,7 +208,7 @@ def test_nobody_is_told_where_nothing_happens() -> None:
 # --- groups and clones among each other -------------------------------------------------------------------------------
 
 
-def test_what_follows_a_clone_waits_for_every_instance_of_it() -> None:
+def test_a_resource_ordered_after_a_clone_waits_for_every_instance() -> None:
     text = cib(clone("c", primitive("x")), primitive("Z"), constraints=(order("c", "Z"),), nodes=2, options=NO_PROBES)
     plan = planned(text)
     assert plan.before("start x:0", "start Z") and plan.before("start x:1", "start Z")

@@ -1,4 +1,4 @@
-"""Where things go: one small cluster for each rule of placing (docs/policy-engine/assignment.md)."""
+"""Placement: one small cluster for each rule (docs/policy-engine/assignment.md)."""
 
 from __future__ import annotations
 
@@ -148,7 +148,7 @@ def test_an_uncritical_dependent_does_not_move_an_active_primary() -> None:
     assert primary_scores("false") == (0, 0, 0)
 
 
-def test_a_mandatory_dependent_takes_the_bans_of_all_that_must_be_with_it_to_its_primary() -> None:
+def test_a_primary_inherits_the_bans_of_indirect_mandatory_dependents() -> None:
     found = placed(
         cib(
             *(primitive(name) for name in "ABC"),
@@ -172,7 +172,7 @@ def test_colocation_sets_place_each_member_with_the_one_before_it() -> None:
     assert [found.node(name) for name in "ABC"] == ["n3", "n3", "n3"]
 
 
-def test_a_colocation_with_what_does_not_exist_is_reported_and_does_nothing() -> None:
+def test_a_colocation_with_an_unknown_resource_is_reported_and_ignored() -> None:
     found = placed(cib(primitive("A"), constraints=(colocation("A", "nothing", "INFINITY"),)))
     assert found.node("A") == "n1"
     assert [(item.code, item.id, item.attribute) for item in found.state.problems] == [
@@ -337,7 +337,7 @@ def test_an_unavailable_node_keeps_its_score_and_gets_nothing() -> None:
     assert found.node("A") == "n4"
 
 
-def test_nodes_that_nothing_tells_apart_are_taken_in_byte_order_of_their_names() -> None:
+def test_equal_nodes_are_taken_in_byte_order_of_their_names() -> None:
     found = placed(cib(*(primitive(name) for name in "ABC"), nodes=10))
     assert [found.node(name) for name in "ABC"] == ["n1", "n10", "n2"]
 
@@ -365,7 +365,7 @@ def test_a_lifetime_limits_a_location_to_its_time() -> None:
     assert score("2001-01-01") == 0
 
 
-def test_a_pattern_may_use_posix_classes_and_be_turned_round() -> None:
+def test_a_pattern_may_use_posix_classes_and_be_inverted() -> None:
     def scores(pattern: str) -> list[int]:
         constraint = f'<rsc_location id="l" rsc-pattern="{pattern}" node="n1" score="9"/>'
         found = placed(cib(primitive("web1"), primitive("db"), constraints=(constraint,)))

@@ -70,7 +70,7 @@ def test_an_offline_node_says_so() -> None:
     assert explain_text(parsed(text), "web", "n1", NOW) == "web cannot run on n1: n1 is offline."
 
 
-def test_what_keeps_a_follower_away_is_named_as_the_root_of_a_ban() -> None:
+def test_a_ban_from_a_later_group_member_names_its_root_cause() -> None:
     text = cib(
         group("g", primitive("m1"), primitive("m2", {"migration-threshold": "1"})),
         active={"n1": ("m1", "m2")},
@@ -112,7 +112,7 @@ def test_a_clone_without_a_place_on_a_node_says_what_bans_it_there() -> None:
     )
 
 
-def test_naming_what_is_cloned_means_the_clone() -> None:
+def test_the_name_of_a_cloned_resource_means_the_clone() -> None:
     text = cib(clone("c", primitive("x")))
     assert explain_text(parsed(text), "x", "n1", NOW) == explain_text(parsed(text), "c", "n1", NOW)
 
@@ -162,7 +162,7 @@ def test_a_resource_that_runs_has_no_conflict() -> None:
     assert conflict_of(cib(primitive("web"), constraints=(location("web", "n1", "-INFINITY"),)), "web") is None
 
 
-def test_a_resource_that_would_not_run_without_constraints_either_has_no_conflict() -> None:
+def test_a_resource_that_cannot_run_even_without_constraints_has_no_conflict() -> None:
     text = cib(primitive("web", {"target-role": "Stopped"}), constraints=(location("web", "n1", "-INFINITY"),))
     assert conflict_of(text, "web") is None
 

@@ -1,4 +1,4 @@
-"""Remote nodes, guests and bundles: what must be up before anything happens inside, and how they are recovered."""
+"""Remote nodes, guests and bundles: the order of their starts and stops, and their recovery."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ ON_G = location("A", "g", "INFINITY")
 
 
 def active(text: str, node: str, names: tuple[str, ...], agent: str = "Dummy") -> str:
-    """The CIB's text with a node_state of a Remote node, on which these resources are active."""
+    """Return the CIB's text with the node_state of a remote node on which these resources are active."""
     entries = "".join(
         f'<lrm_resource id="{name}" class="ocf" provider="pacemaker" type="{agent}"><lrm_rsc_op id="{name}_last_0" '
         f'operation_key="{name}_start_0" operation="start" call-id="{number}" rc-code="0" op-status="0" interval="0" '
@@ -32,7 +32,7 @@ def active(text: str, node: str, names: tuple[str, ...], agent: str = "Dummy") -
 
 
 def connected(text: str) -> str:
-    """What `cib(active=...)` wrote about the connection r, with the agent and the parameters that it has."""
+    """Give the history that `cib(active=...)` wrote for the connection r its real agent and parameters."""
     begin = text.index('<lrm_resource id="r"')
     end = text.index("</lrm_resource>", begin)
     history = text[begin:end].replace('type="Dummy"', 'type="remote"')
@@ -44,7 +44,7 @@ def connected(text: str) -> str:
 # --- remote nodes -----------------------------------------------------------------------------------------------------
 
 
-def test_nothing_starts_on_a_remote_node_before_its_connection_and_it_is_done_from_the_host_of_that() -> None:
+def test_starts_on_a_remote_node_wait_for_its_connection_and_go_through_its_host() -> None:
     plan = planned(cib(remote("r"), primitive("A"), constraints=(ON_R, location("r", "n2", 100)), options=NO_PROBES))
     assert plan.real == ["start A on r", "start r on n2"]
     assert plan.before("start r on n2", "start A on r")
@@ -96,7 +96,7 @@ def test_a_connection_that_moves_leaves_what_runs_behind_it_alone() -> None:
     assert plan.real == ["migrate_from r on n2", "migrate_to r on n1", "stop r on n1"]
 
 
-def test_a_connection_that_was_lost_with_its_host_is_taken_up_elsewhere_without_fencing_what_is_behind_it() -> None:
+def test_a_connection_lost_with_its_host_moves_without_fencing_the_remote_node() -> None:
     text = cib(
         remote("r"),
         primitive("A"),
@@ -108,17 +108,15 @@ def test_a_connection_that_was_lost_with_its_host_is_taken_up_elsewhere_without_
     )
     plan = planned(active(connected(text), "r", ("A",)))
     assert "stonith on n1" in plan.real and "stonith on r" not in plan.real
-    assert "start r on n2" in plan.real, "a connection needs quorum only: it waits for nobody's fencing"
+    assert "start r on n2" in plan.real, "a connection needs only quorum, so it does not wait for fencing"
     assert not [name for name in plan.real if " A " in name]
 
 
 @pytest.mark.parametrize("allowed", [True, False])
-def test_without_quorum_a_remote_node_is_fenced_only_where_nobody_else_could_have_it_or_that_is_allowed(
+def test_without_quorum_a_remote_node_is_fenced_only_if_no_other_member_could_hold_it_or_if_allowed(
     allowed: bool,
 ) -> None:
-    """Its connection failed on n2; n1, which could have taken it up, is in another part of the cluster for all
-    we know.
-    """
+    """Its connection failed on n2. n1 could have taken it over, and may be running in another partition."""
     options = {**FENCING, "no-quorum-policy": "freeze", "fence-remote-without-quorum": str(allowed).lower()}
     state = {"n1": OFF}
     text = cib(
@@ -172,7 +170,7 @@ def test_a_guest_whose_host_is_lost_counts_as_gone_once_the_host_is_fenced() -> 
     plan = planned(active(text, "g", ("A",)))
     assert plan.before("stonith on n1", "start vm on n2")
     assert plan.before("start vm on n2", "start A on g")
-    assert "stonith on g" not in plan.real, "there is nothing to switch off: it lives in the host"
+    assert "stonith on g" not in plan.real, "the guest runs in the host, so it needs no fencing of its own"
 
 
 # --- bundles ----------------------------------------------------------------------------------------------------------
@@ -184,7 +182,7 @@ def bundle(replicas: int = 2, inside: str = primitive("x"), **engine: str) -> st
     return f'<bundle id="B"><docker image="web" replicas="{replicas}"{more}/>{network}{inside}</bundle>'
 
 
-def test_a_bundle_starts_address_container_connection_and_then_what_is_inside() -> None:
+def test_a_bundle_starts_address_container_connection_and_then_its_primitive() -> None:
     plan = planned(cib(bundle(1), nodes=1, options=NO_PROBES))
     chain = ["start B-ip-192.168.122.131", "start B-docker-0", "start B-0", "start x:0"]
     for first, then in itertools.pairwise(chain):
@@ -204,7 +202,7 @@ def test_more_replicas_may_share_a_host() -> None:
     assert len([name for name in plan.real if name.startswith("start B-docker")]) == 3
 
 
-def test_what_is_ordered_after_a_bundle_waits_for_what_is_inside() -> None:
+def test_a_resource_ordered_after_a_bundle_waits_for_its_primitive() -> None:
     plan = planned(cib(bundle(2), primitive("Z"), constraints=(order("B", "Z"),), nodes=2, options=NO_PROBES))
     assert plan.before("start x:0", "start Z") and plan.before("start x:1", "start Z")
 
@@ -219,7 +217,7 @@ def test_a_bundle_with_a_promoted_number_promotes_inside_by_promotion_score() ->
     inside = with_ops(primitive("x", stateful=True), op("monitor", "10s", of="x", role="Promoted"))
     text = cib(bundle(2, inside, promoted_max="1"), nodes=2, options=NO_PROBES)
     names = planned(text).real
-    assert not [name for name in names if name.startswith("promote")], "nobody has a promotion score yet"
+    assert not [name for name in names if name.startswith("promote")], "no instance has a promotion score yet"
 
 
 def test_nothing_else_runs_inside_a_container_unless_a_location_names_it() -> None:

@@ -1,4 +1,4 @@
-"""What the policy engine treats leniently without anybody noticing, and so reports: element, id, attribute."""
+"""The policy engine reports the mistakes that it would otherwise tolerate silently, with element, id and attribute."""
 
 from __future__ import annotations
 
@@ -28,15 +28,15 @@ BUNDLE = '<bundle id="b"><podman image="i" replicas="2"/><network ip-range-start
     ],
     ids=["a date that is none", "an ordering after itself", "a place relative to itself", "an address that is none"],
 )
-def test_what_can_have_no_effect_is_reported_once(text: str, reported: tuple[str, str, str, str]) -> None:
+def test_a_setting_without_effect_is_reported_once(text: str, reported: tuple[str, str, str, str]) -> None:
     transition = schedule(parsed(text), NOW)
     found = [(problem.severity, problem.element, problem.id, problem.attribute) for problem in transition.problems]
     assert found == [reported]
     assert not transition.plan.dropped and not transition.plan.unreachable
 
 
-def test_the_addresses_of_replicas_go_on_in_the_next_net() -> None:
-    """`.254` is the last of a net; of what is no address nothing can be counted up."""
+def test_the_addresses_of_replicas_continue_in_the_next_subnet() -> None:
+    """`.254` is the last address of a subnet. An invalid address cannot be incremented."""
     bundle = '<bundle id="b"><podman image="i" replicas="4"/><network ip-range-start="10.0.0.253"/></bundle>'
     state = schedule(parsed(cib(bundle, nodes=4)), NOW).state
     names = [rsc.id for rsc in state.all_resources if rsc.id.startswith("b-ip-")]

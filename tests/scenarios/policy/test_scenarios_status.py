@@ -36,12 +36,12 @@ def test_a_ticket_is_the_reason_once_for_all_nodes() -> None:
     assert said.count("ticket site") == 1
 
 
-def test_who_may_not_read_everything_gets_no_reason_from_a_part() -> None:
+def test_a_user_with_restricted_access_gets_no_reason() -> None:
     bans = (location("web", "n1", "-INFINITY"), location("web", "n2", "-INFINITY"))
     assert first_line(cib(primitive("web"), nodes=2, constraints=bans), restricted=True) == "web is down."
 
 
-def test_nodes_that_a_person_has_closed_are_named_with_the_commands() -> None:
+def test_nodes_that_an_operator_has_closed_are_named_with_the_commands() -> None:
     closed = {"n1": {"maintenance": "true"}, "n2": {"standby": "on"}}
     said = first_line(cib(primitive("web"), nodes=2, attributes=closed))
     assert "n1 is in maintenance (end it: crm node ready n1), and n2 is in standby (end it: crm node online n2)" in said
@@ -55,7 +55,7 @@ def test_a_ban_is_the_reason_beside_an_old_failure_on_the_other_node() -> None:
 
 
 def test_a_service_that_the_cluster_can_start_says_so() -> None:
-    """Nothing else says why it is down, if the cluster has decided before there was room for it."""
+    """The cluster may have decided before there was room for the service. Then no other notice says why it is down."""
     notice = stopped_service(read(parsed(cib(primitive("web"), nodes=1)), ABOUT, NOW))
     assert notice is not None
     assert notice.text == "web is down: it is to start on n1."

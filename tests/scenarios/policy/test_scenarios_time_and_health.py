@@ -1,4 +1,4 @@
-"""What depends on the time, on the health of nodes, and on their capacity."""
+"""Decisions that depend on the time, on the health of nodes, and on their capacity."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ BEGIN = "2023-11-14T22:13:20Z"  # NOW, 1700000000
 
 
 def rule(body: str, score: str = "-INFINITY", boolean: str = "and") -> str:
-    """Where A may not be while the rule is true."""
+    """Return a location constraint for A with this rule. By default it bans A while the rule is true."""
     return (
         f'<rsc_location id="l" rsc="A"><rule id="r" score="{score}" boolean-op="{boolean}">{body}</rule></rsc_location>'
     )
@@ -138,7 +138,7 @@ def test_a_rule_can_ask_for_node_attributes(expression: str, node: str) -> None:
         ("nonsense", 0, 0, 0),
     ],
 )
-def test_what_the_colours_of_health_are_worth(strategy: str, red: int, yellow: int, green: int) -> None:
+def test_the_scores_of_health_colours(strategy: str, red: int, yellow: int, green: int) -> None:
     options = {
         "node-health-strategy": strategy,
         "node-health-red": "-100",
@@ -175,7 +175,7 @@ def test_how_placement_strategies_spread_three_equal_resources(strategy: str, no
     assert [found.node(name) for name in "ABC"] == nodes
 
 
-def test_what_weighs_most_is_placed_first_and_priority_goes_before_weight() -> None:
+def test_the_largest_resource_is_placed_first_unless_priority_differs() -> None:
     small, large = primitive("A", utilization="cpu=1"), primitive("B", utilization="cpu=4")
     options = {"placement-strategy": "balanced"}
     by_weight = placed(cib(small, large, nodes=1, capacity={"n1": {"cpu": "4"}}, options=options))
@@ -185,7 +185,7 @@ def test_what_weighs_most_is_placed_first_and_priority_goes_before_weight() -> N
     assert (by_priority.node("A"), by_priority.node("B")) == (None, "n1")
 
 
-def test_a_start_waits_until_what_leaves_the_node_has_made_room() -> None:
+def test_a_start_waits_until_leaving_resources_have_made_room() -> None:
     resources = (primitive("A", utilization="cpu=4"), primitive("B", utilization="cpu=4"))
     constraints = (location("A", "n2", "INFINITY"), location("B", "n1", "INFINITY"))
     options = {**NO_PROBES, "placement-strategy": "utilization"}
@@ -196,7 +196,7 @@ def test_a_start_waits_until_what_leaves_the_node_has_made_room() -> None:
     assert plan.before("stop A on n1", "start B on n1")
 
 
-def test_the_pairs_of_a_set_that_no_rule_allows_leave_the_next_set_to_decide() -> None:
+def test_a_set_whose_rule_fails_leaves_the_next_set_to_decide() -> None:
     never = '<rule id="r" score="0"><date_expression id="d" operation="lt" end="2000-01-01"/></rule>'
     first = f'<meta_attributes id="m1" score="9">{never}<nvpair id="x1" name="target-role" value="Stopped"/></meta_attributes>'
     resource = primitive("A").replace(

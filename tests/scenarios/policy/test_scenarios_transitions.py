@@ -1,4 +1,4 @@
-"""What is done, and in which order: one small cluster for each rule of planning (docs/policy-engine/actions.md)."""
+"""Actions and their order: one small cluster for each rule of planning (docs/policy-engine/actions.md)."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ def test_a_new_resource_is_probed_everywhere_before_it_starts() -> None:
     assert plan.action("monitor A on n2").get_meta("op_target_rc") == "7"
 
 
-def test_without_startup_probes_nothing_is_asked() -> None:
+def test_without_startup_probes_nothing_is_probed() -> None:
     assert planned(cib(primitive("A"), options=NO_PROBES)).real == ["start A on n1"]
 
 
@@ -44,7 +44,7 @@ def test_one_instance_of_an_anonymous_clone_is_probed_on_each_node() -> None:
     ]
 
 
-def test_nothing_is_stopped_for_a_restart_before_what_causes_it_has_been_probed() -> None:
+def test_the_stop_of_a_restart_waits_for_the_probes_of_its_cause() -> None:
     text = cib(primitive("A"), primitive("B"), constraints=(order("A", "B"),), active={"n1": ("B",)}, nodes=2)
     plan = planned(text)
     assert plan.before("monitor A on n1", "stop B")
@@ -87,7 +87,7 @@ def test_an_optional_ordering_restarts_nothing() -> None:
     assert plan.changes == ["Move A ( n1 -> n2 )"]
 
 
-def test_what_cannot_start_stops_what_must_come_after() -> None:
+def test_a_resource_that_cannot_start_stops_those_ordered_after_it() -> None:
     plan = planned(
         cib(
             primitive("A", STOPPED),
@@ -101,7 +101,7 @@ def test_what_cannot_start_stops_what_must_come_after() -> None:
     assert plan.before("stop B", "stop A")
 
 
-def test_an_asymmetric_ordering_leaves_alone_what_already_runs() -> None:
+def test_an_asymmetric_ordering_leaves_running_resources_alone() -> None:
     plan = planned(
         cib(
             primitive("A", STOPPED),
@@ -200,7 +200,7 @@ def test_an_interleaved_instance_without_a_partner_does_not_start() -> None:
     assert sorted(name.partition(" on ")[2] for name in plan.real if name.startswith("start y")) == ["n1"]
 
 
-def test_clone_min_starts_what_follows_once_enough_instances_run() -> None:
+def test_clone_min_starts_later_resources_once_enough_instances_run() -> None:
     enough = {"clone-min": "2"}
     text = cib(
         clone("C", primitive("x"), enough), primitive("Z"), constraints=(order("C", "Z"),), nodes=3, options=NO_PROBES
@@ -232,7 +232,7 @@ def test_a_cloned_groups_start_counts_towards_the_minimum_only_if_all_of_it_can_
 # --- migration --------------------------------------------------------------------------------------------------------
 
 
-def test_a_resource_that_can_migrates_instead_of_stopping() -> None:
+def test_a_migratable_resource_migrates_instead_of_stopping() -> None:
     plan = planned(
         cib(
             primitive("A", {"allow-migrate": "true"}),
@@ -246,7 +246,7 @@ def test_a_resource_that_can_migrates_instead_of_stopping() -> None:
     assert plan.before("migrate_to A", "migrate_from A") and plan.before("migrate_from A", "stop A")
 
 
-def test_what_must_follow_it_makes_a_migration_a_move() -> None:
+def test_an_ordering_after_a_moving_resource_turns_a_migration_into_a_move() -> None:
     plan = planned(
         cib(
             primitive("A"),
@@ -359,7 +359,7 @@ def test_a_clone_with_an_instance_that_cannot_start_does_not_restart_what_follow
     assert following.real == []
 
 
-def test_a_new_guest_is_a_place_of_its_own_before_it_has_ever_been_up() -> None:
+def test_a_new_guest_gets_an_instance_before_it_has_ever_been_up() -> None:
     guests = (primitive("V1", {"remote-node": "g1"}), primitive("V2", {"remote-node": "g2"}))
     child = group("G", primitive("x"), primitive("y"))
     plan = planned(cib(*guests, clone("C", child), nodes=2, options=NO_PROBES))

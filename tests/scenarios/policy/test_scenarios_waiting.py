@@ -1,4 +1,4 @@
-"""What `crm why` says about what has to wait, or cannot be done: fencing, a node nobody can fence, a partner that
+"""The answers of `crm why` about actions that wait or cannot run: fencing, a node that cannot be fenced, a partner that
 cannot start.
 """
 
@@ -14,20 +14,20 @@ def why(text: str, resource: str = "web", node: str | None = None) -> list[str]:
     return explain_text(parsed(text), resource, node, NOW).splitlines()
 
 
-def test_what_ran_on_a_lost_node_waits_for_its_fencing_and_says_why_that_is_needed() -> None:
+def test_a_resource_of_a_lost_node_waits_for_fencing_and_says_why() -> None:
     text = cib(primitive("web"), DEVICE, nodes=2, options=FENCING, state=LOST, active={"n1": ("web",)})
     lost = "peer is no longer part of the cluster"
     assert why(text)[-1] == f"web moves from n1 to n2 as soon as n1 has been fenced ({lost})."
 
 
-def test_what_is_not_to_run_again_counts_as_stopped_once_its_node_is_fenced() -> None:
+def test_a_disabled_resource_counts_as_stopped_once_its_node_is_fenced() -> None:
     web = primitive("web", {"target-role": "Stopped"})
     text = cib(web, DEVICE, nodes=2, options=FENCING, state=LOST, active={"n1": ("web",)})
     assert why(text)[-1].startswith("web counts as stopped on n1 as soon as n1 has been fenced (")
 
 
-def test_what_runs_on_a_node_that_cannot_be_fenced_is_not_said_to_stop_there() -> None:
-    """Without quorum nobody may fence n1, so nobody knows whether web still runs."""
+def test_a_resource_on_an_unfenceable_node_is_not_said_to_stop() -> None:
+    """Without quorum, n1 cannot be fenced. So it is unknown whether web still runs."""
     text = cib(primitive("web"), DEVICE, options=FENCING, state=LOST, active={"n1": ("web",)}, quorate=False)
     assert why(text)[-2:] == [
         "web is to stop on n1, which is not possible now: n1 is not online, and not known to be off.",
@@ -50,7 +50,7 @@ def test_a_stop_because_of_an_ordering_says_that_the_first_stops_not_that_it_sta
     )
 
 
-def test_who_must_be_with_something_that_cannot_start_says_with_what() -> None:
+def test_the_dependent_of_a_resource_that_cannot_start_names_it() -> None:
     constraints = (colocation("web", "db", "INFINITY"), order("other", "db"))
     text = cib(
         primitive("web"),
@@ -66,13 +66,13 @@ def test_who_must_be_with_something_that_cannot_start_says_with_what() -> None:
     )
 
 
-def test_what_moves_to_a_node_that_is_no_better_says_that_nothing_keeps_it() -> None:
+def test_a_move_to_an_equal_node_names_the_missing_stickiness() -> None:
     text = cib(primitive("a"), primitive("web"), nodes=2, options=NO_PROBES, active={"n1": ("a", "web")})
     moved = next(name for name in ("a", "web") if any("moves" in line for line in why(text, name)))
     assert "  it leaves n1: n2 is as good, and no resource-stickiness keeps it where it is" in why(text, moved)
 
 
-def test_a_bundle_counts_its_replicas_not_what_they_are_made_of() -> None:
+def test_a_bundle_counts_its_replicas_not_their_parts() -> None:
     bundle = '<bundle id="b"><podman image="i" replicas="2"/><network ip-range-start="10.0.0.1"/></bundle>'
     text = cib(bundle, primitive("x"), nodes=3, options=NO_PROBES)
     assert why(text, "b", "n3") == ["All instances that b may have (2) are placed: on n1 and n2."]
@@ -112,7 +112,7 @@ def test_a_restart_because_of_unfencing_names_the_node() -> None:
     assert why(text)[-1] == "web restarts on n1: n1 must be unfenced first."
 
 
-def test_what_is_active_twice_restarts_for_that_reason() -> None:
+def test_a_resource_active_twice_restarts_for_that_reason() -> None:
     text = cib(primitive("web"), nodes=2, options=NO_PROBES, active={"n1": ("web",), "n2": ("web",)})
     assert why(text)[-1] == "web restarts on n1: it is active on n1 and n2 at once."
 
