@@ -12,11 +12,10 @@ and containers use the processors of their member, so they count for it.
 from __future__ import annotations
 
 import heapq
-from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections import defaultdict
+from collections.abc import Mapping
 from dataclasses import dataclass
-from enum import Enum, auto
-from typing import Final
+from typing import Final, Literal
 
 from crm.controller.graph import Action, ActionKind
 
@@ -39,14 +38,8 @@ class Limits:
     """Remote nodes that are machines of their own."""
 
 
-class _Kind(Enum):
-    OPERATIONS = auto()
-    PROBES = auto()
-    PASSED_ON = auto()
-    MIGRATIONS = auto()
-
-
-_Pool = tuple[str, _Kind]
+_Pool = tuple[str, Literal["operations", "probes", "passed on", "migrations"]]
+"""A node, and the kind of its operations that the pool counts."""
 
 
 class Pools:
@@ -56,54 +49,58 @@ class Pools:
         self.node_limits = dict(node_limits)
         """By member: its limit, if it differs from `limits.node_actions`. It may change during the transition."""
         self._limits = limits
-        self._taken: Counter[_Pool] = Counter()
+        self._taken: dict[_Pool, int] = defaultdict(int)
         self._queues: dict[_Pool, list[Waiting]] = {}
 
     @property
     def anything_waits(self) -> bool:
         return any(self._queues.values())
 
-    def enter(self, action: Action, waiting: Waiting) -> bool:
-        """Take the places for an action and return True. If one of its pools is full, queue it there instead."""
+    def enter(self, action: Action, waiting: Waiting) -> tuple[bool, list[Waiting]]:
+        """Take the places for an action. If one of its pools is full, queue the action there instead.
+
+        Return whether it has got its places, and the actions that may try again because their pool still has room.
+        """
         pools = self._pools_of(action)
         for pool in pools:
             if not self._has_room(pool, action):
                 heapq.heappush(self._queues.setdefault(pool, []), waiting)
-                return False
+                return False, self._next_in(pools, action) if len(pools) > 1 else []
         for pool in pools:
             self._taken[pool] += 1
-        return True
+        return True, self._next_in(pools, action)
 
-    def leave(self, action: Action) -> None:
-        """Free the places of an action that has ended."""
-        for pool in self._pools_of(action):
+    def leave(self, action: Action) -> list[Waiting]:
+        """Free the places of an action that has ended. Return the actions that may try again."""
+        pools = self._pools_of(action)
+        for pool in pools:
             self._taken[pool] -= 1
-
-    def next_after(self, action: Action) -> Iterator[Waiting]:
-        """Remove and yield the first waiting action of each pool of this action that has room."""
-        for pool in self._pools_of(action):
-            if (queue := self._queues.get(pool)) and self._has_room(pool, action):
-                yield heapq.heappop(queue)
+        return self._next_in(pools, action)
 
     def release_all(self) -> list[Waiting]:
         """Remove and return all waiting actions."""
         queues, self._queues = self._queues, {}
         return [waiting for queue in queues.values() for waiting in queue]
 
+    def _next_in(self, pools: tuple[_Pool, ...], action: Action) -> list[Waiting]:
+        """Remove and return the first waiting action of each pool that has room."""
+        queues = (self._queues.get(pool) for pool in pools if self._has_room(pool, action))
+        return [heapq.heappop(queue) for queue in queues if queue]
+
     def _pools_of(self, action: Action) -> tuple[_Pool, ...]:
         if action.kind is not ActionKind.RESOURCE:
             return ()
         member, limits = action.executed_on or "", self._limits
-        pools: tuple[_Pool, ...] = ((member, _Kind.OPERATIONS),)
+        pools: tuple[_Pool, ...] = ((member, "operations"),)
         if limits.light_factor > 1 and (action.is_probe or action.connects):  # a connection starts no program
-            pools = ((member, _Kind.PROBES),)
+            pools = ((member, "probes"),)
         elif limits.light_factor > 1 and action.node in limits.remote_machines:
-            pools = ((action.node, _Kind.OPERATIONS), (member, _Kind.PASSED_ON))
-        return (*pools, (member, _Kind.MIGRATIONS)) if action.task in MIGRATIONS else pools
+            pools = ((action.node, "operations"), (member, "passed on"))
+        return (*pools, (member, "migrations")) if action.task in MIGRATIONS else pools
 
     def _has_room(self, pool: _Pool, action: Action) -> bool:
         limits, kind = self._limits, pool[1]
-        if kind is _Kind.MIGRATIONS:
+        if kind == "migrations":
             return limits.migration < 0 or self._taken[pool] < limits.migration
         size = self.node_limits.get(action.executed_on or "", limits.node_actions)
-        return not size or self._taken[pool] < size * (1 if kind is _Kind.OPERATIONS else limits.light_factor)
+        return not size or self._taken[pool] < size * (1 if kind == "operations" else limits.light_factor)

@@ -184,8 +184,8 @@ class Transition:
             if self._is_held(action):
                 self._held.append((rank, i))
                 continue
-            entered = self.pools.enter(action, (rank, i))
-            self._wake_after(action)  # its pools may have room for further ones
+            entered, woken = self.pools.enter(action, (rank, i))
+            self._wake(woken)
             if not entered:
                 continue
             self._move(i, State.FLYING)
@@ -270,9 +270,8 @@ class Transition:
             return True
         return node in self._targets and action.task == "do_shutdown"
 
-    def _wake_after(self, action: Action) -> None:
-        """Let the first waiting action of each of this action's pools try again, if the pool has room."""
-        for waiting in self.pools.next_after(action):
+    def _wake(self, woken: list[Waiting]) -> None:
+        for waiting in woken:
             heapq.heappush(self._ready, waiting)
 
     def _patience_ms(self, action: Action) -> int:
@@ -294,9 +293,8 @@ class Transition:
     def _land(self, index: int, state: State) -> None:
         action = self.graph.synapses[index].action
         del self._deadlines[index]
-        self.pools.leave(action)
+        self._wake(self.pools.leave(action))
         self._settle(index, state)
-        self._wake_after(action)
 
     def _settle(self, index: int, state: State) -> None:
         self._move(index, state)
