@@ -204,10 +204,10 @@ class Editor:
 
     def insert(self, parent: etree._Element, position: int, child: etree._Element) -> None:
         """Insert a new `child` into `parent`, before the child that is now at `position`."""
-        if position == len(parent):
-            parent.append(child)
-        else:
-            parent.insert(position, child)
+        self._insert_before(parent, parent[position] if position < len(parent) else None, child)
+
+    def _insert_before(self, parent: etree._Element, following: etree._Element | None, child: etree._Element) -> None:
+        _put(parent, following, child)
         if self._in_configuration(child):
             self.ids.add_tree(child)
             self._undo.append(lambda: self.ids.remove_tree(child))
@@ -216,14 +216,14 @@ class Editor:
         self._note(child)
 
     def append(self, parent: etree._Element, child: etree._Element) -> None:
-        """Insert a child at the place that the schemas demand (`xml.place_in`). For most elements, this is the end."""
-        self.insert(parent, xml.place_in(parent, str(child.tag)), child)
+        """Insert a child at the place that the schemas demand (`xml.child_after`). That is usually the end."""
+        self._insert_before(parent, xml.child_after(parent, str(child.tag)), child)
 
     def remove(self, element: etree._Element) -> None:
         parent = element.getparent()
         if parent is None:
             raise ValueError("the root element cannot be removed")
-        position = parent.index(element)
+        following = element.getnext()
         if self._in_configuration(element):
             self.removed_ids.update(_ids(element))
             self.ids.remove_tree(element)
@@ -232,7 +232,7 @@ class Editor:
         self.pruned.append(parent)
         self.removed.append((element, parent))
         parent.remove(element)
-        self._undo.append(lambda: parent.insert(position, element))
+        self._undo.append(lambda: _put(parent, following, element))
 
     def replace(self, element: etree._Element, new: etree._Element) -> None:
         """Replace `element` by `new`. Do nothing when both are the same text."""
@@ -241,9 +241,9 @@ class Editor:
         parent = element.getparent()
         if parent is None:
             raise ValueError("the root element cannot be replaced")
-        position = parent.index(element)
+        following = element.getnext()
         self.remove(element)
-        self.insert(parent, position, new)
+        self._insert_before(parent, following, new)
 
     def _reindex(self, element: etree._Element, name: str, old: str | None, new: str | None) -> None:
         """Update the index of ids for an attribute that changes, if it is an id or a reference."""
@@ -268,6 +268,18 @@ class Editor:
     def _note(self, element: etree._Element) -> None:
         self.sections.add(section_of(element))
         self.touched.append(element)
+
+
+def _put(parent: etree._Element, following: etree._Element | None, child: etree._Element) -> None:
+    """Put a child before a sibling, or at the end.
+
+    lxml counts the children for each position and length. With positions, a change of many resources would take
+    quadratic time.
+    """
+    if following is None:
+        parent.append(child)
+    else:
+        following.addprevious(child)
 
 
 def section_of(element: etree._Element) -> str:

@@ -292,10 +292,9 @@ _AFTER_SETS: Final = frozenset(
 )
 
 
-def place_in(parent: etree._Element, tag: str) -> int:
-    """Return the position of a new child with this tag in `parent` (see `place_for`)."""
-    # Look at the siblings only if necessary: doing so for each of many new resources would take quadratic time.
-    return place_for(tag, [str(child.tag) for child in parent]) if tag in _ATTRIBUTE_SETS else len(parent)
+def child_after(parent: etree._Element, tag: str) -> etree._Element | None:
+    """Return the child before which a new one with this tag belongs. None if it belongs at the end."""
+    return next((child for child in parent if child.tag in _AFTER_SETS), None) if tag in _ATTRIBUTE_SETS else None
 
 
 def place_for(tag: str, siblings: list[str]) -> int:

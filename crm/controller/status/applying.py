@@ -61,8 +61,8 @@ class Applier:
         """Ids of nodes whose histories have all been read during the present call."""
         self._probed: bool | None = None
         """Whether the cluster probes all resources without a history. None: not yet read in the present call."""
-        self._complete: dict[str, tuple[etree._Element, int]] = {}
-        """By node id: its `<lrm_resources>` and their number, if all of its histories are in `_resources`."""
+        self._complete: dict[str, tuple[etree._Element, etree._Element | None]] = {}
+        """By node id: its `<lrm_resources>` and the last history there, if all of its histories are in `_resources`."""
 
     def __call__(self, document: etree._Element, updates: Iterable[Update]) -> list[Update]:
         if document is not self._document:
@@ -106,13 +106,13 @@ class Applier:
             resource = self._search(holder, key)
             if resource is None:
                 resource = self._resources[key] = etree.SubElement(holder, "lrm_resource", {"id": update.resource.id})
-                self._complete[update.node_id] = holder, len(holder)
+                self._complete[update.node_id] = holder, resource
         changed = _record(resource, update)
         return follow_migration(document, resource, update) or changed
 
     def _holder(self, document: etree._Element, update: Operation) -> etree._Element:
         """Return the `<lrm_resources>` of the update's node. Create it if it is missing."""
-        known, _ = self._complete.get(update.node_id, (None, 0))
+        known, _ = self._complete.get(update.node_id, (None, None))
         if known is not None:
             above = list(known.iterancestors())
             if len(above) == PLACE_DEPTH - 1 and above[-1] is document:
@@ -125,15 +125,16 @@ class Applier:
     def _search(self, holder: etree._Element, key: tuple[str, str]) -> etree._Element | None:
         """Return the history of a resource on a node. `key` has the ids of the node and of the resource.
 
-        The ids are read again only after somebody else has added or removed a history. So the first result of each of
+        The ids are read again only after somebody else has added a history. So the first result of each of
         10,000 resources does not look at those before it.
         """
         node, identity = key
-        if self._complete.get(node) != (holder, len(holder)):
+        last = next(reversed(holder), None)  # new histories are appended; `len` would count all of them
+        if self._complete.get(node) != (holder, last):
             self._resources.update(
                 {(node, each.get("id", "")): each for each in holder.iterchildren("*", reversed=True)}
             )
-            self._complete[node] = holder, len(holder)
+            self._complete[node] = holder, last
         found = self._resources.get(key)
         return found if found is not None and found.getparent() is holder and found.get("id") == identity else None
 
