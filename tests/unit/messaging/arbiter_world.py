@@ -82,7 +82,7 @@ class Machine:
 
 @dataclass
 class World(Timeline):
-    """`reach` are the sides of the network from which the arbiter is reached.
+    """`reach` has the sides of the network that reach the arbiter.
 
     `last`: every part asks, not only halves.
     """

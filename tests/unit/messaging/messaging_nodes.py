@@ -153,7 +153,7 @@ class Crm:
                     await self._changed.wait()
 
     async def until_together(self, count: int, timeout_s: float = LIMIT_S) -> float:
-        """Wait for a view of so many members with all their crms."""
+        """Wait for a view with this number of members and all their crms."""
         return await self.until(
             lambda: len(self.view.members) == count and len(self.view.group) == count, f"a view of {count}", timeout_s
         )

@@ -1,6 +1,4 @@
-"""`vigil-arbiter` and the node's side of it, over real TLS on loopback: who may speak, what is answered,
-what survives.
-"""
+"""`vigil-arbiter` and its client, over real TLS on loopback: authentication, answers, and stored state."""
 
 from __future__ import annotations
 
@@ -55,7 +53,7 @@ class Running:
 
     def __init__(self, folder: Path) -> None:
         self.folder = folder
-        # Nobody else's, also while no arbiter runs: a port that the kernel hands out may be another's by then.
+        # Use a private address. A port that the kernel assigns could be taken by another test while no arbiter runs.
         self.host = own_network() + ".1"
         self.process: subprocess.Popen[bytes] | None = None
 
@@ -82,8 +80,8 @@ class Running:
 
 @pytest.fixture
 def arbiter(tmp_path: Path, request: pytest.FixtureRequest) -> Iterator[Running]:
-    """An arbiter that serves cluster c, and has done so before; else, with the parameter "new", it gives nothing at
-    first.
+    """Run an arbiter that has served cluster c before.
+    With the parameter "new", it is new and gives no vote at first.
     """
     if getattr(request, "param", "") != "new":
         (tmp_path / "records").mkdir()
@@ -108,7 +106,7 @@ def configured(arbiter: Running, node_id: int, **changes: object) -> MessagingCo
 
 
 class Node:
-    """The node's side, with surroundings that the test sets."""
+    """The arbiter's client on a node, with surroundings that the test controls."""
 
     def __init__(self, arbiter: Running, node_id: int, **changes: object) -> None:
         self.part = frozenset({1, 2})
@@ -139,7 +137,7 @@ def test_of_two_nodes_that_lose_each_other_one_gets_the_vote_and_the_other_the_r
             for node in (first, second):
                 await node.edge.settle(node.told)
                 node.edge.start(node.told)
-            for node in (second, first):  # what the one was given while the other settled has run out
+            for node in (second, first):  # Wait until any grant from the start has expired.
                 await node.until(lambda node=node: "not needed" in str(node.edge.status()["reason"]), "it is told")  # type: ignore[misc]
             await first.until(lambda: '"votes_given": []' in json.dumps(arbiter.status()), "nobody has the vote")
             for node in (first, second):
@@ -181,7 +179,7 @@ def test_a_killed_arbiter_remembers_who_has_the_vote(arbiter: Running) -> None:
 
 
 @pytest.mark.parametrize("arbiter", ["old", "new"], indirect=True)
-def test_a_node_that_leaves_waits_until_the_other_has_the_vote_also_when_the_arbiter_is_so_new_that_it_gives_none_yet(
+def test_a_leaving_node_waits_until_its_peer_has_the_vote_even_from_a_new_arbiter(
     arbiter: Running,
 ) -> None:
     async def run() -> None:
@@ -206,7 +204,7 @@ def test_a_node_that_leaves_waits_until_the_other_has_the_vote_also_when_the_arb
 
 
 def talk(arbiter: Running, certificate: Path, *messages: Message, raw: bytes = b"") -> list[Message]:
-    """What comes back until the arbiter closes the connection, or a verdict."""
+    """Send messages, and return the answers up to a verdict or the end of the connection."""
     heard: list[Message] = []
     with (
         socket.create_connection((arbiter.host, PORT), timeout=WAIT_S) as plain,
@@ -256,12 +254,12 @@ def test_a_removed_cluster_and_a_stranger_are_refused(
     elsewhere = tmp_path_factory.mktemp("elsewhere")
     certificates.make_authority(elsewhere)
     stranger = certificates.add_cluster(elsewhere, "c")
-    with pytest.raises(ssl.SSLError):  # this arbiter is none that the stranger's authority has made
+    with pytest.raises(ssl.SSLError):  # The stranger's authority did not certify this arbiter.
         talk(arbiter, stranger, hello())
 
 
-def test_an_arbiter_is_not_believed_that_another_cluster_plays(arbiter: Running) -> None:
-    """A cluster's certificate is good for a client only: it cannot be used to play the arbiter."""
+def test_another_cluster_cannot_pose_as_the_arbiter(arbiter: Running) -> None:
+    """A cluster's certificate is valid only for a client."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(arbiter.folder / "clusters" / "c.pem")
     incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
@@ -282,7 +280,7 @@ def test_nonsense_ends_the_connection_and_nothing_else(arbiter: Running) -> None
     for raw in (b"\xff\xff\xff\xff", b"\0\0\0\x02{}", b"\0\0\0\x05[1,2]", encode(Verdict(1, 1, (1,), ""))):
         assert talk(arbiter, certificate, hello(), raw=raw) == []
     assert talk(arbiter, certificate, hello(), hello(node_id=2), Report(1, (1, 2), False, ())) == [], (
-        "one node a connection"
+        "a connection serves only one node"
     )
     for wrong in (hello(version=9), hello(node_id=3)):
         (refused,) = talk(arbiter, certificate, wrong)
@@ -310,7 +308,7 @@ def test_a_node_does_not_wait_for_an_arbiter_that_is_not_there(arbiter: Running)
     asyncio.run(run())
 
 
-def test_messages_come_back_as_they_were_and_nothing_else_is_one() -> None:
+def test_messages_survive_a_round_trip_and_other_bytes_are_malformed() -> None:
     for message in (
         hello(),
         Report(3, (1, 2), True, (1, 2), True, 7),
@@ -347,7 +345,7 @@ def test_records_survive_and_a_damaged_one_is_named(tmp_path: Path) -> None:
     assert "b.json is damaged" in again.notes[0]
 
 
-def test_the_command_says_what_to_do_and_refuses_what_would_lose_something(
+def test_the_command_gives_instructions_and_refuses_to_lose_data(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     folder = ["--dir", str(tmp_path)]
@@ -369,7 +367,7 @@ def test_the_command_says_what_to_do_and_refuses_what_would_lose_something(
     assert main(["remove", "other", *folder]) == 1
 
 
-def test_a_file_that_is_none_of_the_arbiters_is_named(tmp_path: Path) -> None:
+def test_a_foreign_file_is_named(tmp_path: Path) -> None:
     with pytest.raises(SetupError, match="cannot be read"):
         client_context(str(tmp_path / "absent.pem"))
     (tmp_path / "other.pem").write_text("hello\n")
@@ -377,7 +375,7 @@ def test_a_file_that_is_none_of_the_arbiters_is_named(tmp_path: Path) -> None:
         client_context(str(tmp_path / "other.pem"))
 
 
-def test_it_ends_when_asked_and_shows_who_is_connected(arbiter: Running) -> None:
+def test_the_arbiter_shows_its_clients_and_ends_on_request(arbiter: Running) -> None:
     talk(arbiter, arbiter.folder / "clusters" / "c.pem", hello(), Report(1, (1,), True, (1,)))
     assert "c" in arbiter.status()
     assert arbiter.process is not None
@@ -385,7 +383,7 @@ def test_it_ends_when_asked_and_shows_who_is_connected(arbiter: Running) -> None
     assert arbiter.process.wait(WAIT_S) == 0
 
 
-def test_whatever_bytes_come_they_are_messages_or_malformed() -> None:
+def test_any_bytes_are_either_messages_or_malformed() -> None:
     rng = random.Random(7)
     frames = [encode(hello()), encode(Report(3, (1, 2), True, ())), encode(Verdict(3, 4, (1, 2), "why", (2,), True))]
     taken = refused = 0
@@ -403,10 +401,12 @@ def test_whatever_bytes_come_they_are_messages_or_malformed() -> None:
         Decoder().feed(len(deep).to_bytes(4, "big") + deep)
 
 
-def test_a_second_arbiter_of_one_folder_is_refused_and_the_first_one_still_hears_of_changes(
+def test_a_second_arbiter_on_one_folder_is_refused_and_the_first_still_sees_changes(
     arbiter: Running, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """For a second network, perhaps. Each would give its own vote, and both halves would win."""
+    """An administrator may start it for a second network. Each arbiter would give its own vote, and both halves would
+    win.
+    """
     other = own_network() + ".1"
 
     assert main(["run", "--dir", str(arbiter.folder), "--listen", other, "--port", str(PORT)]) == 78
@@ -416,8 +416,8 @@ def test_a_second_arbiter_of_one_folder_is_refused_and_the_first_one_still_hears
     assert int((arbiter.folder / "pid").read_text()) == arbiter.process.pid
 
 
-def test_of_two_who_make_an_arbiter_at_one_moment_one_does(tmp_path: Path) -> None:
-    """Its certificates fit together, whoever that is."""
+def test_only_one_of_two_concurrent_creations_of_an_arbiter_succeeds(tmp_path: Path) -> None:
+    """The certificates fit together, whichever creation succeeds."""
     outcomes: list[str] = []
 
     def make() -> None:

@@ -1,5 +1,5 @@
-"""Never two winners by a network arbiter, whatever connections, clocks, nodes and the arbiter do; and a winner when it
-is quiet.
+"""A network arbiter never has two winners, whatever connections, clocks, nodes and the arbiter do. Without faults it
+has one.
 
 Each rule is then broken on purpose, to show that the world would notice.
 """
@@ -26,13 +26,13 @@ def test_two_parts_that_count_on_the_arbiter_at_one_time_have_a_node_in_common(s
     world = World(seed, 2 + seed % 4, last=bool(seed % 2) or seed % 3 == 0)
     world.run(LIFE_MS)
     assert world.faults > 20
-    assert sum(machine.wins for machine in world.machines) > 2, "nobody ever won: the run shows nothing"
+    assert sum(machine.wins for machine in world.machines) > 2, "too few wins: the run proves nothing"
 
 
 def quiet(count: int, seed: int, **options: object) -> World:
     world = World(seed, count, calm=True, **options)  # type: ignore[arg-type]
     world.run(3 * DEADTIME_MS)
-    assert not world.counting(), "together nobody needs the vote"
+    assert not world.counting(), "a whole cluster does not need the vote"
     return world
 
 
@@ -131,7 +131,7 @@ def test_a_restarted_arbiter_lets_the_holder_go_on_and_nobody_else_win(lost: boo
 
 
 class GivesToAnybody(Arbiter):
-    """Rule 1: who has the vote is not looked at."""
+    """Breaks rule 1: ignores the current holder of the vote."""
 
     def on_report(self, connection: int, report: Report, now_ms: int) -> list[Effect]:
         for docket in self._dockets.values():
@@ -143,7 +143,7 @@ class GivesToAnybody(Arbiter):
 
 
 class ForgetsEarly(Arbiter):
-    """Rule 2: a grant counts half as long here."""
+    """Breaks rule 2: the arbiter keeps a grant only half as long."""
 
     def on_hello(self, connection: int, hello: Hello, now_ms: int) -> list[Effect]:
         half = Hello(
@@ -154,7 +154,7 @@ class ForgetsEarly(Arbiter):
 
 
 class FreesOnClose(Arbiter):
-    """Rule 2: the grant of a node whose connection has ended is taken back."""
+    """Breaks rule 2: takes a grant back when its node's connection ends."""
 
     def on_closed(self, connection: int) -> list[Effect]:
         cluster, node_id = self._connections.get(connection, ("", 0))
@@ -165,7 +165,7 @@ class FreesOnClose(Arbiter):
 
 
 class ForgetsWhenRestarted(Arbiter):
-    """Rule 3: what was granted before is not looked at, and nothing is assumed."""
+    """Breaks rule 3: ignores the grants from before a restart, and assumes that there were none."""
 
     def __init__(self, records: object, now_ms: int) -> None:
         super().__init__({}, now_ms)
@@ -177,7 +177,7 @@ class ForgetsWhenRestarted(Arbiter):
 
 
 class AssumesTheBest(Arbiter):
-    """Rule 3: a cluster of which nothing is found begins at once."""
+    """Breaks rule 3: gives the vote at once to a cluster without a record."""
 
     def on_hello(self, connection: int, hello: Hello, now_ms: int) -> list[Effect]:
         effects = super().on_hello(connection, hello, now_ms)
@@ -186,7 +186,7 @@ class AssumesTheBest(Arbiter):
 
 
 class CountsFromTheAnswer(ArbiterClient):
-    """Rule 2: the node counts from when it was answered."""
+    """Breaks rule 2: the node counts its grant from the answer, not from its request."""
 
     def on_verdict(self, verdict: Verdict, now_ms: int) -> list[ClientEffect]:
         if self._sent_ms is not None:
@@ -203,9 +203,9 @@ MUTANTS: dict[str, tuple[int, dict[str, object]]] = {
     "counts from the answer": (28, {"client_kind": CountsFromTheAnswer}),
     "not bound to parts": (1, {"bound_to_parts": False}),
 }
-"""With the first seed that finds each.
+"""Each mutant with the first seed that finds it.
 
-Where a change of the core or of the world makes it another, the search goes on.
+If that seed stops finding it after a change of the core or the world, further seeds are tried.
 """
 
 
@@ -221,7 +221,7 @@ def test_a_broken_rule_is_found_within_three_hundred_seeds(mutant: str) -> None:
     pytest.fail(f"{mutant} survives 300 seeds")
 
 
-def test_the_answers_of_the_arbiter_are_ordered_after_what_they_rely_on() -> None:
+def test_the_arbiter_answers_only_after_the_effects_that_the_answer_relies_on() -> None:
     world = quiet(2, 1)
     arbiter = world.arbiter
     assert arbiter is not None
@@ -229,7 +229,7 @@ def test_the_answers_of_the_arbiter_are_ordered_after_what_they_rely_on() -> Non
     for machine in [
         *world.machines,
         world.machines[0],
-    ]:  # the preferred one waits until the other agrees that they are apart
+    ]:  # The preferred node waits until its peer confirms the split.
         report = Report(1000, (machine.node_id,), True, (machine.node_id,))
         found += arbiter.on_report(machine.connection, report, world.arbiter_clock())
     kinds = [type(effect).__name__ for effect in found]
@@ -238,7 +238,7 @@ def test_the_answers_of_the_arbiter_are_ordered_after_what_they_rely_on() -> Non
 
 
 def foretold(world: World, *sides: set[int], **known: object) -> set[int]:
-    """Who wins by the forecast that `crm cluster quorum what-if` shows."""
+    """Return the winners according to the forecast of `crm cluster quorum what-if`."""
     config = config_of(1, world.count, world.prefer)
     breaker = replace(config.quorum.tie_breaker, votes=world.count - 1 if world.last else 0)
     rules = replace(config.quorum, tie_breaker=breaker).rules()
@@ -250,7 +250,7 @@ def foretold(world: World, *sides: set[int], **known: object) -> set[int]:
 @pytest.mark.parametrize("prefer", list(Prefer))
 @pytest.mark.parametrize("last", [False, True])
 @pytest.mark.parametrize("seed", range(1, 4))
-def test_the_forecast_says_who_then_wins(seed: int, last: bool, prefer: Prefer) -> None:
+def test_the_forecast_names_the_winner(seed: int, last: bool, prefer: Prefer) -> None:
     world = quiet(4, seed, prefer=prefer.value, last=last)
     world.machines[2].weight = 5
     weights = {machine.node_id: machine.weight for machine in world.machines}
@@ -260,7 +260,7 @@ def test_the_forecast_says_who_then_wins(seed: int, last: bool, prefer: Prefer) 
         machine.side = int(machine.node_id in sides[1])
     world.run(DEADTIME_MS)
     assert {m.node_id for m in world.counting()} == expected
-    if last:  # and what becomes of the side that has the vote
+    if last:  # Split the side that has the vote again.
         first, second = sorted(expected)
         again = foretold(
             world, {first}, {second}, set(range(1, 5)) - expected, weights=weights, vote=frozenset(expected)

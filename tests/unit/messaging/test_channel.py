@@ -33,7 +33,7 @@ class Pair:
         self.flight[1 - number].extend(self.ends[number].send(body))
 
     def step(self, number: int) -> None:
-        """One payload arrives at an end."""
+        """Deliver one payload to an end."""
         if not self.flight[number]:
             return
         end, back = self.ends[number], self.flight[1 - number]
@@ -77,7 +77,7 @@ def test_everything_arrives_once_and_in_order_over_streams_that_break_at_any_mom
         assert pair.got == (sent[1], sent[0])
 
 
-def test_what_is_acknowledged_is_not_kept() -> None:
+def test_acknowledged_payloads_are_not_kept() -> None:
     pair = Pair()
     pair.open()
     pair.settle()
@@ -87,7 +87,7 @@ def test_what_is_acknowledged_is_not_kept() -> None:
     assert pair.ends[0].unacked_bytes < 100 * ACK_EVERY_MESSAGES
 
 
-def test_what_was_given_up_does_not_arrive_later() -> None:
+def test_abandoned_payloads_do_not_arrive_later() -> None:
     pair = Pair()
     pair.open()
     pair.settle()

@@ -1,4 +1,4 @@
-"""Large messages: taken apart and put together by the client, with one place and one fate each."""
+"""The client splits and reassembles large messages. Each message has one place in the order and one result."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ def test_a_message_of_any_size_comes_out_whole(size: int) -> None:
     assert whole.sequence == 1
 
 
-def test_messages_stand_where_their_last_fragments_do() -> None:
+def test_a_message_is_ordered_by_its_last_fragment() -> None:
     large, small = pieces(1, bytes(3 * FRAGMENT_BYTES), 1), pieces(2, b"small", 9)
     order = [large[0], large[1], small[0], large[2]]
     seen = Unconnected().sees(*order)
@@ -71,7 +71,7 @@ def test_a_message_that_is_cut_by_a_view_change_is_undelivered_once_and_its_piec
     ]
 
 
-def test_direct_fragments_of_a_lost_sender_do_not_mix_with_those_of_its_next_life() -> None:
+def test_direct_fragments_of_a_lost_sender_do_not_mix_with_its_next_incarnation() -> None:
     client = Unconnected()
     fragments = list(fragments_of(bytes(2 * FRAGMENT_BYTES)))
     gone = View(ViewId(4, 1), MEMBERS[:1], frozenset({1}), True, "", (), MEMBERS[1:])
@@ -79,7 +79,7 @@ def test_direct_fragments_of_a_lost_sender_do_not_mix_with_those_of_its_next_lif
     assert client.sees(*(Direct(2, fragment) for fragment in fragments_of(b"whole"))) == [Direct(2, b"whole")]
 
 
-def test_what_is_too_large_is_refused_and_what_has_no_head_is_nonsense() -> None:
+def test_oversized_messages_and_fragments_without_a_head_are_refused() -> None:
     with pytest.raises(ValueError, match="at most"):
         Unconnected().multicast(bytes(MAX_MESSAGE_BYTES + 1))
     with pytest.raises(Malformed):

@@ -11,7 +11,7 @@ NOW_MS = 1_800_000_000_000
 
 
 def after(*offsets_ms: int) -> list[str]:
-    """Return what is said after messages of beta, whose clock was behind by these times."""
+    """Return the report after messages from beta, whose clock was behind by these times."""
     clocks = ClockOffsets()
     for offset_ms in offsets_ms:
         clocks.told(2, NOW_MS - offset_ms, NOW_MS)

@@ -1,4 +1,4 @@
-"""Who belongs together: everybody computes the same sets, and they are the best there are."""
+"""The choice of members from the connectivity matrix: all nodes compute the same sets, and these are the best ones."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from messaging.types import Member, ViewId
 def matrix(
     pairs: str, nodes: int, *, views: dict[int, ViewId] | None = None, votes: dict[int, int] | None = None
 ) -> dict[int, Vertex]:
-    """Vertices from pairs such as "1-2 2-3" (both hear) or "1>2" (2 hears 1)."""
+    """Return vertices from pairs such as "1-2 2-3" (both directions) or "1>2" (2 hears 1)."""
     hears: dict[int, set[int]] = {node_id: {node_id} for node_id in range(1, nodes + 1)}
     for pair in pairs.split():
         a, b = int(pair[0]), int(pair[2])
@@ -99,8 +99,10 @@ def test_a_large_and_nasty_matrix_is_cut_off_and_still_gives_one_answer() -> Non
     assert len(first[0]) == 10
 
 
-def test_who_installs_first_does_not_go_off_alone_because_the_others_rows_are_older() -> None:
-    """Rows of a split in progress: 1 does not hear 2, the others hear everybody, and 1 is the first in the new view."""
+def test_the_first_node_to_install_a_view_does_not_leave_over_outdated_rows() -> None:
+    """The rows show a split in progress: 1 does not hear 2, the others hear all nodes, and 1 installs the new view
+    first.
+    """
     lives = {n: 10 + n for n in range(1, 5)}
     matrix = Matrix(Member(1, "n1", 11), dict.fromkeys(lives, 1), 1000)
     matrix.set_hears({3: 13, 4: 14})

@@ -1,8 +1,8 @@
-"""The views and messages that are made out of corosync's process groups keep the promises of `messaging.types`.
+"""The views and messages built on corosync's process groups keep the promises of `messaging.types`.
 
-`World` stands for corosync: members of a ring get the same messages and changes in the same order, each at its own
-pace; the verdict on quorum comes by another way, later. Partitions, merges, deaths and restarts come at random; a
-failing seed is in the test's name.
+`World` simulates corosync: members of a ring get the same messages and changes in the same order, each at its own pace.
+The verdict on quorum arrives separately, later. Partitions, merges, deaths and restarts come at random; a failing seed
+is in the test's name.
 """
 
 from __future__ import annotations
@@ -52,7 +52,7 @@ def config(me: int) -> MessagingConfig:
 
 
 class Node:
-    """A machine: its daemon, its crm, and what has not reached them yet."""
+    """A machine: its daemon, its crm, and the events that have not reached them yet."""
 
     def __init__(self, world: World, me: int) -> None:
         self.world, self.me = world, me
@@ -96,7 +96,7 @@ class Node:
         return next((event for event in reversed(self.heard) if isinstance(event, View)), None)
 
     def say(self) -> None:
-        """Its crm multicasts, in the view that it knows."""
+        """Let the node's crm multicast in its current view."""
         if self.view is not None:
             self.token += 1
             self.take(CrmMulticast(self.token, self.view.view_id, f"{self.process.pid}/{self.token}".encode()))
@@ -111,7 +111,7 @@ class World:
         self.form([{each} for each in self.nodes], joins=set(self.nodes))
 
     def form(self, parts: list[set[int]], joins: set[int] | None = None) -> None:
-        """New rings. What was ordered before comes before the change."""
+        """Form new rings. Messages that were ordered earlier come before the change."""
         before, starting = self.parts, joins or set()
         self.parts = parts
         self.lose_the_last(before, parts)
@@ -131,9 +131,7 @@ class World:
                 node.verdicts.append(QuorumChanged(ring, 2 * len(part) > NODES, frozenset(part)))
 
     def lose_the_last(self, before: list[set[int]], parts: list[set[int]]) -> None:
-        """Who is parted from others may miss the last messages that reached them; those who stay together miss the
-        same.
-        """
+        """Drop the last messages for nodes that are split off. Nodes that stay together miss the same messages."""
         for old in before:
             for together in (old & part for part in parts if old & part and not old <= part):
                 inboxes = [self.nodes[each].inbox for each in together]
@@ -171,7 +169,7 @@ class World:
                 node.attach()
 
     def die(self, node: Node) -> None:
-        """The machine goes and is back at once, with what was on its disk, and in the ring that it finds."""
+        """Reboot the machine at once. It keeps its disk, and joins the current ring."""
         part = next(part for part in self.parts if node.me in part)
         if len(part) > 1:
             self.form([part - {node.me} if other == part else other for other in self.parts] + [{node.me}])
@@ -179,7 +177,7 @@ class World:
         self.form([other for other in self.parts if other != {node.me}] + [{node.me}], joins={node.me})
 
     def heal(self) -> None:
-        """One ring, and all that is on its way arrives."""
+        """Form one ring, and deliver all pending events."""
         self.form([set(self.nodes)])
         while any(node.inbox or node.verdicts or node.outbox for node in self.nodes.values()):
             for node in self.nodes.values():
@@ -219,7 +217,9 @@ def check(world: World) -> None:
     for way in ways.values():
         for companions, got in way.values():
             for other in companions & way.keys():
-                assert way[other] == (companions, got), "companions on the way have not the same messages"
+                assert way[other] == (companions, got), (
+                    "nodes that passed through the same views got different messages"
+                )
 
 
 @pytest.mark.parametrize("seed", range(60))
@@ -230,7 +230,7 @@ def test_promises_hold_whatever_happens(seed: int) -> None:
     world.heal()
     check(world)
     last = {node.view.view_id if node.view else None for node in world.nodes.values()}
-    assert len(last) == 1, "not together although all is well"
+    assert len(last) == 1, "the nodes are not in one view after healing"
     for node in world.nodes.values():
         assert node.view is not None
         assert node.view.quorate
@@ -258,7 +258,7 @@ def test_a_crm_that_does_not_vouch_leaves_the_group() -> None:
     assert (len(view.members), view.group) == (5, frozenset({1, 2, 4, 5}))
 
 
-def test_words_survive_the_way() -> None:
+def test_messages_survive_a_round_trip() -> None:
     state = State(frozenset({Process(1, 7), Process(2, 9)}), Ring(4, 1), True, 12, 1000, True, False)
     for word in (state, Multicast(ViewId(3, 1), 9, b"\0text"), ToOne(ViewId(3, 1), 2, b"")):
         assert decode(encode(word)) == word

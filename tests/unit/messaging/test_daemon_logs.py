@@ -1,4 +1,4 @@
-"""What daemons write: plain lines for a file, priorities for the journal."""
+"""The log output of daemons: plain lines for a file, priorities for the journal."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def test_each_line_for_the_journal_has_its_priority(level: int, priority: int) -
     assert said.splitlines() == [f"<{priority}>crm: n2 is lost", f"<{priority}>for good"]
 
 
-def test_a_traceback_is_as_important_as_what_it_belongs_to() -> None:
+def test_a_traceback_has_the_priority_of_its_message() -> None:
     try:
         raise RuntimeError("broken")
     except RuntimeError:
@@ -34,12 +34,12 @@ def test_a_traceback_is_as_important_as_what_it_belongs_to() -> None:
     assert len(said) > 2 and all(each.startswith("<3>") for each in said)
 
 
-def test_a_line_for_a_file_says_when_who_and_how_bad() -> None:
+def test_a_line_for_a_file_has_time_source_and_level() -> None:
     said = logs.plain("crm").format(record(logging.WARNING, "n2 is lost"))
     assert said.endswith(" crm WARNING n2 is lost") and said[4] == "-"
 
 
-def test_the_journal_is_told_from_a_file_of_the_same_process(tmp_path: Path) -> None:
+def test_the_journal_is_distinguished_from_a_file_of_the_same_process(tmp_path: Path) -> None:
     with (tmp_path / "stream").open("w") as stream, (tmp_path / "other").open("w") as other:
         found = os.fstat(stream.fileno())
         environment = {"JOURNAL_STREAM": f"{found.st_dev}:{found.st_ino}"}

@@ -1,6 +1,4 @@
-"""What those who try the network tell each other: directions are kept apart, and what makes no sense
-changes nothing.
-"""
+"""The messages between nodes that test the network. Directions are kept apart, and invalid frames change nothing."""
 
 from __future__ import annotations
 
@@ -42,7 +40,7 @@ def codec(node_id: int) -> FrameCodec:
     return FrameCodec(RING, "web", node_id, 5, (1, 2))
 
 
-def test_what_arrived_here_and_what_arrived_there_are_told_apart() -> None:
+def test_both_directions_are_reported_separately() -> None:
     mine, theirs = Findings(), Findings()
     theirs.take(0, 1, 2, mine.document("run", "multicast", 0, [2]), None)
     mine.take(0, 2, 1, theirs.document("run", "unicast", 0, [1]), 48)
@@ -67,7 +65,7 @@ def test_an_authentic_frame_that_makes_no_sense_changes_nothing(document: object
     asyncio.run(scenario())
 
 
-def test_what_is_not_authentic_begins_no_session() -> None:
+def test_an_unauthentic_frame_begins_no_session() -> None:
     async def scenario() -> None:
         doctor = Doctor(CONFIG, codec(1), 5, running=True)
         other = FrameCodec(keyring.parse("1 " + "cd" * 32, "keys"), "web", 2, 5, (1, 2))
@@ -82,7 +80,7 @@ def test_what_is_not_authentic_begins_no_session() -> None:
     asyncio.run(scenario())
 
 
-def test_a_run_that_is_over_is_not_begun_again_by_its_last_words() -> None:
+def test_the_last_frames_of_a_finished_run_do_not_restart_it() -> None:
     async def scenario() -> None:
         doctor = Doctor(CONFIG, codec(1), 5, running=True)
         run = doctor.start(seconds=0.0)
@@ -98,7 +96,7 @@ def test_a_frame_of_a_size_is_an_ip_packet_of_that_size(size: int) -> None:
     assert len(probe_frame(codec(1), 0, b"{}", socket.AF_INET, size)) + 28 == size
 
 
-def test_who_follows_a_run_goes_over_to_the_next_and_who_leads_one_does_not() -> None:
+def test_a_follower_switches_to_the_next_run_and_a_leader_does_not() -> None:
     async def scenario() -> None:
         sender, follower, leader = (
             codec(2),
@@ -143,7 +141,7 @@ def on_cable(node_id: int, ends: Sequence[str], ports: list[int]) -> Doctor:
     return Doctor(config, frames, 5, running=False)
 
 
-def test_a_serial_line_is_tried_in_both_directions_and_who_is_not_on_it_does_not_count() -> None:
+def test_a_serial_line_is_tried_in_both_directions_and_only_between_its_ends() -> None:
     async def scenario() -> None:
         cable.start()
         ports = free_ports(1)

@@ -39,7 +39,7 @@ def test_a_secret_leaves_nothing_behind(tmp_path: Path) -> None:
 def test_the_present_content_is_never_written_over(tmp_path: Path) -> None:
     path = tmp_path / "state"
     write_atomically(path, b"present", recycle=True)
-    os.link(path, tmp_path / ".state.new")  # as a crash and a file system without order could leave it
+    os.link(path, tmp_path / ".state.new")  # A crash can leave this on a file system without ordered writes.
     kept = path.open("rb")
     write_atomically(path, b"next", recycle=True)
     with kept:

@@ -1,4 +1,4 @@
-"""Late, dead, back; and a node that was itself delayed excuses the others."""
+"""A peer becomes late, dead, or alive again. A node that was itself delayed excuses the silence of its peers."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_any_link_keeps_a_peer_alive_and_each_links_time_is_known() -> None:
     assert watching.alive[2].links == {0: 10_000, 1: 12_800}
 
 
-def test_nobody_dies_before_the_end_of_an_excuse() -> None:
+def test_no_peer_dies_before_the_end_of_an_excuse() -> None:
     watching = detector()
     watching.excuse(11_900)
     assert watching.expire(11_899) == []
@@ -46,7 +46,7 @@ def test_nobody_dies_before_the_end_of_an_excuse() -> None:
     assert [change.liveness for change in watching.expire(11_900)] == [Liveness.LATE, Liveness.DEAD]
 
 
-def test_nobody_is_called_late_for_what_this_node_could_not_hear() -> None:
+def test_no_peer_is_late_for_a_time_in_which_this_node_could_not_hear() -> None:
     watching = detector()
     watching.excuse(10_900)
     assert watching.expire(10_800) == []
@@ -55,5 +55,5 @@ def test_nobody_is_called_late_for_what_this_node_could_not_hear() -> None:
     assert [change.liveness for change in watching.expire(11_350)] == [Liveness.LATE]
 
 
-def test_nobody_dies_without_having_been_late() -> None:
+def test_no_peer_dies_without_having_been_late() -> None:
     assert [change.liveness for change in detector().expire(99_000)] == [Liveness.LATE, Liveness.DEAD]

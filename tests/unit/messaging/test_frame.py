@@ -34,7 +34,7 @@ _chosen = [Encryption.NONE]
 
 @pytest.fixture(autouse=True, params=[Encryption.NONE, Encryption.REQUIRED])
 def chosen(request: pytest.FixtureRequest) -> Iterator[Encryption]:
-    """Everything holds for frames that are only authenticated and for encrypted ones."""
+    """Run each test with authenticated frames and with encrypted ones."""
     _chosen[0] = request.param
     yield request.param
     _chosen[0] = Encryption.NONE
@@ -100,7 +100,7 @@ def test_a_packet_of_another_link_is_rejected() -> None:
     assert rejected(codec(2), codec(1).pack(1, b"x"), link=0) is Rejection.WRONG_LINK
 
 
-def test_ones_own_packet_that_loops_back_is_dropped() -> None:
+def test_an_own_packet_that_loops_back_is_dropped() -> None:
     assert rejected(codec(1), codec(1).pack(0, b"x")) is Rejection.OWN
 
 
@@ -124,7 +124,7 @@ def test_no_flipped_bit_gets_through() -> None:
         forged = bytearray(data)
         forged[bit // 8] ^= 1 << bit % 8
         assert receiver.unpack(0, bytes(forged)) is None
-    assert receiver.unpack(0, data) is not None, "and rejecting them has had no effect"
+    assert receiver.unpack(0, data) is not None, "the rejections had no side effect"
 
 
 def test_random_bytes_never_get_through_or_raise() -> None:
@@ -221,7 +221,7 @@ def test_no_two_frames_are_encrypted_with_the_same_key_and_nonce() -> None:
     assert len(sealed) == 2 * 2 * 2 * 3
 
 
-def test_loss_is_what_is_missing_behind_the_newest() -> None:
+def test_loss_counts_the_gaps_before_the_newest_packet() -> None:
     sender, receiver = codec(1), codec(2)
     assert receiver.seen(1, 0) == (0, 0)
     for number in range(300):
@@ -231,7 +231,7 @@ def test_loss_is_what_is_missing_behind_the_newest() -> None:
     assert receiver.seen(1, 0) == (300, 32)
 
 
-def test_forged_senders_incarnations_and_links_fill_nothing() -> None:
+def test_forged_senders_incarnations_and_links_use_no_memory() -> None:
     receiver = codec(2)
     rng = random.Random(5)
     for number in range(3000):
@@ -243,7 +243,7 @@ def test_forged_senders_incarnations_and_links_fill_nothing() -> None:
 
 
 @given(st.binary(max_size=300), st.integers(0, 300), st.integers(0, 255))
-def test_whatever_is_changed_anywhere_nothing_raises(noise: bytes, at: int, flags: int) -> None:
+def test_no_damaged_packet_raises(noise: bytes, at: int, flags: int) -> None:
     data = bytearray(codec(1).pack(0, b"some payload"))
     data[at : at + len(noise)] = noise
     if len(data) > 34:

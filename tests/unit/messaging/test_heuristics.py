@@ -1,4 +1,4 @@
-"""Heuristics are command lines as qdiskd's were, and say whether a node asks an arbiter for its vote."""
+"""Heuristics are command lines, as in qdiskd. They decide whether a node asks an arbiter for its vote."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ SPLIT = Surroundings(may_win=True, quorate=True, members=(N1, N2), part=frozense
         ("'", False),
     ],
 )
-def test_the_shell_runs_what_is_written_for_it(program: str, yes: bool) -> None:
+def test_a_shell_command_runs_in_the_shell(program: str, yes: bool) -> None:
     assert asyncio.run(run(program, 10_000)) == yes
 
 
@@ -49,7 +49,7 @@ def test_an_unfit_half_asks_for_no_vote_and_one_that_has_won_keeps_it() -> None:
     assert as_fit(won, fit=False).needs
 
 
-def test_the_configuration_takes_them_for_an_arbiter(tmp_path: Path) -> None:
+def test_the_configuration_accepts_heuristics_for_an_arbiter(tmp_path: Path) -> None:
     nodes = "".join(f'[[nodes]]\nname = "n{n}"\nid = {n}\naddresses = ["10.0.0.{n}"]\n' for n in (1, 2))
     text = (
         f'[cluster]\nname = "web"\n[node]\nname = "n1"\n{nodes}'

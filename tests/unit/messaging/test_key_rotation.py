@@ -1,5 +1,5 @@
-"""A key is replaced step by step; wherever that is interrupted, all accept what all send with, and the next run ends
-it.
+"""A key is replaced step by step. After an interruption at any point, all nodes still understand each other, and the
+next run finishes the rotation.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ def ring(*ids: int) -> Keyring:
 
 
 class Cluster:
-    """Key files and daemons; words are delivered one by one, and each write can be the last before a crash."""
+    """Key files and daemons. Messages are delivered one by one, and a crash can follow any write."""
 
     def __init__(self, *ids: int) -> None:
         self.files = dict.fromkeys(NAMES, ring(*ids))
@@ -39,7 +39,7 @@ class Cluster:
         self.boot()
 
     def boot(self) -> None:
-        """All daemons start again, and read their files."""
+        """Restart all daemons, which read their files again."""
         self.wire.clear()
         self.down.clear()
         self.nodes = {node: KeyRotation(node, NAMES, self.files[node]) for node in NAMES}
@@ -64,13 +64,13 @@ class Cluster:
     def check(self) -> None:
         for sender in self.files.values():
             for receiver in self.files.values():
-                assert receiver.find(sender.sending.key_id) is not None, "somebody cannot be understood"
+                assert receiver.find(sender.sending.key_id) is not None, "a node lacks the sending key of another"
 
     def start(self, node: int = 1, fresh: bytes = FRESH) -> None:
         self.perform(node, self.nodes[node].start(f"run{node}{self.now_ms}", fresh, frozenset(NAMES), self.now_ms))
 
     def deliver(self, count: int = 1000) -> int:
-        """Up to so many words; how many there were."""
+        """Deliver up to `count` messages, and return how many were delivered."""
         done = 0
         while self.wire and done < count:
             sender, target, data = self.wire.pop(0)
@@ -82,7 +82,7 @@ class Cluster:
         return done
 
     def secret(self) -> bytes:
-        """Random bytes for a node that is asked."""
+        """Return random bytes for a node's answer."""
         return self.rng.randbytes(SECRET_BYTES)
 
     def ids(self) -> list[list[int]]:
@@ -111,7 +111,7 @@ def test_the_new_key_is_never_on_the_wire_in_the_clear() -> None:
 
 
 def words_until_sealed(cluster: Cluster) -> tuple[list[dict[str, object]], dict[str, object]]:
-    """What was said before the first word that carries the new key, and that word."""
+    """Return the messages before the first one that carries the new key, and that message."""
     said: list[dict[str, object]] = []
     while True:
         word = json.loads(cluster.wire[0][2])
@@ -121,7 +121,7 @@ def words_until_sealed(cluster: Cluster) -> tuple[list[dict[str, object]], dict[
         cluster.deliver(1)
 
 
-def test_who_does_not_have_the_present_key_cannot_read_the_new_one() -> None:
+def test_a_node_without_the_present_key_cannot_read_the_new_one() -> None:
     cluster = Cluster(1)
     cluster.start()
     said, sealed = words_until_sealed(cluster)
@@ -132,12 +132,12 @@ def test_who_does_not_have_the_present_key_cannot_read_the_new_one() -> None:
     assert "cannot open" in effect.document["failed"]
 
 
-def test_who_has_the_present_key_and_listened_cannot_read_the_new_one() -> None:
+def test_an_eavesdropper_with_the_present_key_cannot_read_the_new_one() -> None:
     cluster = Cluster(1)
     cluster.start()
     said, sealed = words_until_sealed(cluster)
     listener = KeyRotation(2, NAMES, ring(1))
-    listener.on_document(1, said[0], SECRET, 0)  # he lacks what node 2 drew
+    listener.on_document(1, said[0], SECRET, 0)  # The listener lacks the secret of node 2.
     (effect,) = listener.on_document(1, sealed, SECRET, 0)
     assert isinstance(effect, Tell)
     assert "cannot open" in effect.document["failed"]
@@ -166,7 +166,7 @@ def total() -> int:
 
 @pytest.mark.parametrize("dies", [1, 2, 3])
 @pytest.mark.parametrize("after", range(total()))
-def test_wherever_it_is_interrupted_all_understand_each_other_and_the_next_run_ends_it(after: int, dies: int) -> None:
+def test_an_interrupted_rotation_keeps_nodes_in_contact_and_the_next_run_finishes_it(after: int, dies: int) -> None:
     cluster = Cluster(1)
     cluster.start()
     cluster.deliver(after)
@@ -179,7 +179,7 @@ def test_wherever_it_is_interrupted_all_understand_each_other_and_the_next_run_e
         assert ended["step"] == Step.DONE or (ended["step"] == Step.FAILED and NAMES[dies] in ended["text"])
     cluster.check()
     cluster.boot()
-    for _ in range(2):  # the first may have nothing to do but to finish
+    for _ in range(2):  # The first run may only finish the interrupted one.
         cluster.start(fresh=bytes(FRESH_BYTES))
         cluster.deliver()
         assert cluster.nodes[1].status()["step"] == Step.DONE
@@ -196,7 +196,7 @@ def test_a_node_that_is_away_is_named_and_nothing_is_changed() -> None:
 
 
 @pytest.mark.parametrize("broken", [1, 2])
-def test_a_key_file_that_cannot_be_written_ends_the_run_by_name(broken: int) -> None:
+def test_an_unwritable_key_file_ends_the_run_and_is_named(broken: int) -> None:
     cluster = Cluster(1)
     cluster.unwritable.add(broken)
     cluster.start()
@@ -211,10 +211,10 @@ def test_a_key_file_that_cannot_be_written_ends_the_run_by_name(broken: int) -> 
     assert cluster.ids() == [[2], [2], [2]]
 
 
-def test_another_node_than_the_one_that_has_the_new_key_says_where_to_go_on() -> None:
+def test_a_node_without_the_new_key_names_the_node_on_which_to_resume() -> None:
     cluster = Cluster(1)
     cluster.start()
-    cluster.deliver(4)  # n1 has written it, nobody else
+    cluster.deliver(4)  # Only n1 has written the new key.
     cluster.boot()
     cluster.start(2)
     cluster.deliver()
@@ -250,7 +250,7 @@ def test_a_node_that_is_added_meanwhile_ends_the_run_and_has_its_part_in_the_nex
     cluster.start()
     cluster.deliver(after)
     names = {**NAMES, 4: "n4"}
-    cluster.files[4] = cluster.files[1]  # as a node gets them that joins now
+    cluster.files[4] = cluster.files[1]  # A joining node gets a copy of the key file.
     cluster.nodes[4] = KeyRotation(4, names, cluster.files[4])
     for node in NAMES:
         cluster.perform(node, cluster.nodes[node].relist(names, cluster.now_ms))
@@ -275,7 +275,7 @@ def test_a_second_run_is_refused_while_one_is_under_way() -> None:
 
 @pytest.mark.parametrize("seed", range(60))
 def test_of_two_runs_that_begin_at_one_moment_one_ends_and_the_other_says_why(seed: int) -> None:
-    """People on two nodes press the same button, after reading the same page."""
+    """Administrators on two nodes start a rotation at the same time."""
     chance = random.Random(seed)
     cluster = Cluster(1)
     first, second = chance.sample(sorted(NAMES), 2)
@@ -283,7 +283,7 @@ def test_of_two_runs_that_begin_at_one_moment_one_ends_and_the_other_says_why(se
     cluster.deliver(chance.randrange(8))
     cluster.start(second, chance.randbytes(FRESH_BYTES))
     while cluster.wire:
-        # Words of one node to another keep their order, all others may overtake.
+        # Messages from one node to another keep their order. All others may overtake each other.
         sender, target, _ = chance.choice(cluster.wire)
         word = next(word for word in cluster.wire if word[:2] == (sender, target))
         cluster.wire.remove(word)
@@ -297,8 +297,8 @@ def test_of_two_runs_that_begin_at_one_moment_one_ends_and_the_other_says_why(se
     assert all("is replacing the key already; nothing was changed" in text for text in failed), texts
 
 
-def test_new_keys_of_two_runs_that_nobody_sends_with_are_no_contradiction() -> None:
-    """An older version let two runs begin at one moment, and each left a key 2 of its own."""
+def test_unused_new_keys_of_two_runs_are_no_contradiction() -> None:
+    """An older version allows two runs at the same time, and each leaves its own key 2."""
     cluster = Cluster(1)
     for node in (1, 2):
         other = Key(2, bytes([node]) * 32)
@@ -323,7 +323,7 @@ JUNK = st.recursive(
 
 
 @given(st.dictionaries(st.sampled_from(["keys", "run", "step", "id", "under", "nonce", "sealed", "failed"]), JUNK))
-def test_words_that_make_no_sense_change_nothing(document: dict[str, object]) -> None:
+def test_invalid_messages_change_nothing(document: dict[str, object]) -> None:
     cluster = Cluster(1)
     document["keys"] = random.Random(str(document)).choice(["ask", "add", "switch", "retire", "answer", "what"])
     try:

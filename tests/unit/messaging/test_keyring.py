@@ -1,4 +1,4 @@
-"""Key files: what is accepted, what is refused and how it is said."""
+"""Key files: the accepted formats, the refusals, and their messages."""
 
 from __future__ import annotations
 
@@ -46,7 +46,7 @@ def test_a_missing_key_file_says_how_to_make_one(tmp_path: Path) -> None:
         keyring.load(tmp_path / "nothing")
 
 
-def test_all_faulty_lines_are_told_at_once() -> None:
+def test_all_faulty_lines_are_reported_at_once() -> None:
     text = f"1 {KEY_A}\nx {KEY_A}\n1 {KEY_B}\n3 abcd\n4 zz\n70000 {KEY_A}\n5 {KEY_A} more\n"
     with pytest.raises(SetupError) as told:
         keyring.parse(text, "keys")

@@ -23,7 +23,7 @@ def newer(known: LastQuorum, *present: int) -> list[str]:
     return list(found["may_be_newer"])
 
 
-def test_whoever_went_on_alone_has_the_newest_state_and_the_other_does_not_claim_it() -> None:
+def test_only_the_node_that_went_on_alone_claims_the_newest_state() -> None:
     first, second = LastQuorum(1, None), LastQuorum(2, None)
     for node in (first, second):
         assert node.installed(view(1, 1, 2), 1000), "it must be on disk at once"
@@ -51,7 +51,7 @@ def test_a_node_that_left_knows_that_the_other_went_on() -> None:
     found = node.describe(frozenset({2}), NAMES)
     assert found is not None
     assert found["went_on"]
-    assert node.installed(view(3, 1, 2), 3000), "it is back, and says so at once"
+    assert node.installed(view(3, 1, 2), 3000), "its return must be on disk at once"
     node.installed(view(4, 2), 4000)
     node.leave()
     assert newer(node, 2) == [], "the last one to leave"
@@ -64,11 +64,11 @@ def test_after_any_crash_the_members_present_never_miss_a_newer_state(seed: int)
     nodes = {each: LastQuorum(each, None) for each in NAMES}
     disks: dict[int, Record | None] = dict.fromkeys(NAMES)
     wrote: frozenset[int] = frozenset(NAMES)
-    """Who was there in the last view with quorum: they alone have the newest state."""
+    """The members of the last quorate view. Only they have the newest state."""
     for sequence in range(1, 30):
         members = frozenset(rng.sample(sorted(NAMES), rng.randint(1, 3)))
         if not members & wrote:
-            continue  # nobody goes on without a member of the last quorate view
+            continue  # No view continues without a member of the last quorate view.
         wrote = members
         for each in members:
             if nodes[each].installed(view(sequence, *sorted(members)), sequence) or rng.random() < 0.5:

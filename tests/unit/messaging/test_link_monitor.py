@@ -1,5 +1,5 @@
-"""What a link is worth: two monitors exchange heartbeats over a line with a delay, a loss, and a group that may be
-blocked.
+"""The quality of a link: two monitors exchange heartbeats over a line with delay, loss, and a multicast group that may
+be blocked.
 """
 
 from __future__ import annotations
@@ -32,7 +32,7 @@ class Line:
         self.told: list[str] = []
 
     def beat(self, *links: int) -> None:
-        """Each node sends on these links, and both look at how the links are."""
+        """Let each node send on these links, then let both check their links."""
         for node, end in self.ends.items():
             peer = 3 - node
             for link in links:
@@ -54,7 +54,7 @@ class Line:
         return answer
 
 
-def test_the_round_trip_is_what_the_line_takes_there_and_back_and_not_what_the_peer_waited() -> None:
+def test_the_round_trip_excludes_the_time_that_the_peer_waited() -> None:
     line = Line()
     line.delay_us = 7000
     for _ in range(10):
@@ -63,7 +63,7 @@ def test_the_round_trip_is_what_the_line_takes_there_and_back_and_not_what_the_p
     assert line.state(2)["rtt_ms"] == 14.0
 
 
-def test_each_end_knows_what_is_lost_in_both_directions() -> None:
+def test_each_end_knows_the_loss_in_both_directions() -> None:
     line = Line()
     line.losses = {1: 100, 2: 25}
     for _ in range(3):
@@ -72,7 +72,7 @@ def test_each_end_knows_what_is_lost_in_both_directions() -> None:
     assert (line.state(2)["loss_in"], line.state(2)["loss_out"]) == (2.5, 10.0)
 
 
-def test_a_link_that_fails_while_another_lives_is_told_once_and_again_when_it_is_back() -> None:
+def test_a_failed_link_beside_a_working_one_is_reported_once_and_again_when_it_is_back() -> None:
     line = Line(links=2)
     for _ in range(3):
         line.beat(0, 1)
@@ -99,7 +99,7 @@ def test_the_link_with_the_highest_priority_is_the_best_unless_it_has_just_lost_
     assert line.ends[1].fresh_links(2, line.now_us, priorities)[0] == 1
 
 
-def test_a_node_that_is_silent_on_all_links_is_no_news_of_the_links() -> None:
+def test_a_node_that_is_silent_on_all_links_causes_no_link_report() -> None:
     line = Line(links=2)
     for _ in range(3):
         line.beat(0, 1)
@@ -110,7 +110,7 @@ def test_a_node_that_is_silent_on_all_links_is_no_news_of_the_links() -> None:
 
 
 @pytest.mark.parametrize("blocked", [(1,), (2,), (1, 2)])
-def test_whom_the_group_does_not_reach_gets_packets_of_its_own_until_it_does(blocked: tuple[int, ...]) -> None:
+def test_a_peer_that_multicast_does_not_reach_gets_unicast_until_it_does(blocked: tuple[int, ...]) -> None:
     line = Line()
     for _ in range(5):
         line.beat(0)
@@ -131,7 +131,7 @@ def test_whom_the_group_does_not_reach_gets_packets_of_its_own_until_it_does(blo
     assert sum("reaches node" in text and "again" in text for text in line.told) == 2
 
 
-def test_a_peer_that_began_a_new_life_is_measured_anew() -> None:
+def test_a_peer_with_a_new_incarnation_is_measured_anew() -> None:
     line = Line()
     for _ in range(50):
         line.beat(0)
@@ -142,7 +142,7 @@ def test_a_peer_that_began_a_new_life_is_measured_anew() -> None:
     assert line.state(2)["rtt_ms"] == 2.0
 
 
-def test_in_a_cluster_of_thirty_two_everybody_is_reported_on_in_turn_and_the_reports_stay_small() -> None:
+def test_with_thirty_two_nodes_the_reports_stay_small_and_cover_all_in_turn() -> None:
     names = {node: f"n{node}" for node in range(1, 33)}
     monitor = LinkMonitor(1, names, [range(2, 33)], [], WARN_MS, DEAD_MS)
     seen = []

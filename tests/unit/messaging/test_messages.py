@@ -1,4 +1,4 @@
-"""What members say: bytes and values are each other's inverse, and nothing else decodes."""
+"""Messages between members: encoding and decoding are inverse, and nothing else decodes."""
 
 from __future__ import annotations
 
@@ -62,7 +62,7 @@ EXAMPLES: list[Message] = [
 
 
 @pytest.mark.parametrize("message", EXAMPLES, ids=lambda message: type(message).__name__)
-def test_what_is_encoded_decodes_to_the_same(message: Message) -> None:
+def test_an_encoded_message_decodes_to_the_same(message: Message) -> None:
     assert decode(encode(message)) == message
 
 

@@ -1,4 +1,4 @@
-"""Whether a node still has its network: the rules over time, who is asked, and the question on the wire."""
+"""The check whether a node still has its network: its timing rules, the choice of witnesses, and the packets."""
 
 from __future__ import annotations
 
@@ -55,7 +55,7 @@ GATEWAY = Witness("10.0.0.254", "eth0")
 def test_the_gateway_is_the_witness_whatever_the_links_go_over() -> None:
     assert seen(["10.0.0.1"]) == Outlook((GATEWAY,), True, ("eth0",))
     assert seen(["10.0.1.1"]) == Outlook((GATEWAY,), True, ("eth0", "eth1")), (
-        "on a cable between the nodes is nobody else"
+        "a direct cable between the nodes has no witness"
     )
     assert seen(["fd00::1"]) == Outlook((GATEWAY,), True, ("eth0", "eth4"))
 
@@ -80,21 +80,25 @@ def test_the_gateway_of_ipv6_is_a_witness_too() -> None:
     assert seen_by_v6(["fd00:0:0:1::1"]) == Outlook((gateway,), True, ("eth0",))
     assert seen_by_v6(["fd00:0:0:2::1"]) == Outlook((gateway,), True, ("eth0", "eth1"))
     assert seen_by_v6(["fd00:0:0:1::1"], ["fd00:0:0:1::100"]) == Outlook((gateway,), True, ("eth0",))
-    assert seen_by_v6(["fd00:0:0:1::1"], ["fd00:0:0:2::100"]) == Outlook((), False, ("eth1",)), "nobody to ask there"
+    assert seen_by_v6(["fd00:0:0:1::1"], ["fd00:0:0:2::100"]) == Outlook((), False, ("eth1",)), (
+        "that network has no witness"
+    )
     assert seen_by_v6(["::1"]) == Outlook()
 
 
-def test_where_resources_have_addresses_their_networks_count_alone() -> None:
+def test_if_resources_have_addresses_only_their_networks_count() -> None:
     neighbour = Witness("10.0.2.50", "eth2")
     assert seen(["10.0.1.1"], ["10.0.2.100"]) == Outlook((neighbour,), False, ("eth2",)), (
-        "no gateway there, and no member counts"
+        "that network has no gateway, and members are no witnesses"
     )
     assert seen(["10.0.1.1"], ["10.0.0.100"]) == Outlook((GATEWAY,), True, ("eth0",))
-    assert seen(["10.0.0.1"], ["192.168.9.9"]) == Outlook((GATEWAY,), True, ("eth0",)), "nobody is on that network here"
+    assert seen(["10.0.0.1"], ["192.168.9.9"]) == Outlook((GATEWAY,), True, ("eth0",)), (
+        "this node has no interface in that network"
+    )
 
 
 @pytest.mark.parametrize("own", [["127.0.0.1"], ["10.0.0.1", "127.0.0.1"], ["::1"], ["alice"], []])
-def test_a_trial_on_the_loopback_interface_asks_nobody(own: list[str]) -> None:
+def test_a_cluster_on_loopback_has_no_witnesses(own: list[str]) -> None:
     assert seen(own) == Outlook()
 
 
@@ -105,7 +109,7 @@ def test_many_neighbours_are_not_all_asked() -> None:
     assert Witness("10.0.2.9", "eth2") not in found
 
 
-def test_only_an_answer_to_this_node_is_one() -> None:
+def test_only_a_reply_to_this_node_counts_as_an_answer() -> None:
     question = request(HARDWARE, "10.0.0.1", "10.0.0.254")
     assert answered(question, HARDWARE) == ""
     reply = question[:6] + b"\0\2" + b"\2" * 6 + question[24:28] + HARDWARE + question[14:18]
@@ -125,22 +129,22 @@ def looked(word: Finding, now_ms: int = 0, *, whole: bool = False) -> NetworkSta
     return sight
 
 
-def test_without_witnesses_nobody_is_asked_and_nobody_is_cut_off() -> None:
+def test_without_witnesses_no_node_is_cut_off() -> None:
     sight = NetworkState(DEADTIME_MS, 200)
     assert not sight.look(0)
     sight.found(Finding.UNKNOWN, 5, whole=False)
     assert not sight.cut_off
 
 
-def test_what_was_found_is_too_old_after_a_deadtime() -> None:
+def test_a_finding_expires_after_a_deadtime() -> None:
     sight = looked(Finding.SEES)
     assert sight.fresh(DEADTIME_MS - 1)
-    assert not sight.fresh(DEADTIME_MS), "from when the look began"
+    assert not sight.fresh(DEADTIME_MS), "the age counts from the start of the check"
     assert sight.look(DEADTIME_MS)
-    assert not sight.fresh(DEADTIME_MS), "while it looks again"
+    assert not sight.fresh(DEADTIME_MS), "it stays expired during the next check"
 
 
-def test_who_sees_again_counts_as_cut_off_a_little_longer() -> None:
+def test_a_node_that_regains_its_network_counts_as_cut_off_a_little_longer() -> None:
     sight = looked(Finding.BLIND)
     assert sight.cut_off
     sight.found(Finding.SEES, 1000, whole=False)
@@ -151,13 +155,13 @@ def test_who_sees_again_counts_as_cut_off_a_little_longer() -> None:
     assert not sight.cut_off
 
 
-def test_when_all_are_together_there_is_nothing_to_settle() -> None:
+def test_a_whole_cluster_needs_no_settling_time() -> None:
     sight = looked(Finding.BLIND)
     sight.found(Finding.SEES, 1000, whole=True)
     assert not sight.cut_off
 
 
-def test_a_look_that_does_not_end_is_blind_and_a_late_answer_makes_up_for_it_at_once() -> None:
+def test_an_unanswered_check_counts_as_blind_until_a_late_answer_arrives() -> None:
     sight = looked(Finding.SEES)
     assert sight.look(500)
     sight.expire(700)
@@ -166,7 +170,7 @@ def test_a_look_that_does_not_end_is_blind_and_a_late_answer_makes_up_for_it_at_
     assert not sight.cut_off
 
 
-def test_what_answers_nobody_says_nothing_until_it_answers_one_of_them() -> None:
+def test_a_witness_that_answers_no_node_is_ignored_until_it_answers_one() -> None:
     sight = looked(Finding.BLIND, whole=True)
     sight.compare(100, whole=True, all_blind=True)
     sight.expire(100 + DEADTIME_MS)
@@ -174,7 +178,7 @@ def test_what_answers_nobody_says_nothing_until_it_answers_one_of_them() -> None
     sight.found(Finding.BLIND, 2000, whole=False)
     assert not sight.cut_off
     sight.compare(3000, whole=True, all_blind=False)
-    assert sight.cut_off, "another node sees it: so it is this one's cable"
+    assert sight.cut_off, "another node reaches the witness, so this node's cable is at fault"
 
 
 def test_time_in_which_a_node_was_silent_does_not_excuse_the_witnesses() -> None:
@@ -186,7 +190,7 @@ def test_time_in_which_a_node_was_silent_does_not_excuse_the_witnesses() -> None
     sight.look(100 + DEADTIME_MS)
     sight.found(Finding.BLIND, 110 + DEADTIME_MS, whole=False)
     sight.expire(100 + 3 * DEADTIME_MS)
-    assert not sight.out_of_order, "somebody was late: the time begins anew"
+    assert not sight.out_of_order, "a node was late, so the time begins anew"
     assert sight.cut_off
 
 
@@ -194,7 +198,7 @@ def test_time_in_which_a_node_was_silent_does_not_excuse_the_witnesses() -> None
 def test_links_that_are_up_are_as_good_as_a_witness_where_there_is_none(word: Finding) -> None:
     sight = looked(word)
     assert not sight.cut_off
-    assert sight.look(5000), "and are looked at again when somebody is late"
+    assert sight.look(5000), "the links are checked again when a node is late"
 
 
 def test_a_late_answer_does_not_hasten_the_return_of_a_node_that_was_known_to_be_cut_off() -> None:
@@ -214,6 +218,6 @@ def test_only_an_advertisement_from_the_segment_answers_for_an_ipv6_address() ->
     assert advertised(question, 255) == ""
     answer = bytes([ADVERTISEMENT]) + question[1:]
     assert advertised(answer, 255) == "fe80::fee"
-    assert advertised(answer, 64) == "", "it came over a router"
+    assert advertised(answer, 64) == "", "it came through a router"
     assert advertised(answer[:20], 255) == ""
     assert group_of("fd00::12:3456") == "ff02::1:ff12:3456"

@@ -1,4 +1,4 @@
-"""What the daemon remembers, on real files."""
+"""The daemon's stored state, on real files."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ def begin(folder: Path) -> StateStore:
     return store
 
 
-def test_every_life_has_a_higher_incarnation_than_the_one_before(tmp_path: Path) -> None:
+def test_every_incarnation_is_higher_than_the_one_before(tmp_path: Path) -> None:
     lives = [begin(tmp_path).incarnation for _ in range(5)]
     assert lives == sorted(set(lives))
 
@@ -68,7 +68,7 @@ def test_without_any_readable_state_the_numbers_start_above_whatever_was_used(tm
     assert second.durable.sequence_ceiling > 1_000_000
 
 
-def test_a_folder_that_cannot_be_written_is_told(tmp_path: Path) -> None:
+def test_a_folder_that_cannot_be_written_is_reported(tmp_path: Path) -> None:
     (tmp_path / "state").write_text("in the way", encoding="utf-8")
     with pytest.raises(SetupError, match="cannot write"):
         begin(tmp_path)

@@ -62,7 +62,7 @@ def config(path: Path, node_id: int, *, cluster: str = "c", label: str = "", nod
 
 
 class Node:
-    """A tie-breaker and what it says."""
+    """A tie-breaker and its reports."""
 
     def __init__(self, path: Path, node_id: int, *, incarnation: int = 1, name: str = "") -> None:
         self.around = Surroundings(True)
@@ -99,7 +99,7 @@ async def until(condition: Callable[[], bool], what: str, limit_s: float = 60.0)
 
 @pytest.fixture
 def looks(monkeypatch: pytest.MonkeyPatch) -> Callable[[int], Awaitable[None]]:
-    """A function that waits until the disk was read so many times more. Each look of a node reads it at least once."""
+    """Provide a function that waits for this number of further disk reads. Each check of a node reads at least once."""
     read, done = Disk.read, itertools.count(1)
     latest = 0
 
@@ -138,13 +138,13 @@ def test_a_block_stays_within_one_sector_even_for_the_largest_cluster() -> None:
     assert not pack(big)[512:].strip(b"\0")
 
 
-def test_a_block_of_another_disk_or_node_is_none() -> None:
+def test_a_block_of_another_disk_or_node_is_ignored() -> None:
     assert unpack_state(pack(STATE), "other", 2) is None
     assert unpack_state(pack(STATE), "u", 1) is None
     assert unpack_mark(pack(MARK), "u", 1) is None
 
 
-def test_whatever_is_torn_or_strange_is_none_and_no_error() -> None:
+def test_a_torn_or_foreign_block_is_ignored_without_an_error() -> None:
     old, new = pack(STATE), pack(MARK)
     length = len(old.rstrip(b"\0"))
     for cut in range(1, length):
@@ -183,7 +183,7 @@ def test_a_disk_is_made_once_and_its_label_is_found(disk: Path) -> None:
     assert make(str(disk), "d", "x", force=True).cluster == "d"
 
 
-def test_what_is_not_empty_is_not_overwritten(tmp_path: Path) -> None:
+def test_a_disk_that_is_not_empty_is_not_overwritten(tmp_path: Path) -> None:
     path = tmp_path / "data"
     path.write_bytes(bytes(DISK_SIZE - 1) + b"x")
     with pytest.raises(SetupError, match="not empty"):
@@ -191,7 +191,7 @@ def test_what_is_not_empty_is_not_overwritten(tmp_path: Path) -> None:
     assert path.read_bytes()[-1:] == b"x"
 
 
-def test_what_is_too_small_or_not_there_is_refused(tmp_path: Path) -> None:
+def test_a_disk_that_is_too_small_or_missing_is_refused(tmp_path: Path) -> None:
     small = tmp_path / "small"
     small.write_bytes(bytes(BLOCK_SIZE))
     with pytest.raises(SetupError, match=f"needs {DISK_SIZE}"):
@@ -217,7 +217,7 @@ def test_the_disk_of_another_cluster_is_refused_and_both_are_named(
     asyncio.run(scenario())
 
 
-def test_what_is_no_quorum_disk_is_refused_with_the_way_to_make_one(tmp_path: Path) -> None:
+def test_a_disk_without_a_label_is_refused_with_the_command_that_makes_one(tmp_path: Path) -> None:
     path = tmp_path / "blank"
     path.write_bytes(bytes(DISK_SIZE))
     with contextlib.closing(Disk(str(path))) as opened, pytest.raises(SetupError, match="crm cluster mkqdisk"):
@@ -245,19 +245,19 @@ def test_the_lowest_becomes_master_and_the_other_follows_when_it_is_gone(disk: P
 
 
 def replace(path: Path, new: Path) -> None:
-    """The path leads to another disk, with something else on it."""
+    """Point the path to another disk with other content."""
     new.write_bytes(b"data" * DISK_SIZE)
     path.unlink()
     path.symlink_to(new)
 
 
 def both_see(one: Node, two: Node) -> bool:
-    """One is master, and the other knows which."""
+    """Return whether one node is master and the other knows it."""
     return one.holds != two.holds and one.breaker.status()["master"] == two.breaker.status()["master"] != ""
 
 
 def test_a_disk_that_is_made_again_under_running_nodes_is_taken_up_by_all(disk: Path) -> None:
-    """mkqdisk on both nodes at one moment: the second label counts, and one node has begun with the first."""
+    """mkqdisk runs on both nodes at the same time. The second label counts, but one node has begun with the first."""
 
     async def scenario() -> None:
         one = Node(disk, 1)
@@ -275,7 +275,9 @@ def test_a_disk_that_is_made_again_under_running_nodes_is_taken_up_by_all(disk: 
     asyncio.run(scenario())
 
 
-def test_a_disk_that_was_made_another_clusters_is_left(disk: Path, looks: Callable[[int], Awaitable[None]]) -> None:
+def test_a_disk_that_was_relabelled_for_another_cluster_is_left_alone(
+    disk: Path, looks: Callable[[int], Awaitable[None]]
+) -> None:
     async def scenario() -> None:
         one = Node(disk, 1)
         await one.start()
@@ -286,7 +288,7 @@ def test_a_disk_that_was_made_another_clusters_is_left(disk: Path, looks: Callab
         with contextlib.closing(Disk(str(disk))) as opened:
             opened.write(state_block(1), EMPTY)
             await looks(12)
-            assert opened.read(state_block(1), 1) == [EMPTY], "it writes to a disk of others"
+            assert opened.read(state_block(1), 1) == [EMPTY], "the node writes to the disk of another cluster"
         make(str(disk), "c", "shared", force=True)
         await until(lambda: one.holds, "it does not come back")
         one.breaker.close()
@@ -294,7 +296,7 @@ def test_a_disk_that_was_made_another_clusters_is_left(disk: Path, looks: Callab
     asyncio.run(scenario())
 
 
-def test_a_node_that_was_removed_leaves_its_block_to_whoever_has_its_id_now(
+def test_a_removed_node_leaves_its_block_to_the_new_owner_of_its_id(
     disk: Path, looks: Callable[[int], Awaitable[None]]
 ) -> None:
     async def scenario() -> None:
@@ -315,7 +317,7 @@ def test_a_node_that_was_removed_leaves_its_block_to_whoever_has_its_id_now(
     asyncio.run(scenario())
 
 
-def test_nodes_go_over_to_the_disk_that_replaces_theirs(disk: Path, looks: Callable[[int], Awaitable[None]]) -> None:
+def test_nodes_switch_to_a_replacement_disk(disk: Path, looks: Callable[[int], Awaitable[None]]) -> None:
     async def scenario() -> None:
         path, new = disk.with_name("by-id"), disk.with_name("new")
         path.symlink_to(disk)
@@ -325,7 +327,7 @@ def test_nodes_go_over_to_the_disk_that_replaces_theirs(disk: Path, looks: Calla
         await until(lambda: one.holds, "n1 is not master")
         replace(path, new)
         await looks(20)
-        assert one.holds, "the old disk is better than one that cannot serve"
+        assert one.holds, "the node keeps the old disk while the new one is unusable"
         made = make(str(new), "c", "shared", force=True)
         with contextlib.closing(Disk(str(new))) as opened:
             blocks = {node_id: state_block(node_id) for node_id in (1, 2)}
@@ -353,14 +355,14 @@ def test_a_part_that_cannot_win_gives_the_disk_up_for_one_that_can(
         assert one.said[-1] is False
         one.around = Surroundings(True)
         await looks(12)
-        assert two.holds, "who is master stays it"
+        assert two.holds, "the master stays master"
         for node in (one, two):
             node.breaker.close()
 
     asyncio.run(scenario())
 
 
-def test_a_master_that_leaves_goes_when_another_has_followed(disk: Path) -> None:
+def test_a_leaving_master_waits_for_its_successor(disk: Path) -> None:
     async def scenario() -> None:
         one, two = Node(disk, 1), Node(disk, 2)
         await one.start()
@@ -374,7 +376,7 @@ def test_a_master_that_leaves_goes_when_another_has_followed(disk: Path) -> None
     asyncio.run(scenario())
 
 
-def test_the_next_life_of_a_master_is_settled_when_another_has_followed(disk: Path) -> None:
+def test_a_restarted_master_settles_when_it_has_a_successor(disk: Path) -> None:
     async def scenario() -> None:
         one, two = Node(disk, 1), Node(disk, 2)
         await one.start()
@@ -391,7 +393,7 @@ def test_the_next_life_of_a_master_is_settled_when_another_has_followed(disk: Pa
     asyncio.run(scenario())
 
 
-def test_asking_tells_what_is_known_at_once(disk: Path) -> None:
+def test_asking_returns_the_known_state_at_once(disk: Path) -> None:
     async def scenario() -> None:
         one = Node(disk, 1)
         await one.start()
@@ -406,7 +408,7 @@ def test_asking_tells_what_is_known_at_once(disk: Path) -> None:
     asyncio.run(scenario())
 
 
-def test_a_lost_member_is_marked_and_finds_it_and_the_mark_goes_when_it_is_back(disk: Path) -> None:
+def test_a_lost_member_finds_its_mark_and_the_mark_goes_when_it_is_back(disk: Path) -> None:
     both = (Member(1, "n1", 1), Member(2, "n2", 1))
 
     async def scenario() -> None:
@@ -427,7 +429,7 @@ def test_a_lost_member_is_marked_and_finds_it_and_the_mark_goes_when_it_is_back(
     asyncio.run(scenario())
 
 
-def test_who_said_goodbye_is_not_marked(disk: Path, looks: Callable[[int], Awaitable[None]]) -> None:
+def test_a_node_that_said_goodbye_is_not_marked(disk: Path, looks: Callable[[int], Awaitable[None]]) -> None:
     both = (Member(1, "n1", 1), Member(2, "n2", 1))
 
     async def scenario() -> None:
@@ -444,7 +446,7 @@ def test_who_said_goodbye_is_not_marked(disk: Path, looks: Callable[[int], Await
         assert opened.read(mark_block(2), 1) == [EMPTY]
 
 
-def test_two_machines_with_one_node_id_are_told_and_neither_wins_for_long(
+def test_two_machines_with_one_node_id_are_reported_and_neither_wins_for_long(
     disk: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
     async def scenario() -> None:
@@ -461,7 +463,7 @@ def test_two_machines_with_one_node_id_are_told_and_neither_wins_for_long(
     assert "must be this node's alone" in caplog.text
 
 
-def test_a_disk_that_is_not_there_is_absence_and_is_used_when_it_appears(tmp_path: Path, disk: Path) -> None:
+def test_a_missing_disk_gives_no_evidence_and_is_used_when_it_appears(tmp_path: Path, disk: Path) -> None:
     async def scenario() -> None:
         late = tmp_path / "late"
         one = Node(late, 1)

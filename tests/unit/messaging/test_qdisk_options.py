@@ -83,7 +83,7 @@ def test_a_node_that_its_heuristics_find_unfit_gives_the_mastership_to_the_other
             assert not first.holds
             well.touch()
             await until(lambda: first.disk.status()["score"] == 1, "it is fit again")
-            assert second.holds, "who is master stays it"
+            assert second.holds, "the master stays master"
         finally:
             first.disk.close()
             second.disk.close()
@@ -101,7 +101,7 @@ def test_without_master_wins_every_node_that_writes_in_time_has_evidence_and_nob
             assert first.disk.status()["holds"] and second.disk.status()["holds"]
             first.until_ms = 0
             first.disk.ask()
-            assert first.holds, "what is known is said again"
+            assert first.holds, "the known evidence is reported again"
             second.disk.close()
             await until(lambda: not second.holds, "evidence has an end")
             await until(lambda: first.holds, "the other goes on")
@@ -144,12 +144,12 @@ def test_a_hanging_program_delays_neither_the_disk_nor_the_other_programs(disk: 
     asyncio.run(run())
 
 
-def test_some_noes_in_a_row_take_the_score_away_and_one_yes_gives_it_back() -> None:
+def test_several_failures_in_a_row_remove_the_score_and_one_success_restores_it() -> None:
     opinion = Opinion(rule("true", tko=2))
-    assert not opinion.good, "before the first answer there is none"
+    assert not opinion.good, "the score is bad until the first answer"
     assert opinion.take(True) and opinion.good
     assert not opinion.take(False) and opinion.good
     assert opinion.take(False) and not opinion.good
     assert opinion.take(True) and opinion.good
-    assert Heuristics((), 5).fit(), "without heuristics everybody is fit"
+    assert Heuristics((), 5).fit(), "without heuristics every node is fit"
     assert not Heuristics((rule("true"),), 1).fit()

@@ -43,7 +43,7 @@ class TwoMasters(AssertionError):
 class Machine:
     node_id: int
     rate: float
-    """How fast its clock runs."""
+    """Speed of the machine's clock."""
     offset: float
     core: QuorumDiskCore | None = None
     life: int = 0
@@ -52,12 +52,12 @@ class Machine:
     stall_until: float = 0.0
     broken_until: float = 0.0
     evidence_until: float = -1.0
-    """In true time."""
+    """End of the machine's evidence, in true time."""
     masterships: int = 0
     last_life_writes_until: float = 0.0
     disk: dict[int, bytes] = field(default_factory=dict)
     claims: bool = False
-    """What its last heartbeat said of its evidence."""
+    """Whether its last heartbeat claimed evidence."""
     spoke: float = 0.0
     cut_off: bool = False
 
@@ -93,13 +93,13 @@ class World(Timeline):
             self.at(1000, self.trouble)
 
     def speak(self, machine: Machine) -> None:
-        """A heartbeat, when the machine can."""
+        """Send a heartbeat, unless the machine is off or paused."""
         if machine.core is not None and self.now >= machine.paused_until:
             machine.claims, machine.spoke = self.now < machine.evidence_until, self.now
         self.at(HEARTBEAT_MS, lambda: self.speak(machine))
 
     def heard(self, machine: Machine) -> frozenset[int]:
-        """The others, as long as they are not dead for this one."""
+        """Return the peers that this machine does not count as dead."""
         return frozenset(
             each.node_id
             for each in self.machines
@@ -120,7 +120,7 @@ class World(Timeline):
         self.at(self.random.uniform(0, 100), lambda life=machine.life: self.begin(machine, life))  # type: ignore[misc]
 
     def when_awake(self, machine: Machine, life: int, what: Callable[[], None]) -> None:
-        """Now, or when the pause ends; never for a life that is over."""
+        """Run `what` now, or when the pause ends. Do nothing if the incarnation has ended."""
         if machine.life != life or machine.core is None:
             return
         if self.now < machine.paused_until:
@@ -152,14 +152,14 @@ class World(Timeline):
         return usual + max(0.0, machine.stall_until - self.now)
 
     def do_write(self, machine: Machine, life: int, cycle: Cycle, began: float) -> None:
-        """The write takes effect now, perhaps in two parts; the call returns later."""
+        """Apply the write now, perhaps in two parts. The call returns later."""
         if machine.life != life:
             return
         clock = machine.clock
         fails = self.now < machine.broken_until
         before = machine.disk.get(cycle.own, EMPTY)
         back = self.latency(machine)  # a torn write is whole when the call returns
-        if not fails or self.random.random() < 0.5:  # what failed may have happened
+        if not fails or self.random.random() < 0.5:  # A failed write may still have happened.
             for number, block in cycle.writes:
                 if self.random.random() < 0.1 and not self.calm:
                     cut = self.random.randrange(0, 512, 16)
@@ -178,7 +178,7 @@ class World(Timeline):
         self.at(back, lambda: self.when_awake(machine, life, returned))
 
     def complete(self, machine: Machine, life: int, number: int, block: bytes) -> None:
-        """The rest of a torn write, unless the power went."""
+        """Write the rest of a torn write, unless the power has failed."""
         if machine.life == life:
             machine.disk[number] = block
 
@@ -187,7 +187,7 @@ class World(Timeline):
         blocks: dict[int, bytes] = {}
 
         def some(left: tuple[int, ...]) -> None:
-            """Blocks are read one after the other, at moments of their own."""
+            """Read the blocks one after the other, each at its own time."""
             if machine.life != life:
                 return
             if not left:
@@ -244,11 +244,11 @@ def test_there_are_never_two_masters_whatever_the_disks_and_clocks_do(seed: int)
     world = World(seed, 2 + seed % 3)
     world.run(LIFE_MS)
     assert world.faults > 20
-    assert sum(machine.masterships for machine in world.machines) > 2, "nobody ever won: the run shows nothing"
+    assert sum(machine.masterships for machine in world.machines) > 2, "too few wins: the run proves nothing"
 
 
 @pytest.mark.parametrize("seed", range(1, 9))
-def test_when_the_trouble_ends_one_node_is_master_and_stays_it(seed: int) -> None:
+def test_when_the_faults_end_one_node_becomes_and_stays_master(seed: int) -> None:
     world = World(seed, 2 + seed % 3)
     world.run(10_000)
     world.calm = True
@@ -283,7 +283,7 @@ def test_the_survivor_of_a_master_is_master_within_tko_and_two_intervals(seed: i
 
 @pytest.mark.parametrize("seed", range(1, 31))
 def test_where_each_node_has_a_disk_of_its_own_one_is_master_and_no_other_after_a_split(seed: int) -> None:
-    """`device = "/dev/sdb"` on two machines, and each has made a quorum disk of it."""
+    """Both machines have `device = "/dev/sdb"`, and each has made a quorum disk of its own device."""
     world = World(seed, 2, calm=True, own_disks=True)
     if seed % 3 == 0:  # the second starts later, and finds a master that does not write to its disk
         world.machines[1].life, world.machines[1].core = 2, None
@@ -302,7 +302,7 @@ def test_where_each_node_has_a_disk_of_its_own_one_is_master_and_no_other_after_
 
 
 class HoldsAsLongAsItIsBelieved(QuorumDiskCore):
-    """Rule 1 without its margin: the own claim lasts longer than the others respect it."""
+    """Breaks the margin of rule 1: the node's claim lasts longer than its peers respect it."""
 
     def __init__(self, *arguments: object) -> None:
         super().__init__(*arguments)  # type: ignore[arg-type]
@@ -310,14 +310,14 @@ class HoldsAsLongAsItIsBelieved(QuorumDiskCore):
 
 
 class CountsFromTheEnd(QuorumDiskCore):
-    """Rule 1: counted from when the write returned."""
+    """Breaks rule 1: the claim counts from the end of the write."""
 
     def _extend(self, began_ms: int, written_ms: int) -> None:
         super()._extend(written_ms, written_ms)
 
 
 class ExtendsLate(QuorumDiskCore):
-    """Rule 1: a write that returns after the end revives the claim."""
+    """Breaks rule 1: a write that returns after the end revives the claim."""
 
     def _extend(self, began_ms: int, written_ms: int) -> None:
         if self.claim is not self.claim.NONE:
@@ -325,7 +325,7 @@ class ExtendsLate(QuorumDiskCore):
 
 
 class IgnoresTooEarly(QuorumDiskCore):
-    """Rule 2: another's claim is respected for half of the time only."""
+    """Breaks rule 2: a peer's claim is respected for only half of the time."""
 
     def __init__(self, *arguments: object) -> None:
         super().__init__(*arguments)  # type: ignore[arg-type]
@@ -333,14 +333,14 @@ class IgnoresTooEarly(QuorumDiskCore):
 
 
 class BelievesWhatIsTorn(QuorumDiskCore):
-    """Rule 2: a block that does not pass its checksum is no claim."""
+    """Breaks rule 2: a block that does not pass its checksum is no claim."""
 
     def _in_the_way(self, peer: Peer) -> bool:
         return peer.state is not None and super()._in_the_way(peer)
 
 
 class IgnoresBids(QuorumDiskCore):
-    """Rule 3: only a master is in the way of a bidder."""
+    """Breaks rule 3: a bidder yields only to a master, not to other bids."""
 
     def _in_the_way(self, peer: Peer) -> bool:
         bids = peer.state is not None and peer.state.claim is peer.state.claim.BID
@@ -348,7 +348,7 @@ class IgnoresBids(QuorumDiskCore):
 
 
 class DoesNotCompare(QuorumDiskCore):
-    """Rule 3: what was read before the bid is enough."""
+    """Breaks rule 3: the bidder relies on what it read before its bid."""
 
     def _compare(self) -> list[Effect]:
         seen, self.peers = self.peers, {}
@@ -366,7 +366,9 @@ FOUND_BY = {
     IgnoresBids: 1,
     DoesNotCompare: 1,
 }
-"""The first seed that finds each. Where a change of the core or of the world makes it another, the search goes on."""
+"""The first seed that finds each mutant. If it stops doing so after a change of the core or the world, further seeds
+are tried.
+"""
 
 
 @pytest.mark.parametrize("mutant", FOUND_BY)

@@ -10,7 +10,7 @@ from messaging.quorum import Ballots, Electorate, Roll, Rules, configured, judge
 
 
 def oracle(ballots: Ballots, rules: Rules) -> bool:
-    """Each rule as a sentence, by counting votes one by one."""
+    """Return the verdict by applying each rule literally, counting the votes one by one."""
     if rules.ignore:
         return True
     all_here = ballots.present_nodes == ballots.all_nodes
@@ -65,7 +65,7 @@ def test_two_majorities_always_share_a_vote(votes: int) -> None:
     assert 2 * (majority(votes) - 1) <= votes
 
 
-def test_waiting_is_over_for_everybody_once_all_were_seen_or_a_quorate_view_has_one_who_saw_them() -> None:
+def test_wait_for_all_ends_once_all_were_seen_or_a_quorate_view_has_a_node_that_saw_all() -> None:
     def satisfied(present: int, seen_all: bool) -> bool:
         ballots = Ballots(present, 3, present, 3, seen_all, False, awaited=3 - present)
         return judge(ballots, Rules(wait_for_all=True)).satisfied
@@ -88,6 +88,8 @@ def test_with_votes_of_an_exclusive_tie_breaker_two_sides_are_never_both_quorate
         there = expected - here
         assert not (quorate(here, True) and quorate(there, False))
         assert not (quorate(here, False) and quorate(there, False))
-    assert quorate(expected, False) == (expected > theirs), "all together need no tie-breaker that has fewer votes"
+    assert quorate(expected, False) == (expected > theirs), (
+        "a whole cluster does not need a tie-breaker with fewer votes"
+    )
     if theirs == expected - 1:
-        assert quorate(1, True), "the last one standing goes on with it"
+        assert quorate(1, True), "the last node continues with the tie-breaker"

@@ -1,4 +1,4 @@
-"""Messaging daemons as processes, on real sockets: views, order, death, packets that do not belong."""
+"""Messaging daemons as processes, on real sockets: views, order, death, foreign packets."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from messaging.types import Delivered, Direct, PeerLate, Undelivered
 
 
 def was_late(watcher: Crm, node: int) -> bool:
-    """Whether the node was missed before it was known to be gone."""
+    """Return whether the node was reported as late before it left the view."""
     return any(isinstance(event, PeerLate) and event.node_id == node for event in watcher.seen)
 
 
@@ -104,7 +104,7 @@ def test_a_daemon_that_is_told_to_end_says_goodbye(tmp_path: Path) -> None:
             watcher = cluster.crms[2]
             cluster.nodes[1].kill(signal.SIGTERM)
             await watcher.until(lambda: len(watcher.view.members) == 1, "a view of one")
-            assert not was_late(watcher, 1), "nobody had to miss it"
+            assert not was_late(watcher, 1), "the node left without being late"
             assert watcher.view.graceful == {1}
             assert cluster.nodes[1].process is not None
             assert cluster.nodes[1].process.returncode == 0
@@ -137,7 +137,7 @@ def test_a_paused_daemon_knows_when_it_wakes_that_the_others_went_on(tmp_path: P
             paused_at = time.monotonic()
             await cluster.crms[2].until(lambda: len(cluster.crms[2].view.members) == 1, "the other goes on alone")
             views_before = len(cluster.crms[1].views)
-            # By its own clock, too, the pause has to be longer than deadtime.
+            # The pause must exceed deadtime by the daemon's own clock, too.
             enough_s = 1.5 * cluster.nodes[1].config.timers.deadtime_ms / 1000
             await cluster.crms[2].until(lambda: time.monotonic() - paused_at > enough_s, "a longer pause", look_s=0.02)
             cluster.nodes[1].kill(signal.SIGCONT)
@@ -160,7 +160,7 @@ def test_wait_for_all_survives_the_daemon_but_not_the_boot(tmp_path: Path) -> No
             await cluster.start(1)
             assert cluster.crms[1].view.quorate, "it had seen all since the boot"
             cluster.nodes[1].kill()
-            for file in cluster.nodes[1].config.run_dir.iterdir():  # what a boot does to /run
+            for file in cluster.nodes[1].config.run_dir.iterdir():  # A boot empties /run.
                 if file.name != "resolved.json":
                     file.unlink()
             await cluster.start(1)
@@ -243,7 +243,7 @@ def test_a_multicast_sent_before_its_sender_saw_the_new_view_is_not_delivered_in
     run(scenario())
 
 
-def test_a_lost_node_has_the_time_that_its_own_watchdog_takes(tmp_path: Path) -> None:
+def test_a_lost_node_is_given_the_time_of_its_own_watchdog(tmp_path: Path) -> None:
     """One node has an old vigil.toml, with another time-out."""
 
     async def scenario() -> None:
@@ -264,7 +264,7 @@ def test_a_lost_node_has_the_time_that_its_own_watchdog_takes(tmp_path: Path) ->
                 longest_ms = known[2]["own"]["presumed_ms"]
                 assert longest_ms > 3 * 60_000 > known[1]["own"]["presumed_ms"]
                 assert known[1]["peers"]["n2"] == longest_ms
-                assert known[2]["peers"]["n1"] == longest_ms, "more than it takes does no harm"
+                assert known[2]["peers"]["n1"] == longest_ms, "waiting longer than needed does no harm"
                 await cluster.crms[1].until(
                     lambda: "should be the same on all nodes" in cluster.nodes[1].log.read_text(), "a line", look_s=0.1
                 )
@@ -326,8 +326,8 @@ def test_running_daemons_change_their_timers_in_steps(tmp_path: Path) -> None:
     run(scenario())
 
 
-def test_a_node_that_was_installed_anew_after_its_clock_had_been_ahead_joins_again(tmp_path: Path) -> None:
-    """The others know a life of it that begins in ten years, and its own state is lost."""
+def test_a_reinstalled_node_whose_clock_had_been_ahead_joins_again(tmp_path: Path) -> None:
+    """Its peers know an incarnation of it that begins in ten years, and its own state is lost."""
 
     async def scenario() -> None:
         async with RealCluster(tmp_path, 2) as cluster:
@@ -362,7 +362,7 @@ def test_foreign_forged_replayed_and_cut_packets_are_counted_and_change_nothing(
             target = (endpoint.host, endpoint.port)
             good, wrong = keyring.parse(KEY, "k"), keyring.parse("1 " + "cd" * 32, "k")
             unknown = keyring.parse("77 " + "ab" * 32, "k")
-            far = 1 << 60  # an incarnation above any: if it were believed, node 2 would be gone
+            far = 1 << 60  # A huge incarnation. If it were accepted, node 2 would be gone.
             listed = (1, 2)
             genuine = FrameCodec(good, "real", 3, far, listed).pack(0, b"x")
             packets = {
@@ -398,10 +398,10 @@ def test_foreign_forged_replayed_and_cut_packets_are_counted_and_change_nothing(
     run(scenario())
 
 
-def test_a_replayed_heartbeat_is_counted_and_keeps_nobody_alive(tmp_path: Path) -> None:
+def test_a_replayed_heartbeat_is_counted_and_keeps_no_node_alive(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with RealCluster(tmp_path, 2) as cluster:
-            # what node 1 would hear of node 2 passes through us first
+            # The test relays the packets from node 2 to node 1.
             node = cluster.nodes[2].config.nodes[0].endpoints[0]
             with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as tap:
                 tap.bind((node.host, node.port))
@@ -538,7 +538,7 @@ def start_badly(resolved: Path) -> tuple[int, str]:
     return done.returncode, done.stderr
 
 
-def test_what_is_wrong_around_the_daemon_is_said_in_a_line(tmp_path: Path) -> None:
+def test_a_setup_problem_is_reported_in_one_line(tmp_path: Path) -> None:
     code, text = start_badly(tmp_path / "nothing.json")
     assert code == 78 and "cannot read the resolved configuration" in text
 

@@ -15,7 +15,7 @@ from messaging.types import Delivered
 
 
 async def ended(crm: Crm, timeout_s: float = 60.0) -> dict[str, Any]:
-    """The state of the rotation once it is over."""
+    """Wait until the rotation is over, and return its state."""
     async with asyncio.timeout(timeout_s):
         while True:
             answer = await crm.client.query("keys")
@@ -56,7 +56,7 @@ def test_a_rotation_replaces_the_key_everywhere_without_a_view_change_or_a_lost_
     asyncio.run(scenario())
 
 
-def test_a_rotation_is_refused_while_a_node_is_away_and_says_who(tmp_path: Path) -> None:
+def test_a_rotation_is_refused_while_a_node_is_away_and_names_it(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with RealCluster(tmp_path, 3, own_keys=True) as cluster:
             await cluster.start()
@@ -69,7 +69,7 @@ def test_a_rotation_is_refused_while_a_node_is_away_and_says_who(tmp_path: Path)
     asyncio.run(scenario())
 
 
-def test_a_node_that_dies_in_the_middle_is_named_and_the_next_run_ends_what_was_begun(tmp_path: Path) -> None:
+def test_a_node_that_dies_in_a_rotation_is_named_and_the_next_run_finishes_it(tmp_path: Path) -> None:
     async def scenario() -> None:
         async with RealCluster(tmp_path, 3, own_keys=True) as cluster:
             await cluster.start()
@@ -107,7 +107,7 @@ def test_encryption_is_switched_on_node_by_node_and_then_demanded(tmp_path: Path
                 crm.client.multicast(b"secret")
             for crm in cluster.crms.values():
                 await crm.until(lambda crm=crm: sum(isinstance(e, Delivered) for e in crm.seen) == 2, "both messages")
-            # Who does not encrypt is not heard by those who demand it.
+            # Nodes that demand encryption ignore a node that does not encrypt.
             document = json.loads(cluster.nodes[2].resolved.read_text())
             document["cluster"]["encryption"] = "none"
             cluster.nodes[2].resolved.write_text(json.dumps(document))

@@ -1,4 +1,4 @@
-"""What would cost the quorum at the next fault is said before it happens, and only where it would."""
+"""Risks to quorum at the next fault are reported in advance, and only if they are real."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ def test_a_silent_tie_breaker_is_a_risk_where_votes_can_be_even(count: int, memb
 
 
 @pytest.mark.parametrize("count", [3, 5])
-def test_with_an_odd_number_of_votes_nobody_needs_it(count: int) -> None:
+def test_an_odd_number_of_votes_needs_no_tie_breaker(count: int) -> None:
     assert found(cluster(count, ARBITER)) == ()
 
 
@@ -49,7 +49,7 @@ def test_a_tie_breaker_with_votes_of_its_own_is_needed_in_odd_clusters_too() -> 
     assert "if a node is lost now" in found(cluster(3, Rules(tie_breaker="qdisk", tie_breaker_votes=2)))[0]
 
 
-def test_nothing_is_said_while_it_answers_or_where_there_is_none() -> None:
+def test_a_working_or_absent_tie_breaker_is_no_risk() -> None:
     assert found(cluster(2, ARBITER, silent=frozenset())) == ()
     assert found(cluster(2, Rules(two_node=True))) == ()
 
@@ -59,7 +59,7 @@ def test_one_node_without_its_tie_breaker_is_named() -> None:
     assert "does not answer to n2" in text
 
 
-def test_a_ping_target_that_nobody_reached_before_the_split_leaves_the_decision_to_fencing() -> None:
+def test_a_ping_target_that_no_node_reached_before_the_split_leaves_the_decision_to_fencing() -> None:
     standing = replace(cluster(2, Rules(tie_breaker="ping", tie_shared=True)), excused=True)
     assert "fencing alone decides" in found(standing)[0]
     assert [side.quorate for side in forecast.forecast(standing, [frozenset({1})])] == [True]
@@ -72,7 +72,7 @@ def test_a_forecast_promises_nothing_from_a_silent_arbiter() -> None:
     assert (one.quorate, other.quorate) == (False, True)
 
 
-def test_a_standing_survives_its_way_to_another_process() -> None:
+def test_a_standing_survives_a_round_trip() -> None:
     standing = replace(cluster(4, ARBITER, silent=frozenset({3})), excused=True)
     assert forecast.read_standing(forecast.standing_document(standing)) == standing
 

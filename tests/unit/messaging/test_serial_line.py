@@ -42,7 +42,7 @@ def test_after_noise_the_next_frame_but_one_is_whole_again() -> None:
     assert found[-1] == b"second"
 
 
-def test_an_endless_frame_fills_nothing() -> None:
+def test_an_endless_frame_does_not_fill_the_memory() -> None:
     reader = Reader()
     tracemalloc.start()
     try:
@@ -59,7 +59,7 @@ def test_an_endless_frame_fills_nothing() -> None:
 
 
 def carry(loss: float, seed: int, sent: dict[int, bytes]) -> dict[int, bytes]:
-    """Both ends write at once; the line takes a piece each 100 ms in each direction, and loses some."""
+    """Let both ends write at once. The line carries one piece every 100 ms in each direction, and loses some."""
     rng = random.Random(seed)
     ends = [Pipe(7, SPEED, OVERHEAD), Pipe(7, SPEED, OVERHEAD)]
     for end, data in sent.items():
@@ -83,7 +83,7 @@ def test_all_bytes_arrive_in_order_although_pieces_are_lost(loss: float, seed: i
     assert carry(loss, seed, sent) == {0: sent[1], 1: sent[0]}
 
 
-def test_a_pipe_that_is_over_says_so_and_takes_nothing_more() -> None:
+def test_a_closed_pipe_tells_its_peer_and_accepts_nothing_more() -> None:
     first, second = Pipe(7, SPEED, OVERHEAD), Pipe(7, SPEED, OVERHEAD)
     first.close()
     piece = first.next_piece(0)
@@ -93,7 +93,7 @@ def test_a_pipe_that_is_over_says_so_and_takes_nothing_more() -> None:
     assert second.next_piece(0) is None
 
 
-def test_what_flies_at_once_is_bounded_by_the_line() -> None:
+def test_data_in_flight_is_bounded_by_the_line() -> None:
     for speed in (120, 960, 11520, 400_000):
         pipe = Pipe(7, speed, OVERHEAD)
         pipe.write(bytes(100 * MAX_WINDOW * PIECE_BYTES))

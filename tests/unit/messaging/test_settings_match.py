@@ -53,14 +53,14 @@ def test_a_change_that_reaches_this_node_too_ends_the_difference() -> None:
     assert ours.describe(MEMBERS, NAMES, 10 * SETTLED_MS) == []
 
 
-def test_a_section_that_an_other_version_does_not_tell_is_not_compared() -> None:
+def test_a_section_that_another_version_does_not_send_is_not_compared() -> None:
     ours = SettingsMatch(config("alpha", "beta"))
     told = fingerprints(config("alpha", "beta", "gamma"))
     ours.told(2, {"[quorum]": told["[quorum]"], "[later]": "0"}, 0)
     assert ours.describe(MEMBERS, NAMES, SETTLED_MS) == []
 
 
-def test_the_loss_of_a_name_is_no_error() -> None:
+def test_a_member_without_a_known_name_is_shown_by_its_id() -> None:
     ours = SettingsMatch(config("alpha", "beta"))
     ours.told(2, fingerprints(replace(config("alpha", "beta"), nodes=())), 0)
     assert " than 2; " in ours.describe(MEMBERS, {}, SETTLED_MS)[0]

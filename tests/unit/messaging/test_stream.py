@@ -1,4 +1,4 @@
-"""Streams: both ends prove themselves, and no record is good in any other place."""
+"""Streams: both ends authenticate, and a record is valid only in its own place."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ _chosen = [Encryption.NONE]
 
 @pytest.fixture(autouse=True, params=[Encryption.NONE, Encryption.REQUIRED])
 def chosen(request: pytest.FixtureRequest) -> Iterator[Encryption]:
-    """Everything holds for streams that are only authenticated and for encrypted ones."""
+    """Run each test with authenticated streams and with encrypted ones."""
     _chosen[0] = request.param
     yield request.param
     _chosen[0] = Encryption.NONE
@@ -173,7 +173,7 @@ def test_a_stream_is_encrypted_when_either_end_wants_it(wants: tuple[bool, bool]
         assert receiver.feed(record)[0] == [b"in the clear?"]
 
 
-def test_nobody_on_the_way_can_talk_both_ends_out_of_encryption() -> None:
+def test_a_man_in_the_middle_cannot_disable_encryption() -> None:
     dialer, listener = end(1, 2, encryption=Encryption.REQUIRED), end(2, encryption=Encryption.NONE)
     hello = bytearray(dialer.start())
     hello[4] = 0  # the flag
@@ -192,9 +192,7 @@ def test_the_same_record_is_another_ciphertext_in_each_place_direction_and_sessi
 
 @settings(max_examples=50)
 @given(st.binary(min_size=1, max_size=400), st.integers(0, 500))
-def test_a_stream_that_was_tampered_with_anywhere_gives_a_beginning_of_what_was_sent_or_is_refused(
-    noise: bytes, at: int
-) -> None:
+def test_a_tampered_stream_yields_a_prefix_of_the_data_or_is_refused(noise: bytes, at: int) -> None:
     dialer, listener = pair()
     sent = [b"%d" % number * number for number in range(12)]
     data = bytearray(b"".join(wire(dialer, message) for message in sent))
@@ -208,7 +206,7 @@ def test_a_stream_that_was_tampered_with_anywhere_gives_a_beginning_of_what_was_
     assert received == sent[: len(received)]
 
 
-def test_what_waits_in_a_stream_is_never_more_than_one_record() -> None:
+def test_a_stream_buffers_at_most_one_record() -> None:
     _, listener = pair()
     listener.feed((MAX_MESSAGE_BYTES).to_bytes(4, "big"))
     fed = 0

@@ -29,7 +29,7 @@ def listener() -> socket.socket:
 
 
 class Silent:
-    """A port whose queue is full: connecting to it gets no answer. With `later`, it answers until `fill`."""
+    """A port whose queue is full, so connections get no answer. With `later`, it answers until `fill` is called."""
 
     def __init__(self, *, later: bool = False) -> None:
         self._listener = socket.socket()
@@ -104,7 +104,7 @@ def test_a_target_that_accepts_or_refuses_is_evidence_and_one_that_is_silent_is_
                 seen: list[bool] = []
                 breaker = PingTieBreaker(config(target))
                 breaker.start(seen.append)
-                breaker.ask()  # the answer to this is told in any case
+                breaker.ask()  # The answer to an explicit question is always reported.
                 await until(lambda seen=seen: bool(seen))  # type: ignore[misc]
                 assert breaker.status() == {"targets": {target: expected}, "holds": expected}
                 assert set(seen) == {expected}
@@ -114,7 +114,7 @@ def test_a_target_that_accepts_or_refuses_is_evidence_and_one_that_is_silent_is_
     asyncio.run(scenario())
 
 
-def test_asking_looks_at_once_and_believes_only_what_is_seen_now() -> None:
+def test_asking_checks_at_once_and_trusts_only_the_new_result() -> None:
     async def scenario() -> None:
         seen: list[bool] = []
         silent = Silent(later=True)
@@ -148,7 +148,7 @@ def test_icmp_answers_where_it_is_permitted_and_says_so_where_it_is_not() -> Non
     asyncio.run(scenario())
 
 
-def test_a_name_that_does_not_resolve_is_told() -> None:
+def test_a_name_that_does_not_resolve_is_reported() -> None:
     async def scenario() -> None:
         with pytest.raises(SetupError, match="does not resolve"):
             PingTieBreaker(config("no-such-host.invalid:1")).start(lambda _: None)

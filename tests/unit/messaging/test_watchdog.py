@@ -1,4 +1,4 @@
-"""The watchdog: who deserves to be fed, what may be presumed of a lost node, and a real pipe as device."""
+"""The watchdog: when it is fed, what may be presumed of a lost node, and a real pipe as its device."""
 
 from __future__ import annotations
 
@@ -48,7 +48,7 @@ def test_a_node_that_lost_its_quorum_is_not_fed_until_it_has_it_again() -> None:
     core = committed()
     assert not feeds(core.look(NO_QUORUM, 200))
     assert core.hungry == "this node has no quorum"
-    assert core.watched, "the others may rely on it now more than ever"
+    assert core.watched, "its peers must be able to rely on the watchdog now"
     assert feeds(core.look(WELL, 400))
 
 
@@ -58,7 +58,7 @@ def test_a_daemon_that_was_restarted_knows_that_there_was_something_to_lose() ->
     assert not feeds(core.look(NO_QUORUM, 0))
 
 
-def test_a_crm_may_be_away_for_half_of_the_timeout_and_may_leave_politely() -> None:
+def test_a_crm_may_be_away_for_half_of_the_timeout_and_may_leave_cleanly() -> None:
     core = committed()
     assert feeds(core.look(NO_CRM, 200))
     assert feeds(core.look(NO_CRM, 200 + TIMEOUT_MS // 2))
@@ -77,7 +77,7 @@ def test_each_loss_can_be_ignored_and_the_disk_counts_only_when_asked_for() -> N
     assert not feeds(committed(on_disk_loss="reset").look(no_disk, 200))
 
 
-def test_an_order_holds_for_good() -> None:
+def test_an_order_to_stop_feeding_is_final() -> None:
     core = committed()
     kept, said = core.order("evicted")
     assert kept == Commit(True, "evicted") and "evicted" in getattr(said, "text", "")
@@ -137,7 +137,7 @@ def test_the_device_is_fed_while_all_is_well_and_stopped_by_a_clean_end_only(tmp
     with pytest.raises(BlockingIOError):
         os.read(reader, 100)
     health[0] = WELL
-    third = Watchdog(config, lambda: health[0], announced.append)  # a restart is no way around it
+    third = Watchdog(config, lambda: health[0], announced.append)  # A restart does not lift the order.
     third.open()
     third.look(9000)
     assert third.status()["not_fed"] == "evicted"
@@ -146,7 +146,7 @@ def test_the_device_is_fed_while_all_is_well_and_stopped_by_a_clean_end_only(tmp
     os.close(reader)
 
 
-def test_a_device_that_is_none_is_named(tmp_path: Path) -> None:
+def test_an_unusable_device_is_named(tmp_path: Path) -> None:
     (tmp_path / "file").write_text("")
     os.mkfifo(tmp_path / "pipe")
     for name, why in (("absent", "there is no such device"), ("file", "is no watchdog"), ("pipe", "nobody reads it")):
@@ -169,16 +169,16 @@ def test_a_daemon_that_ends_without_a_goodbye_stops_the_device_only_where_nothin
     made.open()
     made.look(200)
     made.close(goodbye=False)
-    assert os.read(reader, 100) == b"1000\n", "it may be running something: the device goes on"
+    assert os.read(reader, 100) == b"1000\n", "the node may run resources, so the device stays armed"
     os.close(reader)
     made.look(400)
-    assert made.status()["not_fed"], "nobody reads it any more"
+    assert made.status()["not_fed"], "the pipe has no reader any more"
 
 
 class Driver:
-    """What a kernel driver answers; the device itself is a file.
+    """Emulates the answers of a kernel driver. The device itself is a file.
 
-    `pretimeout` None: it knows none; `fixed`: it cannot be changed.
+    `pretimeout` None: the driver has no pretimeout. `fixed`: it cannot be changed.
     """
 
     def __init__(self, seconds: int, options: int, pretimeout: int | None = None, fixed: bool = False) -> None:
@@ -236,7 +236,7 @@ def test_a_shorter_time_than_asked_for_is_taken_and_the_node_is_fed_more_often(t
 
 
 @pytest.mark.parametrize(("pretimeout", "fixed", "left_ms"), [(9, False, 10_000), (3, True, 7000), (0, True, 10_000)])
-def test_a_driver_that_acts_before_its_time_is_up_is_told_not_to_or_fed_more_often(
+def test_a_pretimeout_is_disabled_or_the_device_is_fed_more_often(
     tmp_path: Path, pretimeout: int, fixed: bool, left_ms: int
 ) -> None:
     """hpwdt panics 9 s before the reset: a healthy node would panic 1 s after each feeding."""
@@ -246,7 +246,7 @@ def test_a_driver_that_acts_before_its_time_is_up_is_told_not_to_or_fed_more_oft
     device.close()
 
 
-def test_a_pretimeout_that_leaves_no_time_to_feed_is_refused_with_what_to_set(tmp_path: Path) -> None:
+def test_a_pretimeout_that_leaves_no_time_to_feed_is_refused_with_the_fix(tmp_path: Path) -> None:
     (tmp_path / "watchdog").touch()
     with pytest.raises(SetupError, match=r"pretimeout.*at least 11000"):
         Device(str(tmp_path / "watchdog"), 10_000, Driver(10, 0x8180, 10, fixed=True).ioctl)

@@ -1,4 +1,4 @@
-"""Every event that messaging tells crm arrives as it was."""
+"""Every event from messaging reaches crm unchanged."""
 
 from __future__ import annotations
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 
 class Timeline:
-    """Runs what is due. Things that are due at one moment happen in the order in which they were planned."""
+    """Runs the calls that are due. Calls with the same time run in the order in which they were planned."""
 
     def __init__(self) -> None:
         self.now = 0.0
