@@ -1,4 +1,4 @@
-"""When the policy worker is asked for a description of the cluster, and what is given meanwhile."""
+"""When the policy worker is asked to describe the cluster, and which description is served meanwhile."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ class Cluster:
         return None if self.busy else f"description {self.asked}"
 
     def scrape(self) -> tuple[str, bool]:
-        """The text, and whether it is of now."""
+        """Return the text, and whether it is current."""
         return asyncio.run(self._description.get())[:2]
 
 
@@ -57,7 +57,7 @@ def test_while_the_worker_decides_the_last_description_is_given_and_marked_as_ol
     assert cluster.scrape() == ("description 1", False)
 
 
-def test_whoever_scrapes_as_fast_as_he_can_while_the_cib_changes_leaves_the_worker_to_the_cluster() -> None:
+def test_rapid_scrapes_of_a_changing_cib_leave_the_worker_time_to_decide() -> None:
     cluster = Cluster(takes_s=1.0)
     began = cluster.now_s
     for number in range(100):
@@ -67,7 +67,7 @@ def test_whoever_scrapes_as_fast_as_he_can_while_the_cib_changes_leaves_the_work
     assert 10 < cluster.asked <= (cluster.now_s - began) / (1 + metrics.REST) + 1
 
 
-def test_scrapes_say_whether_they_are_of_now() -> None:
+def test_scrapes_say_whether_they_are_current() -> None:
     text = exposition.render(metrics.scrapes({"pacemaker": (False, 0.25), "corosync": (True, 0.0)}))
     assert 'ha_cluster_scrape_success{collector="pacemaker"} 0\n' in text
     assert 'ha_cluster_scrape_success{collector="corosync"} 1\n' in text

@@ -1,4 +1,4 @@
-"""The metrics' HTTP server, over real sockets: what clients may do to it."""
+"""The HTTP server for metrics, over real sockets, with ordinary and misbehaving clients."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ async def until(condition: Callable[[], bool]) -> None:
 
 
 async def say(server: Server, request: bytes) -> bytes:
-    """What comes back until the server closes."""
+    """Send a request, and return the answer up to the end of the connection."""
     reader, writer = await asyncio.open_connection("127.0.0.1", server.port)
     writer.write(request)
     try:
@@ -79,13 +79,13 @@ def test_an_ordinary_client_gets_the_page() -> None:
 def test_each_request_has_one_answer(request_: bytes, status: bytes) -> None:
     async def course(server: Server) -> None:
         answer = await say(server, request_)
-        # To a client that goes on sending, the answer may be lost with the connection.
+        # A client that keeps sending may lose the answer with the connection.
         assert answer.split(b" ")[1:2] == [status] or (status == b"431" and answer == b"")
 
     serving(course)
 
 
-def test_who_asks_again_and_again_gets_the_same_page_for_a_moment(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_rapid_requests_get_the_same_page_for_a_moment(monkeypatch: pytest.MonkeyPatch) -> None:
     made = 0
 
     async def count() -> str:
@@ -112,7 +112,7 @@ def test_a_head_request_has_no_body() -> None:
     serving(course)
 
 
-def test_clients_that_say_nothing_are_bounded_in_number_and_time_and_others_are_served_then(
+def test_silent_clients_are_limited_in_number_and_time_and_then_others_are_served(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     monkeypatch.setattr(metrics, "CLIENT_LIMIT_S", 0.6)
@@ -129,7 +129,7 @@ def test_clients_that_say_nothing_are_bounded_in_number_and_time_and_others_are_
 
 
 async def _ended(reader: asyncio.StreamReader) -> bool:
-    """Whether the server has ended the connection (it does, after its limit)."""
+    """Return whether the server has ended the connection, as it does after its time limit."""
     try:
         return await reader.read() == b""
     except ConnectionResetError:

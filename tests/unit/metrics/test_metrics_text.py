@@ -1,4 +1,6 @@
-"""The text for Prometheus: valid whatever the names are, and what ha_cluster_exporter tells under the same names."""
+"""The text for Prometheus is valid for any names, and uses the metric names of ha_cluster_exporter for the same
+data.
+"""
 
 from __future__ import annotations
 
@@ -55,7 +57,7 @@ def test_each_status_is_1_or_0_so_that_a_rule_can_ask_for_either() -> None:
     assert value(found, "ha_cluster_pacemaker_resources", resource="power", status="active") == 0
 
 
-def test_resources_tell_where_they_are_in_which_group_or_clone_and_how() -> None:
+def test_resources_show_their_node_group_clone_and_state() -> None:
     found = samples()
     name = "ha_cluster_pacemaker_resources"
     assert value(found, name, resource="web", node="n1", role="started", group="site", status="active", managed="false")
@@ -112,7 +114,7 @@ def test_a_family_without_samples_is_left_out_and_the_same_sample_twice_counts_o
 
 
 @pytest.mark.parametrize(("name", "kind"), [("1x", Kind.GAUGE), ("x", Kind.COUNTER), ("x_total", Kind.GAUGE)])
-def test_a_wrong_name_is_our_own_fault(name: str, kind: Kind) -> None:
+def test_an_invalid_metric_name_is_an_internal_error(name: str, kind: Kind) -> None:
     with pytest.raises(AssertionError):
         Family(name, kind, "wrong")
 
@@ -144,7 +146,7 @@ def test_counters_are_made_from_records() -> None:
     assert value(found, "vigil_event_records_total") == 10
 
 
-def test_names_without_number_do_not_fill_the_memory() -> None:
+def test_countless_names_do_not_fill_the_memory() -> None:
     counts = Counts()
     for number in range(2 * MAX_SERIES):
         counts.on_record({"event": "fenced", "target": f"n{number}", "action": "off"})
