@@ -32,7 +32,7 @@ def state(
 
 
 def planned(resources: str, *states: str, fencing: str = "false") -> list[str]:
-    """What is to be done, as OPERATION on NODE."""
+    """Return the planned actions as OPERATION on NODE."""
     nodes = "".join(f'<node id="{name}" uname="{name}"/>' for name in ("n1", "n2"))
     options = (
         f'<cluster_property_set id="o"><nvpair id="f" name="stonith-enabled" value="{fencing}"/></cluster_property_set>'
@@ -55,7 +55,7 @@ def connection(holder: str, found: int = 0) -> str:
     return history("r1", operation("r1", task, found, holder, 2))
 
 
-def test_it_starts_on_no_other_node_while_its_target_cannot_be_asked() -> None:
+def test_the_resource_starts_nowhere_else_while_its_target_cannot_be_probed() -> None:
     """Seed 5577001063: the member that held the connection to the target has left."""
     remote = 'remote_node="true" in_ccm="true"'
     members = state("n1", STOPPED, connection("n1", 7)), state("n2", ABSENT, connection("n2", 7))
@@ -64,10 +64,10 @@ def test_it_starts_on_no_other_node_while_its_target_cannot_be_asked() -> None:
     assert any(each.startswith("web_start_0") for each in unmarked)
     marked = planned(resources, *members, state("r1", history("web", "", MARK), attributes=remote), fencing="true")
     assert [each for each in marked if each.startswith("web_start_0")] == []
-    assert any(each.startswith("r1_start_0") for each in marked), "once it is connected, it can be asked"
+    assert any(each.startswith("r1_start_0") for each in marked), "the target can be probed once it is connected"
 
 
-def test_a_target_that_can_be_asked_is_probed_whatever_it_had_found_before() -> None:
+def test_a_reachable_target_is_probed_whatever_it_had_found_before() -> None:
     found_before = history("web", operation("web", "monitor", 7, "n2", 3), MARK)
     assert "web_monitor_0 on n2" in planned(WEB, state("n1", STOPPED), state("n2", found_before))
 

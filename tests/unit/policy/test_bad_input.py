@@ -1,5 +1,5 @@
-"""Whatever a CIB says, reading it ends with a state, deciding with a transition, asking with an answer: nothing is
-raised, the input is not changed, and twice gives the same.
+"""For any CIB, reading gives a state, deciding gives a transition, and explaining gives an answer. Nothing raises, the
+input stays unchanged, and a second run gives the same result.
 """
 
 from __future__ import annotations
@@ -48,7 +48,7 @@ _CONSTRAINTS = (
 
 
 def _whole() -> etree._Element:
-    """A CIB with a bit of everything that reading knows."""
+    """Return a CIB with an example of everything that the reader knows."""
     nodes = "".join(
         f'<node id="{i}" uname="n{i}"><instance_attributes id="na{i}"><nvpair id="nb{i}" name="site-name" value="s"/>'
         "</instance_attributes></node>"
@@ -223,7 +223,7 @@ def test_no_damage_makes_deciding_or_explaining_fail(root: etree._Element) -> No
         ),
     ],
 )
-def test_what_a_constraint_says_wrongly_is_reported_with_element_id_and_attribute(
+def test_an_error_in_a_constraint_is_reported_with_element_id_and_attribute(
     constraint: str, problem: tuple[str, str, str, str]
 ) -> None:
     root = _whole()
@@ -242,7 +242,7 @@ def test_a_loop_of_constraints_is_named() -> None:
 
 
 def _loop() -> etree._Element:
-    """Each of two resources is to start after the other."""
+    """Return a CIB in which each of two resources must start after the other."""
     resources = "".join(f'<primitive id="{name}" class="ocf" provider="pacemaker" type="Dummy"/>' for name in "AB")
     orders = '<rsc_order id="o1" first="A" then="B"/><rsc_order id="o2" first="B" then="A"/>'
     return etree.fromstring(

@@ -1,4 +1,4 @@
-"""A clone may have thousands of instances if somebody wants them. A number that can only be a mistake is reduced."""
+"""A clone may have thousands of instances. A number that can only be a mistake is reduced."""
 
 from __future__ import annotations
 

@@ -17,7 +17,7 @@ def entry(identity: str, operation: str, rc: int, interval: int = 0) -> str:
     )
 
 
-def test_what_failed_once_is_listed_once_although_history_has_it_twice() -> None:
+def test_a_failure_is_listed_once_although_history_has_it_twice() -> None:
     entries = entry("web_last_0", "start", 1) + entry("web_last_failure_0", "start", 1)
     document = xml.parse(
         f"""<cib validate-with="pacemaker-3.9" have-quorum="1"><configuration><crm_config/><nodes><node id="1" uname="n1"/></nodes>
@@ -29,8 +29,8 @@ def test_what_failed_once_is_listed_once_although_history_has_it_twice() -> None
 
 
 @pytest.mark.parametrize(("rc", "recheck"), [(1, 160), (5, None), (7, None)])
-def test_a_probe_that_could_not_tell_is_repeated_when_its_failure_expires(rc: int, recheck: int | None) -> None:
-    """It has no fail count that would ask for another look. Seed 460820044."""
+def test_an_inconclusive_probe_is_repeated_when_its_failure_expires(rc: int, recheck: int | None) -> None:
+    """Such a probe has no fail count that would cause another probe. Seed 460820044."""
     document = xml.parse(
         f"""<cib validate-with="pacemaker-3.9" have-quorum="1"><configuration><crm_config/><nodes><node id="1" uname="n1"/></nodes>
         <resources><primitive id="web" class="ocf" provider="vigil" type="Dummy"><meta_attributes id="m"><nvpair id="f" name="failure-timeout" value="60s"/>

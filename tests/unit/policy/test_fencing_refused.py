@@ -1,4 +1,4 @@
-"""A living node that the fencing budget spares holds nothing up but the resource that failed there."""
+"""A living node that the fencing budget spares blocks only the resource that failed there."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from crm.policy.schedule import schedule
 
 
 def planned(refused: str, lost: bool = False) -> set[str]:
-    """What is to be done when the stop of web has failed on n1, and other is to start."""
+    """Return the plan after the stop of `web` has failed on n1, while `other` has to start."""
     failed = history("web", operation("web", "start", 0, "n1", 3) + operation("web", "stop", 1, "n1", 4))
     out = 'crmd="offline" join="down" expected="member" in_ccm="false"'
     n1 = state("n1", failed, attributes=out) if lost else state("n1", failed)

@@ -90,7 +90,7 @@ def test_a_transition_key_needs_all_its_parts() -> None:
     assert expected_rc("3:4:7") == expected_rc("") == expected_rc(None) == -1
 
 
-def test_what_cannot_be_interpreted_is_not_admitted() -> None:
+def test_an_entry_that_cannot_be_interpreted_is_not_admitted() -> None:
     assert is_admitted(record())
     for broken in (
         {"operation": "notify"},

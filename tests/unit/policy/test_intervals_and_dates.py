@@ -47,7 +47,7 @@ def test_an_interval_is_a_number_with_the_beginning_of_a_unit(text: str, millise
 
 
 @pytest.mark.parametrize("text", ["", "1d", "abc", "P", "P1X", "ms"])
-def test_what_is_no_interval_counts_as_none(text: str) -> None:
+def test_an_invalid_interval_counts_as_none(text: str) -> None:
     assert parse_interval_ms(text) is None
     assert interval_ms(text) == 0
 
@@ -152,7 +152,7 @@ def test_a_date_spec_matches_when_every_range_does(spec: str, matches: bool) -> 
 
 @pytest.fixture
 def zone(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """This machine is somewhere else."""
+    """Set the time zone of this process."""
     monkeypatch.setenv("TZ", request.param)
     time.tzset()
     yield
@@ -160,7 +160,7 @@ def zone(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Ite
     time.tzset()
 
 
-# What Pacemaker's `iso8601 -d` prints in these zones.
+# The output of Pacemaker's `iso8601 -d` in these zones.
 @pytest.mark.parametrize(
     ("zone", "text", "expected"),
     [

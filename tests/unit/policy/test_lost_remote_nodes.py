@@ -1,4 +1,4 @@
-"""A remote node is lost: what it may run waits until it is fenced, and nothing else does (FIELD row 102)."""
+"""A remote node is lost. Resources that may run there wait until it is fenced, and no others do (FIELD row 102)."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from crm.policy.schedule import schedule
 
 
 def waits_for_fencing(holder: str, there: str) -> bool:
-    """Whether the start of web waits until r1 is fenced. `there`: what is known of web on r1."""
+    """Return whether the start of web waits until r1 is fenced. `there`: the history of web on r1."""
     lost = (
         '<lrm_rsc_op id="r1_last_failure_0" operation="monitor" operation_key="r1_monitor_5000" interval="5000" call-id="12" rc-code="1" op-status="4" '
         'on_node="n1" transition-key="9:9:0:u" transition-magic="4:1;9:9:0:u" last-rc-change="190"/>'
@@ -53,5 +53,7 @@ ABSENT_THERE = history("web", operation("web", "monitor", 7, "r1", 4))
     ],
     ids=["unrelated", "never-asked", "may-have-arrived", "holder-gone", "holder-unknown"],
 )
-def test_only_what_may_run_on_a_lost_remote_node_waits_until_it_is_fenced(holder: str, there: str, waits: bool) -> None:
+def test_only_resources_that_may_run_on_a_lost_remote_node_wait_for_its_fencing(
+    holder: str, there: str, waits: bool
+) -> None:
     assert waits_for_fencing(holder, there) is waits

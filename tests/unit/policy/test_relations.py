@@ -1,4 +1,4 @@
-"""Relations between actions: adding them, what their bits do, and breaking loops."""
+"""Relations between actions: adding them, the effect of their bits, and breaking loops."""
 
 from __future__ import annotations
 
@@ -52,20 +52,20 @@ def action(plan: Plan, rsc: str, task: str, flags: int) -> Action:
 @pytest.mark.parametrize(
     ("bit", "first", "then", "first_after", "then_after"),
     [
-        (THENREQ, R, OPT | R, R, R),  # a required first demands the other
+        (THENREQ, R, OPT | R, R, R),  # a required `first` makes `then` required
         (THENREQ, OPT | R, OPT | R, OPT | R, OPT | R),
-        (THENREQ, R | M, OPT | R, R | M, OPT | R),  # a migratable one does not
-        (FIRSTREQ, OPT | R, R, OPT | R, R),  # the first is not made required by the other alone
-        (FIRSTREQ, R | M, R, R, R),  # but it can no longer be a migration
-        (BLOCK, OPT, OPT | R | M, OPT, OPT),  # what cannot run blocks, and ends a migration
+        (THENREQ, R | M, OPT | R, R | M, OPT | R),  # a migratable `first` does not
+        (FIRSTREQ, OPT | R, R, OPT | R, R),  # `then` alone does not make `first` required
+        (FIRSTREQ, R | M, R, R, R),  # but `first` can no longer be a migration
+        (BLOCK, OPT, OPT | R | M, OPT, OPT),  # an unrunnable `first` blocks, and ends a migration
         (BLOCK, OPT | R, OPT | R, OPT | R, OPT | R),
-        (MIGBLOCK, OPT | R, OPT | R, OPT, OPT | R),  # the other has lost its migration
+        (MIGBLOCK, OPT | R, OPT | R, OPT, OPT | R),  # `then` has lost its migration
         (MIGBLOCK, OPT | R, R | M, R, R | M),
         (REAL, OPT, R | M | PSEUDO, OPT, R),  # the pseudo start becomes a real one
         (RESTART, OPT | R, R | M, R, R | M),  # a required start needs the stop
     ],
 )
-def test_what_each_bit_does(plan: Plan, bit: int, first: int, then: int, first_after: int, then_after: int) -> None:
+def test_the_effect_of_each_bit(plan: Plan, bit: int, first: int, then: int, first_after: int, then_after: int) -> None:
     one, other = action(plan, "A", "stop", first), action(plan, "B", "start", then)
     EFFECTS[bit](Changes(plan), one, other, one.flags)
     assert (one.flags, other.flags) == (first_after, then_after)
@@ -99,7 +99,7 @@ def test_a_relation_that_shares_a_bit_with_one_that_exists_is_not_added(plan: Pl
     assert [relation.bits for relation in b.inputs] == [ORD, THENREQ]
 
 
-def test_a_search_for_a_node_gives_it_to_actions_that_have_none(plan: Plan) -> None:
+def test_a_request_with_a_node_assigns_it_to_an_action_that_has_none(plan: Plan) -> None:
     rsc, node = plan.state.by_id["A"], plan.state.nodes[0]
     loose = plan.request(rsc, "start", None, optional=False)
     assert loose.node is None and not loose.runnable
@@ -111,13 +111,13 @@ def test_a_search_for_a_node_gives_it_to_actions_that_have_none(plan: Plan) -> N
 
 
 def loop(plan: Plan, *bits: int) -> tuple[Inputs, list[Action]]:
-    """A ring of starts: each waits for the one before it, the first for the last."""
+    """Return a ring of starts: each waits for the one before it, and the first for the last."""
     names = ("A", "B")
     actions = [action(plan, names[i % 2], f"start{i}", R) for i in range(len(bits))]
     return {then: [(actions[i - 1], bits[i])] for i, then in enumerate(actions)}, actions
 
 
-def test_what_can_be_executed_is_left_alone(plan: Plan) -> None:
+def test_an_executable_graph_is_left_alone(plan: Plan) -> None:
     a, b = action(plan, "A", "start", R), action(plan, "B", "start", R)
     inputs: Inputs = {a: [], b: [(a, ORD | THENREQ)]}
     assert not make_executable(plan, inputs)
@@ -142,7 +142,7 @@ def test_a_loop_of_mandatory_orderings_is_left_out_with_what_follows(plan: Plan)
     assert [unreachable.in_loop for unreachable in plan.unreachable] == [True, True, False]
 
 
-def test_nobody_waits_for_what_need_not_happen(plan: Plan) -> None:
+def test_no_action_waits_for_an_optional_one(plan: Plan) -> None:
     never, other = action(plan, "A", "stop", OPT), action(plan, "B", "stop", R)
     inputs: Inputs = {other: [(never, ORD | FIRSTREQ)]}
     assert make_executable(plan, inputs)

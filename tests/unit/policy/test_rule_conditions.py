@@ -149,7 +149,7 @@ def test_dates_and_when_the_answer_changes(body: str, expected: bool, change: li
     assert dated(body) == (expected, [at(text) for text in change])
 
 
-def test_conditions_that_cannot_matter_any_more_note_no_change() -> None:
+def test_conditions_that_cannot_affect_the_result_set_no_recheck() -> None:
     later = '<date_expression id="d" operation="lt" end="2005-02-01"/>'
     context = Context(NOON, attributes={})
     assert not passes(rule(expression("a", "defined") + later), context)

@@ -1,6 +1,4 @@
-"""Shares of scores are computed in single precision; a slow second version in exact fractions says what that
-must give.
-"""
+"""Shares of scores are computed in single precision. A slow version with exact fractions gives the expected results."""
 
 from __future__ import annotations
 
@@ -20,7 +18,9 @@ FACTOR_SCORES = SCORES.filter(bool)
 
 
 def exact_single(value: Fraction) -> Fraction:
-    """The nearest number with 24 significant bits, ties to even: IEEE single precision where nothing is subnormal."""
+    """Return the nearest number with 24 significant bits, ties to even: IEEE single precision where nothing is
+    subnormal.
+    """
     if value == 0:
         return Fraction(0)
     exponent = 0

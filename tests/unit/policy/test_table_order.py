@@ -1,4 +1,4 @@
-"""The order of the field's hash tables, held against what `crm_simulate -U` printed for these attribute names."""
+"""The order of Pacemaker's hash tables, compared with the output of `crm_simulate -U` for these attribute names."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from crm.policy.tableorder import slot_order
         ),
     ],
 )
-def test_attributes_are_listed_in_the_order_that_the_field_shows(inserted: str, listed: str) -> None:
+def test_attributes_are_listed_in_the_order_of_pacemaker(inserted: str, listed: str) -> None:
     assert slot_order(tuple(inserted.split())) == tuple(listed.split())
 
 

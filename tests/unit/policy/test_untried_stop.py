@@ -1,4 +1,6 @@
-"""What follows a stop that was not tried because the file of the agent was missing (`crm.policy.history.onfail`)."""
+"""The consequences of a stop that was not tried because the file of the agent was missing
+(`crm.policy.history.onfail`).
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,7 @@ STOPPED_S = 100
 
 
 def planned(status: int, asked_s: int | None = None, fencing: bool = True) -> list[str]:
-    """Return what is planned after web's stop on n1 ended with this `op-status`.
+    """Return the plan after web's stop on n1 ended with this `op-status`.
 
     `asked_s`: when n1 asked to shut down.
     """
@@ -82,7 +84,7 @@ def test_a_stop_that_was_tried_and_failed_gets_the_node_fenced() -> None:
 def test_the_stop_is_tried_again_once_the_node_asks_to_shut_down() -> None:
     """Seed 1009838316: the agent was missing for a moment only.
 
-    Then systemd restarted the unit, and the node was fenced.
+    Without a new attempt, the node is fenced when systemd restarts the unit.
     """
     plan = planned(status=7, asked_s=STOPPED_S + 5)
     assert "web_stop_0 n1" in plan
