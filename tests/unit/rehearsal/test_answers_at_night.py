@@ -1,4 +1,4 @@
-"""What `crm why` adds for somebody who repairs a cluster at night: who changed it, what is left, what a ticket is."""
+"""Extra help in `crm why` for an urgent repair: the author of a change, leftover bans, and the meaning of a ticket."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ BAN = '<rsc_location id="cli-ban-web-on-b" rsc="web" node="b" score="-INFINITY" 
 
 
 class History:
-    """Two configurations on a node's disk: eve has added the constraint to that of bob."""
+    """Two configurations on a node's disk: eve has added the constraint to bob's configuration."""
 
     def call(self, method: str, /, **params: Any) -> Any:
         if method == "cib.history":
@@ -51,7 +51,7 @@ def test_a_service_that_runs_names_the_ban_that_is_left() -> None:
     ]
 
 
-def test_a_service_that_starts_does_not_stay() -> None:
+def test_a_starting_service_is_not_said_to_stay() -> None:
     cib = cluster("a b", primitive("web"), BAN)
     rest(cib, NOW, frozenset())
     for entry in cib.iterfind("status/node_state[@uname='a']//lrm_resource[@id='web']/lrm_rsc_op"):
@@ -67,8 +67,8 @@ def test_a_service_that_starts_does_not_stay() -> None:
     assert "stays" not in text
 
 
-def test_what_an_idle_cluster_has_not_started_is_not_said_to_start() -> None:
-    """A decision is made once. Room that its own actions make is seen by the next one."""
+def test_a_service_that_an_idle_cluster_has_not_started_is_not_said_to_start() -> None:
+    """Only the next decision sees the room that the actions of this one make."""
     cib = cluster("a b", primitive("web"), BAN)
     text = "\n".join(answer(cib, NOW, "web", about={"controller": {"state": "S_IDLE"}}).lines())
     assert "web could run on a" in text and "starts on a" not in text

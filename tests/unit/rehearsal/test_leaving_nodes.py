@@ -1,4 +1,4 @@
-"""A command that takes nodes away says first which services nobody else can run."""
+"""A command that takes nodes away first names the services that no other node can run."""
 
 from __future__ import annotations
 
@@ -64,7 +64,7 @@ def test_a_large_cluster_is_asked_too(monkeypatch: pytest.MonkeyPatch) -> None:
     "setting",
     ["property maintenance-mode=true", "node 2: b attributes maintenance=true", "rsc_defaults is-managed=false"],
 )
-def test_what_the_cluster_leaves_alone_does_not_move(setting: str) -> None:
+def test_an_unmanaged_service_does_not_move(setting: str) -> None:
     cib = site("a b", EACH_ITS_OWN, WEB, "location best web 10: b")
     assert left_alone(cib, ["b"]) == ""
     cib = edited(cib, setting)

@@ -49,7 +49,9 @@ def test_an_entry_that_contradicts_a_member_is_refused_and_named_if_it_is_there(
     wrong = with_entries(cib, entries)
     assert "as in vigil.toml" in refusals(cib, Operation(Kind.REPLACE, xml.to_text(wrong)))
     assert not refusals(wrong, Operation(Kind.REPLACE, xml.to_text(cib))), "the correction is accepted"
-    assert not refusals(wrong, Operation(Kind.CREATE, '<node id="7" uname="new"/>', "nodes")), "so are other changes"
+    assert not refusals(wrong, Operation(Kind.CREATE, '<node id="7" uname="new"/>', "nodes")), (
+        "other changes are accepted, too"
+    )
     hints = [each.hint for each in read(wrong, ABOUT, NOW).notices if "cannot control b" in each.text]
     assert len(hints) == 1
     assert advice in hints[0]

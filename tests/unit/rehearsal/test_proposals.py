@@ -1,4 +1,4 @@
-"""Situations in which somebody asks why: the change that is proposed does what was asked, and no smaller one does."""
+"""The proposals of `crm why` in typical situations: each achieves the goal, and no smaller change does."""
 
 from __future__ import annotations
 
@@ -82,7 +82,7 @@ def both(*events: Event) -> Event:
 
 
 def status(node: str, name: str, value: str) -> Event:
-    """A transient attribute of a node."""
+    """Return an event that sets a transient attribute of a node."""
 
     def happen(cib: etree._Element) -> None:
         state = inject.node_state(cib, node)
@@ -109,7 +109,7 @@ def without_quorum(cib: etree._Element) -> None:
 
 
 def loaded(name: str) -> str:
-    """Needs two processors; web comes last."""
+    """Return a primitive that needs two processors. web has the lowest priority."""
     load = f'<utilization id="{name}-u"><nvpair id="{name}-cpu" name="cpu" value="2"/></utilization><operations>'
     return with_meta(primitive(name), name, priority="0" if name == "web" else "5").replace("<operations>", load, 1)
 
@@ -125,7 +125,7 @@ def small_nodes(cib: etree._Element) -> None:
 
 
 SITUATIONS: list[tuple[str, str, str, str, Event | None, str | None, tuple[str, ...], str]] = [
-    # what, resources, constraints, options, what happened then, wanted on, the way out, what crm why says
+    # name, resources, constraints, options, later events, wanted node, proposal, answer of crm why
     ("stopped by hand", with_meta(WEB, "web", target_role="Stopped"), "", "", None, None, ("crm resource start web",), "its target-role is Stopped"),
     ("its group is stopped", f'<group id="g">{meta("g", target_role="Stopped")}{WEB}</group>', "", "", None, None, ("crm resource start g",), "its target-role is Stopped"),
     ("banned by hand", WEB, location("b", identity="cli-ban-web-on-b"), "", None, "b", ("crm resource move web b",), "constraint cli-ban-web-on-b bans it from b"),
@@ -224,11 +224,11 @@ ON_A_FILE = (
     "crm node ready",
     "crm configure",
 )
-"""What `crm --cib FILE` can do, too."""
+"""The commands that `crm --cib FILE` can run, too."""
 
 
 def after(commands: tuple[str, ...], cib: etree._Element, path: Path) -> tuple[Place, ...]:
-    """Where web is when somebody has typed these commands."""
+    """Return where web runs after these commands."""
     path.write_bytes(etree.tostring(cib))
     for command in commands:
         words = ["--cib", str(path), "--run-dir", str(path.parent), *shlex.split(command)[1:]]
@@ -242,7 +242,7 @@ def commands(cib: etree._Element, resource: str, node: str | None) -> tuple[str,
     return tuple(proposal.command for proposal in ways[0].proposals) if ways else ()
 
 
-def test_nothing_is_proposed_for_what_runs() -> None:
+def test_nothing_is_proposed_for_a_running_service() -> None:
     cib = cluster("a b", WEB)
     rest(cib, NOW, frozenset())
     assert ways_out(cib, NOW, "web", None) == ()
@@ -267,7 +267,7 @@ def test_a_demoted_clone_gets_the_command_that_promotes_it() -> None:
     assert lines[-2:] == ["It would be promoted after:", "  crm resource promote c"]
 
 
-def test_what_must_be_apart_is_moved_away() -> None:
+def test_an_anticolocated_resource_is_moved_away() -> None:
     cib = cluster("a b", WEB + DB, APART + location("a", "200", rsc="db"))
     rest(cib, NOW, frozenset())
     assert answer(cib, NOW, "web", "a").lines()[-2:] == ["It would run on a after:", "  crm resource move db b"]
@@ -279,7 +279,7 @@ def test_a_move_names_the_other_services_that_it_moves() -> None:
     assert answer(cib, NOW, "web", "a").lines()[-2:] == ["  crm resource move web a", "That also moves db."]
 
 
-def test_what_a_person_has_stopped_may_have_other_obstacles() -> None:
+def test_a_resource_stopped_by_hand_may_have_other_obstacles() -> None:
     cib = cluster("a b", with_meta(WEB, "web", target_role="Stopped"), PING)
     both(status("a", "pingd", "0"), status("b", "pingd", "0"))(cib)
     said = answer(cib, NOW, "web").lines()
@@ -299,8 +299,8 @@ def test_after_a_start_a_lost_node_must_still_be_fenced() -> None:
     assert commands == ["crm resource start web", "crm node clearstate b"]
 
 
-def test_no_clean_up_is_proposed_for_what_an_absent_node_may_still_run() -> None:
-    """Its monitor has timed out, and then the node left in maintenance. The service may write its data there still."""
+def test_no_clean_up_is_proposed_for_a_service_that_an_absent_node_may_still_run() -> None:
+    """Its monitor has timed out, and then the node left in maintenance. The service may still write its data there."""
     cib = cluster("a b", WEB, location("b", "50"))
     rest(cib, NOW, frozenset())
     attribute(cib, "b", "maintenance")
@@ -314,7 +314,9 @@ def test_no_clean_up_is_proposed_for_what_an_absent_node_may_still_run() -> None
 
 
 def test_in_a_large_cluster_others_still_use_capacity() -> None:
-    """Only the largest users stay in the part that is looked at, and the others take away what they use."""
+    """Only the largest users of capacity stay in the examined part. The usage of the others is subtracted from the
+    nodes.
+    """
     others = "".join(loaded(f"r{number}").replace('value="2"', 'value="1"') for number in range(20))
     cib = cluster("a", others + loaded("web"), "", "placement-strategy=utilization")
     node = cib.find("configuration/nodes/node")

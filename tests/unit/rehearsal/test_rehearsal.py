@@ -1,4 +1,4 @@
-"""Faults on paper: what becomes of the services, who goes on, and what is said of it."""
+"""Rehearsed faults: the fate of the services, the nodes that continue, and the report."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ location l2 lonely -inf: c
 
 
 def cluster(nodes: str, resources: str, constraints: str = "", options: str = "") -> etree._Element:
-    """At rest before its first decision, every node there."""
+    """Return a cluster before its first decision, with all nodes online."""
     names = nodes.split()
     listed = "".join(f'<node id="{number}" uname="{name}"/>' for number, name in enumerate(names, 1))
     pairs = "".join(
@@ -80,7 +80,7 @@ def test_a_service_moves_when_its_node_dies_and_is_away_until_it_is_fenced() -> 
     assert single(found, f"web fails on {where}").outcomes["web"].effect is Effect.RESTARTED
 
 
-def test_what_is_bound_to_one_node_dies_with_it_and_the_constraints_are_named() -> None:
+def test_a_service_bound_to_one_node_dies_with_it_and_the_constraints_are_named() -> None:
     banned = '<rsc_location id="only-a" rsc="web" node="b" score="-INFINITY"/>'
     found = ask(cluster("a b", primitive("web"), banned))
     lost = single(found, "node a dies")
@@ -134,7 +134,7 @@ def test_the_command_rehearses_a_file_and_an_edited_configuration(
     assert '<td class="down"' in page.read_text()
 
 
-def test_users_text_stays_text_on_the_page() -> None:
+def test_user_text_is_escaped_on_the_page() -> None:
     found = ask(cluster("a b", primitive("web")))
     page = rehearsal.html(found, "<script>alert(1)</script>")
     assert "<script>" not in page
@@ -149,7 +149,7 @@ def test_a_node_without_the_agent_is_no_way_out_whatever_an_earlier_probe_said(g
     other = "b" if where == "a" else "a"
     assert single(ask(cib), f"node {where} dies").down() == ()
     assumed.agents_are_missing(cib, where, ["web"], NOW + 1)
-    assert single(ask(cib), f"node {where} dies").down() == (), "what runs stays where it is"
+    assert single(ask(cib), f"node {where} dies").down() == (), "a running service stays where it is"
     assumed.agents_are_missing(cib, other, ["web"], NOW + 1)
     found = ask(cib)
     assert single(found, f"node {where} dies").down() == ("g" if grouped else "web",)

@@ -1,4 +1,4 @@
-"""What a person has to end is said with its reason, since when, and with the command and its condition."""
+"""A wait that only an operator can end is reported with its reason, its start, and the command with its condition."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ DEVICE = '<primitive id="power" class="stonith" type="fence_vigil_lab"><instance
 
 
 def lost(hosts: str, *, quorate: bool = True) -> etree._Element:
-    """web ran on b, which is lost."""
+    """Return a cluster in which web ran on the lost node b."""
     cib = cluster(
         "a b", primitive("web") + DEVICE.format(hosts), '<rsc_location id="l" rsc="web" node="b" score="50"/>'
     )
@@ -41,13 +41,13 @@ def attempt(outcome: str, began: int, text: str = "") -> dict[str, Any]:
     return {"target": "b", "action": "reboot", "outcome": outcome, "device": "power", "text": text, "began": began}
 
 
-def test_a_node_that_no_device_can_fence_is_for_a_person() -> None:
+def test_a_node_that_no_device_can_fence_waits_for_an_operator() -> None:
     (wait,) = waits(lost("a"))
     assert wait.text == "b must be fenced, and no device can fence b (power is for a)"
     assert (wait.command, wait.condition) == ("crm node clearstate b", "only if you have made sure that b is off")
 
 
-def test_fencing_that_fails_has_the_last_words_of_the_device() -> None:
+def test_failed_fencing_quotes_the_last_message_of_the_device() -> None:
     history = [attempt("done", 1), attempt("failed", 10, "no route"), attempt("failed", 20, "10.0.0.9 does not answer")]
     (wait,) = waits(lost("a b"), fencing={"history": history})
     assert wait.text == "b must be fenced, and 2 attempts have failed: power: 10.0.0.9 does not answer"
@@ -71,7 +71,7 @@ def test_an_error_of_a_program_is_no_reason() -> None:
     assert "Its settings:  crm resource param power show" in notice.hint.splitlines()
 
 
-def test_fencing_that_is_under_way_waits_for_nobody() -> None:
+def test_fencing_that_is_under_way_needs_no_operator() -> None:
     assert waits(lost("a b"), fencing={"history": [attempt("pending", 10)]}) == ()
     assert waits(lost("a b"), fencing={"history": [attempt("failed", 10), attempt("done", 20)]}) == ()
 
@@ -86,7 +86,7 @@ def test_quorum_after_a_cold_start_names_unblock() -> None:
     ("newer", "ending"),
     [([], "; the newest state is here"), (["b"], "; b may have newer data, so better start it first")],
 )
-def test_quorum_after_a_cold_start_says_who_has_the_newest_state(newer: list[str], ending: str) -> None:
+def test_quorum_after_a_cold_start_names_the_node_with_the_newest_state(newer: list[str], ending: str) -> None:
     quorum = {"reason": "wait_for_all: 1 not seen since this start", "last_quorum": {"may_be_newer": newer}}
     (wait,) = waits(lost("a b", quorate=False), quorate=False, quorum=quorum)
     assert wait.condition == f"only if you have made sure that b is off{ending}"
@@ -105,7 +105,7 @@ def test_why_names_unblock_where_quorum_waits_for_a_node_that_never_came() -> No
     assert "crm cluster quorum unblock     (only if you have made sure that b is off)" in text
 
 
-def test_the_repair_of_a_fence_device_comes_before_the_word_of_a_person() -> None:
+def test_repairing_the_fence_device_is_proposed_before_manual_confirmation() -> None:
     about = {"fencing": {"history": [attempt("failed", 10, "no route")]}}
     cib = lost("a b")
     (notice,) = [
