@@ -1,4 +1,4 @@
-"""Connections between members and remote machines, also of which one has a version before 0.2."""
+"""Connections between members and remote machines, also if one end has a version before 0.2."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ async def machine(serve: channel.Serve = echo, address: str = HERE) -> AsyncIter
 
 @contextlib.asynccontextmanager
 async def earlier_machine() -> AsyncIterator[int]:
-    """A machine whose port belongs to gRPC, as in versions before 0.2."""
+    """Run a machine that serves gRPC on its port, as versions before 0.2 do."""
     listener = earlier.Listener(MACHINE, echo)  # type: ignore[arg-type]
     await listener.start()
 
@@ -73,7 +73,7 @@ async def _pass(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> N
 
 @pytest.fixture
 def transports(monkeypatch: pytest.MonkeyPatch) -> Transports:
-    """The transport below each stream, for an end that breaks the protocol."""
+    """Provide the transport below each stream, so that a test can break the protocol."""
     found: Transports = {}
     connection_made = channel.Stream.connection_made
 
@@ -127,7 +127,7 @@ def test_a_member_reaches_a_machine_of_an_earlier_version_and_only_the_right_one
     run(story)
 
 
-def test_what_was_sent_before_the_end_arrives() -> None:
+def test_data_sent_before_the_close_arrives() -> None:
     async def tell_and_leave(stream: channel.Stream, who: Identity) -> None:
         for number in range(3 * channel.MAX_UNREAD):
             stream.send({"number": number})
@@ -221,7 +221,7 @@ def test_the_end_of_a_silent_machine_waits_for_nothing(monkeypatch: pytest.Monke
 
 
 def test_an_object_that_is_too_large_is_refused_and_the_connection_stays(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A remote node would be lost because somebody asks there for a large answer."""
+    """Otherwise a request for a large answer would disconnect the remote node."""
 
     async def story() -> None:
         async with machine() as port:
@@ -272,7 +272,7 @@ SILENT: Final = "127.0.0.2"
 
 
 def leads_to(monkeypatch: pytest.MonkeyPatch, *places: tuple[str, int]) -> None:
-    """Let every name have these addresses. Nothing comes back from SILENT."""
+    """Resolve every name to these addresses. SILENT never answers."""
     loop = asyncio.get_running_loop()
     real = loop.sock_connect
 
@@ -340,7 +340,7 @@ def test_a_machine_listens_on_a_link_local_address() -> None:
 
 
 def test_only_tls_clients_start_grpc(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A machine that somebody once asked for a web page would otherwise pay for gRPC until it restarts."""
+    """Otherwise a single HTTP request would make the machine keep gRPC loaded until it restarts."""
     started: list[bool] = []
     monkeypatch.setattr(earlier, "Listener", lambda *_: started.append(True))
 

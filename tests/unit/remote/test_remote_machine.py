@@ -1,4 +1,4 @@
-"""A remote machine on loopback, its real agents, and whoever connects to it: members, others, and noise."""
+"""A remote machine on loopback with real agents. Members, other clients and noise connect to it."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ SEED: Final = 20261221
 HERE: Final = "127.0.0.1"
 LIMIT_S: Final = 10.0
 SOON_S: Final = 1.0
-"""For a connection that is to fail."""
+"""Time limit for a connection that is expected to fail."""
 RING: Final = keyring.parse(keyring.generate(), "keys")
 OURS: Final = Authorities(RING)
 WEB: Final = ResourceDefinition("web", None, "ocf", "vigil", "Dummy")
 
 
 class Room:
-    """One remote machine, r1, and a way to it."""
+    """One remote machine, r1, with helpers to connect to it."""
 
     def __init__(self, station: Station, port: int) -> None:
         self.station = station
@@ -43,7 +43,7 @@ class Room:
         return await channel.connect(HERE, self.port, name, own, limit_s)
 
     async def take(self, member: str, *, resume: bool = False) -> tuple[Stream, Frame]:
-        """The connection as this member has it, and the first answer."""
+        """Take the connection as this member. Return the stream and the first answer."""
         stream = await self.reach(OURS.issue(member, Role.MEMBER))
         stream.send({"do": "take", "member": member, "resume": resume})
         return stream, await heard(stream)
@@ -68,7 +68,7 @@ def in_room(folder: Path, story: Callable[[Room], Awaitable[None]]) -> None:
 
 
 async def heard(stream: Stream, *wanted: str) -> Frame:
-    """The next object; with `wanted`, the next of these."""
+    """Return the next object; with `wanted`, the next object of these kinds."""
     async with asyncio.timeout(LIMIT_S):
         while True:
             frame = await stream.receive()
@@ -82,7 +82,7 @@ def order(task: str, target_rc: int = 0) -> dict[str, Any]:
     return frames.order(Order(f"1:1:{target_rc}:{task}", action))
 
 
-def test_what_a_member_starts_goes_on_for_the_next_one(tmp_path: Path) -> None:
+def test_a_started_resource_keeps_running_for_the_next_member(tmp_path: Path) -> None:
     async def story(room: Room) -> None:
         first, taken = await room.take("n1")
         assert taken["fresh"]
@@ -96,7 +96,7 @@ def test_what_a_member_starts_goes_on_for_the_next_one(tmp_path: Path) -> None:
         assert [entry.get("operation") for entry in etree.fromstring(taken["history"]).iter("lrm_rsc_op")] == ["start"]
         assert (await heard(first, "over"))["by"] == "n2"
 
-        first.send(order("stop"))  # it commands no more
+        first.send(order("stop"))  # The first member no longer holds the connection.
         second.send(order("monitor"))
         assert frames.read_report(await heard(second, "report")).rc == 0
         _, refused = await room.take("n1", resume=True)
@@ -140,7 +140,7 @@ def test_a_container_that_starts_here_gets_its_certificate_from_the_member(tmp_p
     in_room(tmp_path, story)
 
 
-def test_who_lost_the_connection_has_it_again_and_hears_what_has_ended(tmp_path: Path) -> None:
+def test_a_member_resumes_its_connection_and_receives_the_missed_results(tmp_path: Path) -> None:
     async def story(room: Room) -> None:
         first, _ = await room.take("n1")
         first.send(order("start"))
@@ -155,7 +155,7 @@ def test_who_lost_the_connection_has_it_again_and_hears_what_has_ended(tmp_path:
     in_room(tmp_path, story)
 
 
-def test_a_machine_that_ends_is_let_go_first(tmp_path: Path) -> None:
+def test_a_machine_that_shuts_down_is_released_first(tmp_path: Path) -> None:
     async def story(room: Room) -> None:
         holder, _ = await room.take("n1")
         ending = asyncio.create_task(room.station.shut_down())
@@ -192,7 +192,7 @@ def test_a_machine_that_ends_does_not_wait_for_a_cluster_that_is_gone(tmp_path: 
     ],
     ids=["a member of another cluster", "a member that wants another machine"],
 )
-def test_tls_keeps_apart_who_does_not_belong_together(tmp_path: Path, own: Credentials, name: str) -> None:
+def test_tls_rejects_peers_that_do_not_belong_together(tmp_path: Path, own: Credentials, name: str) -> None:
     async def story(room: Room) -> None:
         with pytest.raises(Unreachable):
             await room.reach(own, name, SOON_S)
@@ -202,7 +202,7 @@ def test_tls_keeps_apart_who_does_not_belong_together(tmp_path: Path, own: Crede
 
 
 @pytest.mark.parametrize("role", [Role.USER, Role.REMOTE, Role.GATEWAY])
-def test_only_members_command(tmp_path: Path, role: Role) -> None:
+def test_only_members_may_give_orders(tmp_path: Path, role: Role) -> None:
     async def story(room: Room) -> None:
         own = OURS.issue("n1", role)
         with contextlib.suppress(Unreachable):  # a certificate that is for servers only is refused by TLS
@@ -218,8 +218,8 @@ def test_only_members_command(tmp_path: Path, role: Role) -> None:
     ("address", "port"),
     [("a..b", 3121), ("x" * 70, 3121), ("a\0b", 3121), ("", 3121), (HERE, 99_999), (HERE, 0), (HERE, -1)],
 )
-def test_a_place_that_cannot_be_is_one_that_cannot_be_reached(address: str, port: int) -> None:
-    """Anything else would end the member's daemon."""
+def test_an_invalid_address_counts_as_unreachable(address: str, port: int) -> None:
+    """Any other exception would end the member's daemon."""
     with pytest.raises(Unreachable, match=r"no place to connect to|cannot be reached"):
         asyncio.run(channel.connect(address, port, "r1", OURS.issue("n1", Role.MEMBER), SOON_S))
 
@@ -231,7 +231,7 @@ def test_noise_ends_only_its_own_connection(tmp_path: Path) -> None:
         for size in (1, 300, 70_000):
             reader, writer = await asyncio.open_connection(HERE, room.port)
             writer.write(rng.choice((b"\x16\x03\x01\x02\x00", b"")) + rng.randbytes(size))
-            with contextlib.suppress(OSError):  # cut off before all was said
+            with contextlib.suppress(OSError):  # The machine may close the connection first.
                 writer.write_eof()
                 await reader.read()
             writer.close()

@@ -47,7 +47,7 @@ def test_a_pause_of_this_process_is_no_silence_of_the_machine() -> None:
     asyncio.run(listen())
 
 
-def test_a_machine_that_says_nothing_is_silent() -> None:
+def test_a_machine_that_sends_nothing_is_silent() -> None:
     async def listen() -> None:
         clock, machine = Clock(), Machine()
         listening = asyncio.create_task(next_frame(cast("Stream", machine)))
@@ -62,7 +62,7 @@ def test_a_machine_that_says_nothing_is_silent() -> None:
 
 
 def test_a_large_object_that_is_on_its_way_is_no_silence() -> None:
-    """On a slow line, the history of a remote node can take longer than the silence of a lost one."""
+    """On a slow line, sending the history of a remote node can take longer than the silence limit."""
 
     async def listen() -> None:
         clock, machine = Clock(), Machine()
@@ -77,7 +77,7 @@ def test_a_large_object_that_is_on_its_way_is_no_silence() -> None:
     asyncio.run(listen())
 
 
-def test_what_arrived_during_a_pause_in_the_last_step_counts() -> None:
+def test_data_that_arrived_during_a_pause_in_the_last_step_counts() -> None:
     async def listen() -> None:
         clock, machine = Clock(), Machine()
         listening = asyncio.create_task(next_frame(cast("Stream", machine)))
