@@ -70,6 +70,7 @@ ONCE_FAILED = {
     "a guest runs on while its node restarts in maintenance": 1770002501,
     "a running resource was deleted in maintenance before its node left": 1770000550,
     "the daemons of a sound cluster are back before deadtime": 1900000212,
+    "a sound cluster with no-quorum-policy=suicide keeps its majority": 1900000388,
 }
 
 

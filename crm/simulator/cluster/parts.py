@@ -162,6 +162,8 @@ class Parts:
         match part:
             case Part.AGENT | Part.PROGRAM if self._sound and _leaves(box):
                 pass
+            case Part.UNIT | Part.SUPERVISOR if self._sound and self._others_would_end_themselves(box):
+                pass
             case Part.AGENT:
                 self._remove(box, box.missing.agents, rng.choice(AGENT_TYPES), "agent")
             case Part.PROGRAM:
@@ -192,6 +194,14 @@ class Parts:
                 self._work_on(box, rng.randint(0, HASTE_MS))
             case _:
                 pass
+
+    def _others_would_end_themselves(self, box: Box) -> bool:
+        """Return whether the other members would lose quorum without this one, with `no-quorum-policy=suicide`."""
+        world = self._world
+        if world.configuration.options.get("no-quorum-policy") != "suicide":
+            return False
+        staying = (each for each in world.boxes.values() if each is not box and each.crm_up and not _leaves(each))
+        return not world.cluster_swarm.messaging.is_majority(frozenset(each.node_id for each in staying))
 
     def _work_on(self, box: Box, early_ms: int = 0) -> None:
         """Put a node into maintenance, stop its daemons for a while, refresh the resources, and end maintenance.
