@@ -1,4 +1,4 @@
-"""Commands whose terminal closes, or whose output cannot be written, end as well as they can."""
+"""Commands end cleanly when their terminal closes or their output cannot be written."""
 
 from __future__ import annotations
 
@@ -100,7 +100,7 @@ def test_an_edit_that_the_cluster_refuses_is_not_lost(monkeypatch: pytest.Monkey
 
 @pytest.mark.parametrize(("code", "restarts"), [(errors.UNSAVED, True), (errors.UNAVAILABLE, False)])
 def test_a_restart_whose_change_had_an_error_leaves_no_ban(code: str, restarts: bool) -> None:
-    """The change has taken effect. A full disk is no reason to end, but a lost connection is."""
+    """The change has taken effect. The restart continues after a full disk, but not after a lost connection."""
     cib = xml.parse(CIB)
     bans: list[int] = []
 
@@ -159,10 +159,10 @@ def test_no_restart_ends_a_service_that_would_not_start_again(quorate: str, poli
         (["n1"], "", True, "this node runs web in the cluster one"),
     ],
 )
-def test_a_new_cluster_does_not_take_a_node_from_one_that_needs_it(
+def test_init_does_not_take_a_node_from_a_cluster_that_needs_it(
     members: list[str], known: str, running: bool, reason: str
 ) -> None:
-    """`crm cluster init --force` only answers whether the files may be replaced."""
+    """`crm cluster init --force` only permits replacing the files."""
     cib = xml.parse(CIB)
     if known:
         cib.find("configuration/nodes").append(xml.parse_fragment(f'<node id="2" uname="{known}"/>'))
@@ -200,7 +200,7 @@ def test_force_answers_the_question_and_the_loss_is_printed(capsys: pytest.Captu
     assert not shell.force
 
 
-def test_a_change_that_not_every_disk_has_is_a_warning_where_further_steps_follow(
+def test_a_change_missing_on_some_disks_is_a_warning_if_further_steps_follow(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
     def call(_: Client, method: str, /, **params: Any) -> Any:

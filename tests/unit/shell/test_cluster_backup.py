@@ -1,4 +1,4 @@
-"""The encrypted file of a backup gives back what went in, and says clearly why it does not."""
+"""An encrypted backup file returns its content, or says clearly why it cannot be opened."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ DOCUMENT = {"cluster": "web", "cib": "<cib>ü\n</cib>", "secrets": {"db": {"pass
 WORD = "correct horse"
 
 
-def test_what_went_in_comes_out() -> None:
+def test_a_backup_survives_a_round_trip() -> None:
     data = backup_file.pack(DOCUMENT, WORD)
     assert backup_file.unpack(data, WORD) == DOCUMENT
     assert b"web" not in data
@@ -38,7 +38,7 @@ def test_what_went_in_comes_out() -> None:
         (backup_file.pack(DOCUMENT, WORD), "another horse", "password is another one"),
     ],
 )
-def test_what_cannot_be_opened_says_why(data: bytes, word: str, text: str) -> None:
+def test_a_backup_that_cannot_be_opened_says_why(data: bytes, word: str, text: str) -> None:
     with pytest.raises(ShellError, match=text):
         backup_file.unpack(data, word)
 
@@ -54,7 +54,7 @@ def test_no_damaged_byte_goes_unnoticed() -> None:
             backup_file.unpack(damaged, WORD)
 
 
-def test_a_password_is_the_same_however_its_letters_are_saved() -> None:
+def test_a_password_matches_in_any_unicode_normalization() -> None:
     assert backup_file.unpack(backup_file.pack(DOCUMENT, "caf\u00e9 noir"), "cafe\u0301 noir") == DOCUMENT
 
 
@@ -77,7 +77,7 @@ def test_secrets_have_the_layout_that_the_daemons_read(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("names", [("..", "x"), ("db", "../x"), ("", "x"), ("db", "a\0b")])
-def test_a_secret_cannot_lead_elsewhere(names: tuple[str, str]) -> None:
+def test_the_name_of_a_secret_cannot_escape_its_folder(names: tuple[str, str]) -> None:
     with pytest.raises(ShellError, match="cannot be the names"):
         secret_files.files({names[0]: {names[1]: "v"}})
 
@@ -91,7 +91,7 @@ def test_a_secret_cannot_lead_elsewhere(names: tuple[str, str]) -> None:
         (["--password-file", "utf-16"], "utf-16 is not saved as UTF-8"),
     ],
 )
-def test_a_restore_that_is_refused_names_what_is_expected(
+def test_a_refused_restore_names_the_expected_input(
     words: list[str], expected: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     monkeypatch.chdir(tmp_path)

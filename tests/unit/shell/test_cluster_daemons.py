@@ -1,4 +1,4 @@
-"""Whether the daemons of a node work, are about to, or have ended."""
+"""The states of a node's daemons: running, starting, ending or ended."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from crm.shell.session import LiveSession, ShellError
 
 @pytest.fixture
 def process() -> Iterator[subprocess.Popen[bytes]]:
-    """A process that looks like vigild, and ends when its input does."""
+    """Run a process that looks like vigild, and ends when its input closes."""
     with subprocess.Popen([sys.executable, "-c", "input()", "vigild"], stdin=subprocess.PIPE) as started:
         yield started
         started.kill()
@@ -25,7 +25,7 @@ def process() -> Iterator[subprocess.Popen[bytes]]:
 def test_daemons_that_are_still_starting_are_waited_for(
     process: subprocess.Popen[bytes], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """A node was switched on, and somebody typed `crm cluster start` or `stop` a second later."""
+    """An administrator types `crm cluster start` or `stop` a second after the node was switched on."""
     said = iter([False, False, True])
     monkeypatch.setattr(daemons, "answers", lambda session: next(said))
     assert daemons.await_answer(LiveSession(None), [process.pid])

@@ -1,4 +1,4 @@
-"""Commands for all nodes use the right addresses, and make no node another one."""
+"""Commands for all nodes use the right addresses, and never give a node the identity of another."""
 
 from __future__ import annotations
 

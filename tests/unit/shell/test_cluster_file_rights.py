@@ -16,7 +16,7 @@ USER = os.getuid()
 
 @pytest.fixture
 def node(tmp_path: Path) -> vigil_toml.Config:
-    """A node with a key, a stored CIB and a secret parameter."""
+    """Provide a node with a key, a stored CIB and a secret parameter."""
     made = vigil_toml.example("c", [("a", ["10.0.0.1"]), ("b", ["10.0.0.2"])], this_node="a")
     for folder in ("state/cib", "secrets/db"):
         (tmp_path / folder).mkdir(parents=True, mode=0o700)
@@ -43,7 +43,7 @@ def test_files_of_the_daemons_own_user_are_good(node: vigil_toml.Config) -> None
         ("keys", 0o602, "can change"),
     ],
 )
-def test_rights_of_others_are_named_with_the_command_that_takes_them(
+def test_rights_of_others_are_named_with_the_command_that_removes_them(
     node: vigil_toml.Config, tmp_path: Path, name: str, mode: int, words: str
 ) -> None:
     (tmp_path / name).chmod(mode)

@@ -1,4 +1,4 @@
-"""An update that ends at any moment can be resumed, and works on the own node last."""
+"""An update that is interrupted at any moment can be resumed. It updates the local node last."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def test_progress_survives_a_reboot(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("text", "said"), [(None, "no update has stopped"), ("{", "cannot be read"), ("[]", "cannot be read")]
 )
-def test_what_cannot_be_resumed_says_why(tmp_path: Path, text: str | None, said: str) -> None:
+def test_an_update_that_cannot_be_resumed_says_why(tmp_path: Path, text: str | None, said: str) -> None:
     place = tmp_path / "progress.json"
     if text is not None:
         place.write_text(text, encoding="utf-8")
@@ -39,7 +39,7 @@ class Interrupted(Exception):
 
 
 class Machines:
-    """Nodes of a cluster, and a disk with the progress. Everything ends at the moment `until`."""
+    """Nodes of a cluster, and a disk with the progress. The update is interrupted at the moment `until`."""
 
     def __init__(self, until: int) -> None:
         self.until = until
@@ -66,7 +66,7 @@ class Machines:
         assert self.away == {node}
         self.moment()
         self.commands.append(node)
-        self.away.clear()  # It restarts the daemons, which ends the standby.
+        self.away.clear()  # The command restarts the daemons, which ends the standby.
         self.moment()
 
     def incarnation(self, node: str) -> int:
@@ -91,7 +91,7 @@ class Machines:
 
 
 @pytest.mark.parametrize(("command", "reboot"), [("apt-get upgrade", False), ("", True), ("apt-get upgrade", True)])
-def test_an_update_that_ends_at_any_moment_goes_on(command: str, reboot: bool) -> None:
+def test_an_update_resumes_after_an_interruption_at_any_moment(command: str, reboot: bool) -> None:
     for until in range(1, 100):
         machines = Machines(until)
         progress = Progress(("n2", "n1"), command, reboot)
@@ -113,7 +113,7 @@ def test_an_update_that_ends_at_any_moment_goes_on(command: str, reboot: bool) -
 
 
 class Cluster:
-    """Answers as a cluster in which each question about the view finds the next incarnation of n2."""
+    """A cluster in which each question about the view finds the next incarnation of n2."""
 
     def __init__(self, *incarnations: int) -> None:
         self.incarnations = list(incarnations)
@@ -134,7 +134,7 @@ def worker(monkeypatch: pytest.MonkeyPatch, cluster: Cluster, code: int) -> Work
     return Worker(Shell(), "n1", {}, 5)
 
 
-def test_a_reboot_ends_when_a_new_start_of_the_node_is_a_member(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_reboot_ends_when_a_new_incarnation_is_a_member(monkeypatch: pytest.MonkeyPatch) -> None:
     cluster = Cluster(7, 7, 0, 0, 9)
     worker(monkeypatch, cluster, rolling.SSH_CLOSED).reboot("n2", 7)
     assert cluster.incarnations == [9]

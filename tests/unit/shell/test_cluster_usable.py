@@ -14,7 +14,7 @@ from messaging import keyring
 
 @pytest.fixture
 def node(tmp_path: Path) -> vigil_toml.Config:
-    """A node whose daemons run with its vigil.toml."""
+    """Provide a node whose daemons run with its vigil.toml."""
     made = vigil_toml.example("c", [("a", ["10.0.0.1"]), ("b", ["10.0.0.2"])], this_node="a")
     paths = replace(made.paths, state_dir=str(tmp_path / "state"), run_dir=str(tmp_path / "run"))
     made = replace(made, paths=paths, key_file=str(tmp_path / "keys"))

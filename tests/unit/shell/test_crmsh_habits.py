@@ -1,4 +1,4 @@
-"""What people who know crmsh type and load, in all the spellings that they have: each means what it means there."""
+"""The commands and files of crmsh users, in all their spellings, mean the same here as in crmsh."""
 
 from __future__ import annotations
 
@@ -96,7 +96,7 @@ def text_of(base: etree._Element, statements: str, *shown: str) -> str:
         ("location x web $role=Started inf: n1", "x", "location x web role=Started inf: n1"),
     ],
 )
-def test_an_old_spelling_means_what_it_meant(base: etree._Element, typed: str, name: str, shown: str) -> None:
+def test_an_old_spelling_keeps_its_meaning(base: etree._Element, typed: str, name: str, shown: str) -> None:
     if typed.startswith("fencing_topology"):
         typed += "".join(f"\nprimitive f{i} stonith:fence_dummy" for i in (1, 2, 3))
     assert shown in text_of(base, typed, name)
@@ -104,7 +104,7 @@ def test_an_old_spelling_means_what_it_meant(base: etree._Element, typed: str, n
 
 def test_a_rule_makes_a_set_of_options_of_its_own(base: etree._Element) -> None:
     text = text_of(base, "property rule date spec years=2014 no-quorum-policy=freeze", "type:property")
-    assert "property cib-bootstrap-options: fencing-enabled=false" in text, "what holds always still does"
+    assert "property cib-bootstrap-options: fencing-enabled=false" in text, "the options without a rule stay"
 
 
 def test_constraints_follow_into_a_clone_and_back(base: etree._Element) -> None:
@@ -117,7 +117,7 @@ def test_constraints_follow_into_a_clone_and_back(base: etree._Element) -> None:
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_whatever_is_deleted_leaves_a_valid_configuration(base: etree._Element, seed: int) -> None:
+def test_any_deletion_leaves_a_valid_configuration(base: etree._Element, seed: int) -> None:
     dice = random.Random(seed)
     configuration = Configuration(base)
     configuration.apply(parse("clone c g\ntag t web g\ncolocation s inf: ( web db ) c"), Mode.CREATE)
@@ -161,7 +161,7 @@ def test_short_forms_and_patterns_show(cib: Path, capsys: pytest.CaptureFixture[
         ("resource meta db delete target-role", "db has no 'target-role'"),
     ],
 )
-def test_commands_take_all_the_words_that_they_took(
+def test_commands_accept_all_their_crmsh_arguments(
     cib: Path, capsys: pytest.CaptureFixture[str], line: str, said: str
 ) -> None:
     assert crm(line) == 0
@@ -179,7 +179,7 @@ def test_a_script_begins_with_erase_and_nothing_is_gone_before_its_commit(cib: P
     assert [each.get("id") for each in xml.load(cib).iter("primitive")] == ["fresh"]
 
 
-def test_a_shadow_is_named_by_c(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_option_c_selects_a_shadow(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
     before = cib.read_bytes()
     assert crm("configure cib new s1 --force") == 0
     assert crm("-c s1 configure property no-quorum-policy=freeze") == 0
@@ -191,7 +191,7 @@ def test_a_shadow_is_named_by_c(cib: Path, capsys: pytest.CaptureFixture[str]) -
     assert crm("-c nothing configure show") == 1
 
 
-def test_what_scripts_read(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_status_has_the_lines_that_scripts_read(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert crm("configure property maintenance-mode=true") == 0
     assert crm("status") == 0
     said = capsys.readouterr().out
@@ -244,7 +244,7 @@ def test_a_path_adds_no_second_start(cib: Path) -> None:
     assert [op.get("timeout") for op in xml.load(cib).iter("op") if op.get("name") != "monitor"] == ["60s"]
 
 
-def test_a_member_has_the_constraints_of_the_whole(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_member_has_the_constraints_of_its_parents(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
     for line in ("clone c db", "group h p q", "clone ch h", "location l-c c 7: n1", "location l-ch ch 9: n2"):
         if line.startswith("group"):
             assert crm("configure primitive p ocf:vigil:Dummy") == crm("configure primitive q ocf:vigil:Dummy") == 0
@@ -261,7 +261,7 @@ def test_a_member_has_the_constraints_of_the_whole(cib: Path, capsys: pytest.Cap
     capsys.readouterr()
     assert crm("resource constraints a") == 0
     said = capsys.readouterr().out
-    assert said.index("id=l-g, rsc=g") < said.index("id=l-a, rsc=a"), "those of the member itself come last"
+    assert said.index("id=l-g, rsc=g") < said.index("id=l-a, rsc=a"), "the member's own constraints come last"
 
 
 def test_values_are_set_by_their_path(cib: Path) -> None:
@@ -291,7 +291,7 @@ def test_apply_says_whether_something_changed(cib: Path, tmp_path: Path, capsys:
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-32"])
 @pytest.mark.parametrize("ends", ["\n", "\r\n"])
-def test_a_file_reads_as_it_was_meant(tmp_path: Path, encoding: str, ends: str) -> None:
+def test_a_file_is_decoded_correctly(tmp_path: Path, encoding: str, ends: str) -> None:
     path = tmp_path / "site.crm"
     path.write_bytes(f"# Größe{ends}primitive x Dummy{ends}".encode(encoding))
     assert textfile.read(str(path)) == "# Größe\nprimitive x Dummy\n"
@@ -304,7 +304,7 @@ def test_another_code_page_is_named_with_its_place(tmp_path: Path) -> None:
         textfile.read(str(path))
 
 
-def test_what_is_too_large_is_not_read(tmp_path: Path) -> None:
+def test_an_oversized_file_is_not_read(tmp_path: Path) -> None:
     path = tmp_path / "huge"
     with path.open("wb") as file:
         file.truncate(textfile.MAX_BYTES + 1)
@@ -339,14 +339,14 @@ def test_all_resources_can_be_deleted_by_name(cib: Path) -> None:
         ("colocation with inf: web db\ncolocation without -inf: db web", "colocation without"),
     ],
 )
-def test_what_can_never_work_is_named(base: etree._Element, constraints: str, blamed: str) -> None:
+def test_a_configuration_that_can_never_work_is_reported(base: etree._Element, constraints: str, blamed: str) -> None:
     configuration = Configuration(base)
     configuration.apply(parse(constraints), Mode.CREATE)
     found = Dependencies(configuration.root).contradictions()
     assert [item.element for item in found][:1] == [blamed], found
 
 
-def test_what_works_is_not_blamed(base: etree._Element) -> None:
+def test_a_working_configuration_is_not_blamed(base: etree._Element) -> None:
     configuration = Configuration(base)
     configuration.apply(
         parse("order opt Optional: g web\ncolocation c inf: g web\norder down Mandatory: g:stop web:stop"), Mode.CREATE
@@ -384,11 +384,11 @@ def test_every_keyword_has_a_reader_that_refuses_nonsense() -> None:
             parse(f'{keyword} = = ( "')
 
 
-# Resources and nodes: the same effect as there
+# Resources and nodes: the same effect as in crmsh
 
 
 def effect(cib: Path, path: str) -> dict[str, str]:
-    """Names and values of the pairs at a path below the CIB."""
+    """Return the names and values of the pairs at a path below the CIB."""
     return {str(pair.get("name")): str(pair.get("value")) for pair in xml.load(cib).iterfind(f"{path}//nvpair")}
 
 
@@ -399,7 +399,7 @@ def test_a_tag_stands_for_its_resources(cib: Path) -> None:
         assert effect(cib, f".//primitive[@id='{name}']/meta_attributes") == {"target-role": "Stopped"}
 
 
-def test_only_the_last_word_leaves_a_resource_alone(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_unmanage_and_maintenance_replace_each_other(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert crm("resource unmanage a") == 0
     assert crm("resource maintenance g on") == 0
     assert "is-managed of a is gone" in capsys.readouterr().out
@@ -407,7 +407,7 @@ def test_only_the_last_word_leaves_a_resource_alone(cib: Path, capsys: pytest.Ca
     assert effect(cib, ".//group") == {"is-managed": "true"}
 
 
-def test_meta_attributes_of_what_is_cloned_are_the_clones(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_meta_attributes_of_a_cloned_resource_go_to_the_clone(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert crm("configure clone c web") == 0
     assert crm("resource meta web set clone-max 3") == 0
     assert effect(cib, ".//clone/meta_attributes") == {"clone-max": "3"}
@@ -465,7 +465,7 @@ def test_shortcuts_of_roles_name_the_kind_of_resource(base: etree._Element) -> N
         ("colocation x inf: web a db", "colocation x inf: db web"),  # each member depends on the one before it
     ],
 )
-def test_sets_of_which_two_are_left_are_a_pair(base: etree._Element, statement: str, left: str) -> None:
+def test_a_set_with_two_members_left_becomes_a_pair(base: etree._Element, statement: str, left: str) -> None:
     configuration = Configuration(base)
     configuration.apply(parse(statement), Mode.CREATE)
     before = [each.get("id") for each in configuration.root.iter("resource_ref")]
@@ -483,7 +483,7 @@ def test_a_template_goes_with_its_primitives_only_by_force(cib: Path, capsys: py
     assert xml.load(cib).find(".//primitive[@id='u']") is None
 
 
-# What word processors and web pages make of a text
+# Text that word processors and web pages have changed
 
 
 @pytest.mark.parametrize(
@@ -497,7 +497,7 @@ def test_a_template_goes_with_its_primitives_only_by_force(cib: Path, capsys: py
         ("location x web \u2212100: n1", "location x web -100: n1"),
     ],
 )
-def test_what_a_word_processor_made_of_it_is_read_as_what_it_was(
+def test_text_from_a_word_processor_is_read_as_the_original(
     base: etree._Element, cib: Path, typed: str, shown: str
 ) -> None:
     assert shown in text_of(base, typed, "x")
@@ -514,7 +514,7 @@ def test_a_declared_encoding_counts(cib: Path, tmp_path: Path) -> None:
     assert found is not None and found.get("description") == "Süd"
 
 
-def test_what_is_far_too_large_is_not_read(tmp_path: Path) -> None:
+def test_a_huge_file_is_not_read(tmp_path: Path) -> None:
     path = tmp_path / "big.xml"
     with path.open("wb") as file:
         file.truncate(xml.MAX_BYTES + 1)  # takes no room on the disk
@@ -532,13 +532,13 @@ def test_pcs_finds_the_nodes_where_it_looks_for_them(cib: Path, capsys: pytest.C
     assert "transport: none" in text, "corosync must not start with it"
 
 
-def test_set_names_a_node_as_people_do(cib: Path) -> None:
+def test_set_accepts_the_name_of_a_node(cib: Path) -> None:
     assert crm("configure node n1 attributes rack=a") == 0
     assert crm("configure set n1.rack b") == 0
     assert effect(cib, ".//node[@id='1']") == {"rack": "b"}
 
 
-def test_what_is_typed_fits_the_schema_of_today(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_typed_statements_fit_the_current_schema(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert crm("configure node 3: n3:normal") == 0
     assert xml.load(cib).xpath("string(//node[@uname='n3']/@type)") == "member"
     assert crm("configure property default-action-timeout=60s") == 0
@@ -587,7 +587,7 @@ def _same_objects(cib: Path) -> None:
 
 
 @pytest.mark.parametrize("name", PASTED)
-def test_what_is_copied_from_a_page_is_loaded(cib: Path, tmp_path: Path, name: str) -> None:
+def test_text_copied_from_a_web_page_is_loaded(cib: Path, tmp_path: Path, name: str) -> None:
     file = tmp_path / "pasted.crm"
     file.write_text(dedent(PASTED[name]))
     assert crm(f"configure load update {file}") == 0
@@ -595,7 +595,7 @@ def test_what_is_copied_from_a_page_is_loaded(cib: Path, tmp_path: Path, name: s
 
 
 @pytest.mark.parametrize("name", ["the command of each line", "the prompt of the shell"])
-def test_what_is_copied_from_a_page_is_run(cib: Path, tmp_path: Path, name: str) -> None:
+def test_commands_copied_from_a_web_page_are_run(cib: Path, tmp_path: Path, name: str) -> None:
     file = tmp_path / "pasted.txt"
     file.write_text(dedent(PASTED[name]).replace("sudo ", ""))
     assert crm(f"-f {file}") == 0
@@ -608,7 +608,7 @@ def test_colours_of_a_terminal_are_not_part_of_a_text() -> None:
 
 
 def test_a_statement_may_end_with_a_comment_after_a_backslash(cib: Path, tmp_path: Path) -> None:
-    """What follows at the margin is the next statement."""
+    """An unindented line after the comment begins the next statement."""
     file = tmp_path / "site.crm"
     file.write_text(
         "primitive one Dummy \\\n# the second\nprimitive two Dummy\nlocation l one rule -inf: \\\n #uname eq n1\n"
@@ -645,7 +645,7 @@ def test_a_script_that_is_forced_goes_on_after_verify(cib: Path, tmp_path: Path,
     assert len(xml.load(cib).xpath("//primitive[@id='odd']")) == 1 - code
 
 
-def test_what_was_wrong_before_does_not_stop_a_script(cib: Path, tmp_path: Path) -> None:
+def test_an_existing_error_does_not_stop_a_script(cib: Path, tmp_path: Path) -> None:
     assert crm("-F configure primitive odd ocf:linbit:no-such-agent") == 0
     file = tmp_path / "script"
     file.write_text("configure\nprimitive plain Dummy\nverify\ncommit\n")
@@ -677,7 +677,7 @@ def test_defaults_that_were_cluster_options_keep_their_meaning(
     assert options(cib, "rsc_defaults") == {"migration-threshold": "4", "resource-stickiness": "200"}
     assert options(cib, "op_defaults") == {"timeout": "90s"}
     found = options(cib, "crm_config")
-    assert found["dc-version"] == "4.1", "the cluster's own"
+    assert found["dc-version"] == "4.1", "the cluster keeps its own value"
     assert found["no-quorum-policy"] == "ignore"
     assert not found.keys() & {"expected-quorum-votes", "default-resource-stickiness", "default-action-timeout"}
     told = capsys.readouterr().err

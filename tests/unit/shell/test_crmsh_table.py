@@ -1,4 +1,4 @@
-"""docs/crmsh.md promises each command of crmsh: the same here, or a word on what to use instead."""
+"""docs/crmsh.md covers each command of crmsh: it works the same here, or the page names its replacement."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ LEVELS_OF_CRMSH = 18
 
 
 def promised() -> list[tuple[str, str, str]]:
-    """(level, command, what is said about it); the level is "" at the top."""
+    """Return (level, command, remark) for each command. The level is "" at the top."""
     found = []
     for names, said in ROW.findall(PAGE.read_text(encoding="utf-8")):
         first = re.match(r"`([\w-]+)` `", names)
@@ -51,7 +51,7 @@ def test_a_command_that_is_promised_exists(level: str, word: str, said: str) -> 
     assert found.name in (word, word.replace("_", "-")) or found.hidden or word != found.name
 
 
-def test_what_is_not_needed_says_what_to_use_instead(capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_unneeded_command_names_its_replacement(capsys: pytest.CaptureFixture[str]) -> None:
     assert run(["corosync", "status"]) == 1
     assert "crm cluster links" in capsys.readouterr().err
     assert run(["help", "corosync"]) == 0

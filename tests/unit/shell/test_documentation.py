@@ -1,5 +1,5 @@
-"""What the guides and references tell people to type is what the programs take: commands, options, configuration,
-links.
+"""The programs accept everything that the guides and references show: commands, options and configuration. Links work,
+too.
 """
 
 from __future__ import annotations
@@ -34,12 +34,12 @@ def name(page: Path) -> str:
 
 
 def typed(page: Path) -> Iterator[str]:
-    """Command lines as in `crm status  # explanation` and in running text, without what explains them."""
+    """Yield the command lines of a page, from blocks and from running text, without their explanations."""
     for line in page.read_text(encoding="utf-8").splitlines():
         if line.startswith("    "):
             match = TYPED.match(line.strip())
             if match is not None:
-                # Several columns explain, or hold another command.
+                # Further columns have an explanation or another command.
                 yield from (part for part in re.split(r"  +(?:# )?", match[1]) if part.startswith("crm "))
         else:
             yield from IN_TEXT.findall(line)
@@ -60,15 +60,13 @@ def test_commands_that_are_named_exist_with_their_options(page: str) -> None:
 
 
 def unknown(command: Any, line: str) -> Iterator[str]:
-    """Words of a command line that are neither a command where a command is due, nor an option of the command, nor for
-    the reader to fill in.
-    """
+    """Yield a complaint for each word that is not a known command, one of its options, or a placeholder."""
     known = {"-h", "--help"} | options_of(command)
     value_due = False
     quoted = re.sub(r"'[^']*'", "TEXT", line)
     for word in re.split(r"[\s\[\]|]+|\.\.\.", quoted)[1:]:
         if word == "--":
-            return  # what follows is another command's
+            return  # The rest belongs to another command.
         if word.startswith("-") and len(word) > 1 and not word[1].isdigit():
             option = word.partition("=")[0].rstrip(",.")
             if option not in known:
@@ -89,7 +87,7 @@ def options_of(command: Any) -> set[str]:
     return {option for each in command.params for option in (*each.opts, *each.secondary_opts)}
 
 
-def test_what_does_not_exist_would_be_found() -> None:
+def test_the_check_finds_unknown_commands_and_options() -> None:
     root: Any = typer.main.get_command(app)
     assert list(unknown(root, "crm --preview node standby n3 --wait --nonsense")) == ["no option --nonsense"]
     assert list(unknown(root, "crm lab run n1 -- crm --nonsense")) == []
@@ -106,7 +104,7 @@ CONFIGURED = sorted(
 
 
 @pytest.mark.parametrize(("page", "line"), CONFIGURED)
-def test_a_configuration_that_is_shown_is_taken(
+def test_a_configuration_that_is_shown_is_accepted(
     page: str, line: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
     path = tmp_path / "cib.xml"
@@ -115,7 +113,7 @@ def test_a_configuration_that_is_shown_is_taken(
     words = shlex.split(line)[1:]
     if any(word.isupper() or "NAME" in word for word in words[2:]):
         return
-    if words[1] == "group":  # its members stand on the lines before
+    if words[1] == "group":  # Its members are defined on the lines before.
         assert all(run(["configure", "primitive", member, "ocf:heartbeat:Dummy"]) == 0 for member in words[3:])
     assert run(words) == 0, f"{page}: {line}: {capsys.readouterr().err}"
     assert path.read_text() != CIB
@@ -138,7 +136,7 @@ def test_statements_of_the_configure_language_that_are_shown_are_understood() ->
 
 
 def toml_of(page: Path) -> Iterator[str]:
-    """Blocks in ```toml, and indented ones that begin with a table."""
+    """Yield the ```toml blocks of a page, and the indented blocks that begin with a table."""
     text = page.read_text(encoding="utf-8")
     yield from re.findall(r"```toml\n(.*?)```", text, re.DOTALL)
     for block in re.findall(r"(?:^    .*\n|^\n(?=    ))+", text, re.MULTILINE):
@@ -219,7 +217,7 @@ def test_metrics_of_an_example_exist() -> None:
 
 
 def test_tests_that_a_page_names_exist() -> None:
-    """A name that ends in `_...` is the beginning of one."""
+    """A name that ends in `_...` is a prefix."""
     code = "\n".join(path.read_text(encoding="utf-8") for path in (ROOT / "tests").rglob("*.py"))
     wrong = []
     for page in PAGES:
@@ -239,7 +237,7 @@ ELSEWHERE = {
     "configure": "docs/reference/configure-language.md",
     "lab": "docs/guide/lab.md",
 }
-"""Where the commands of a level are, beside the reference of the shell."""
+"""The pages that describe the commands of a level, besides the reference of the shell."""
 
 
 def test_every_command_of_every_level_is_in_the_reference() -> None:
@@ -255,4 +253,4 @@ def test_every_command_of_every_level_is_in_the_reference() -> None:
         for each, below in getattr(command, "commands", {}).items():
             if not below.hidden and not re.search(rf"(?<![\w-]){re.escape(each)}(?![\w-])", body):
                 missing.append(f"{level} {each}")
-    assert set(missing) <= {"lab demo"}, "that one is `make demo`"
+    assert set(missing) <= {"lab demo"}, "`make demo` documents that command"

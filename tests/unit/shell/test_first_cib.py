@@ -1,4 +1,4 @@
-"""The first configuration of a new cluster: its defaults, and whom they must not reach."""
+"""The first configuration of a new cluster has defaults, which must not reach an existing cluster."""
 
 from __future__ import annotations
 
@@ -37,8 +37,8 @@ def test_a_new_cluster_keeps_services_where_they_are(tmp_path: Path) -> None:
     write()
     first = Replication(1, "a", tmp_path / "state", "web", Mock())
     assert stickiness(first.document) == ["1"]
-    assert first.reports == (), "nothing that crm status would show"
-    assert first.standing > Replication(2, "b", tmp_path / "other", "web", Mock()).standing, "who joins takes it over"
+    assert first.reports == (), "crm status has nothing to report"
+    assert first.standing > Replication(2, "b", tmp_path / "other", "web", Mock()).standing, "a joining node adopts it"
 
 
 def test_an_existing_configuration_stays_and_a_failed_start_leaves_none(tmp_path: Path) -> None:

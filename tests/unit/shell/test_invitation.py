@@ -1,6 +1,4 @@
-"""A machine gets the cluster's files with a token, from the member that made it and from nobody else; and only with
-that token.
-"""
+"""A machine gets the cluster's files only with a token, and only from the member that made the token."""
 
 from __future__ import annotations
 
@@ -20,7 +18,9 @@ FILES = {"node": "beta", "vigil.toml": "name = 'ü'\n", "keys": "1 00\n"}
 
 @contextmanager
 def invited(limit_s: float = 30.0) -> Iterator[tuple[Token, list[str]]]:
-    """A member that waits, and what it says. At the end it has let somebody in, or complains."""
+    """Run a member that waits for a joining machine. Yield its token and its output, which ends with a success or an
+    error.
+    """
     invitation, said = Invitation("127.0.0.1", 0), []
 
     def serve() -> None:
@@ -39,7 +39,7 @@ def invited(limit_s: float = 30.0) -> Iterator[tuple[Token, list[str]]]:
         invitation.close()
 
 
-def test_who_has_the_token_gets_the_files_once() -> None:
+def test_the_holder_of_the_token_gets_the_files_once() -> None:
     with invited() as (token, said), received(token) as files:
         assert files == FILES
     assert said == ["joined"]
@@ -47,7 +47,7 @@ def test_who_has_the_token_gets_the_files_once() -> None:
         pass
 
 
-def test_who_could_not_join_may_try_again() -> None:
+def test_a_failed_join_may_be_tried_again() -> None:
     with invited() as (token, said):
         with pytest.raises(ShellError, match="no address"), received(token):
             raise ShellError("this machine has no address of beta")
@@ -56,7 +56,7 @@ def test_who_could_not_join_may_try_again() -> None:
     assert said == ["127.0.0.1 could not join: this machine has no address of beta. It can try again", "joined"]
 
 
-def test_without_the_secret_nothing_is_told() -> None:
+def test_without_the_secret_no_files_are_sent() -> None:
     with invited() as (token, said):
         with (
             pytest.raises(ShellError, match="does not take this token"),
@@ -75,7 +75,7 @@ def test_without_the_secret_nothing_is_told() -> None:
     assert all("did not get anything" in line for line in said[:2])
 
 
-def test_from_another_machine_nothing_is_taken() -> None:
+def test_files_from_another_machine_are_refused() -> None:
     with invited() as (token, said):
         with (
             pytest.raises(ShellError, match="is not the machine that made this token"),

@@ -1,4 +1,4 @@
-"""`crm lab shell`: the prompt of the user's own shell says on which node one is."""
+"""`crm lab shell`: the prompt of the user's own shell names the node."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The defaults that the reference page tells are those that the code has: to write one down changes no decision."""
+"""The reference page has the same defaults as the code: setting an option to its default changes no decision."""
 
 from __future__ import annotations
 
@@ -61,8 +61,8 @@ def cib(
     group: tuple[str, str] | None = None,
     operation: tuple[str, str] | None = None,
 ) -> etree._Element:
-    """Two nodes; a primitive that runs, one that failed on both, a group, a clone with a colocation and an order;
-    fencing.
+    """Return a CIB with two nodes and fencing. It has a running primitive, one that failed on both nodes, a group, and
+    a clone with a colocation and an order.
     """
     written = "" if prop is None else f'<nvpair id="p1" name="{prop[0]}" value="{prop[1]}"/>'
     op = "" if operation is None else f'{operation[0]}="{operation[1]}"'
@@ -86,9 +86,9 @@ def cib(
 
 
 def decided(document: etree._Element) -> str:
-    """The graph, but for what is only handed on to agents."""
+    """Return the graph without the values that are only passed on to agents."""
     transition = schedule(document, NOW)
-    assert {item.code for item in transition.problems} <= {"dropped"}, "but for options that have no effect any more"
+    assert {item.code for item in transition.problems} <= {"dropped"}, "only obsolete options may be reported"
     return re.sub(r' CRM_meta_\w+="[^"]*"| config-version="[^"]*"', "", transition.to_xml())
 
 
@@ -117,7 +117,7 @@ def plain() -> str:
 
 
 @pytest.mark.parametrize(("kind", "name", "default"), CASES, ids=lambda value: str(value))
-def test_to_write_down_the_default_changes_no_decision(kind: str, name: str, default: str, plain: str) -> None:
+def test_setting_the_default_changes_no_decision(kind: str, name: str, default: str, plain: str) -> None:
     document = cib(**{kind: (name, default)})
     assert decided(document) == plain
     if kind == "prop":
@@ -137,5 +137,5 @@ def test_to_write_down_the_default_changes_no_decision(kind: str, name: str, def
         ("operation", "enabled", "false"),
     ],
 )
-def test_this_cluster_would_show_another_value(kind: str, name: str, other: str, plain: str) -> None:
+def test_another_value_changes_the_decision_of_this_cluster(kind: str, name: str, other: str, plain: str) -> None:
     assert decided(cib(**{kind: (name, other)})) != plain

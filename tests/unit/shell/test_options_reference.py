@@ -1,4 +1,4 @@
-"""The reference page of options is what the tables say, and the tables say what the code does."""
+"""The reference page of options matches the tables, and the tables match the code."""
 
 from __future__ import annotations
 
@@ -21,10 +21,10 @@ TABLES = (
 )
 NOT_READERS = ("crm/cib/options.py", "crm/cib/upgrades.py", "crm/cib/checks.py", "crm/shell/", "crm/lab/")
 FOR_PEOPLE = {"cluster-infrastructure", "dc-version", "last-lrm-refresh", "description", "comment"}
-"""Written by the cluster or by people, read by people."""
+"""Options that only people read. The cluster or people write them."""
 
 
-def test_the_page_is_what_the_tables_say() -> None:
+def test_the_page_matches_the_tables() -> None:
     """VIGIL_WRITE_DOCS=1 writes it anew."""
     if os.environ.get("VIGIL_WRITE_DOCS"):
         PAGE.write_text(options_page.render(), encoding="utf-8")
@@ -42,7 +42,9 @@ def test_an_option_is_read_somewhere_or_the_page_says_that_it_has_no_effect() ->
             names = {spelling for name in (option.name, *option.aliases) for spelling in (name, name.replace("-", "_"))}
             if not names & words:
                 unread.add(option.name)
-    assert unread - FOR_PEOPLE == options.WITHOUT_EFFECT, "crm.cib.options.WITHOUT_EFFECT lists what nothing reads"
+    assert unread - FOR_PEOPLE == options.WITHOUT_EFFECT, (
+        "crm.cib.options.WITHOUT_EFFECT must list the options that no code reads"
+    )
 
 
 def test_every_option_says_what_it_takes_and_does() -> None:

@@ -1,5 +1,5 @@
-"""Shadows committed to a real node whose configuration others have changed meanwhile: nobody's change is lost without a
-word.
+"""Shadows are committed to a real node whose configuration others have changed meanwhile.
+No change is lost silently.
 """
 
 from __future__ import annotations
@@ -42,7 +42,7 @@ def in_shadow(node: Node, name: str, *words: str) -> None:
     node.good("--cib", str(Path(os.environ["CRM_SHADOW_DIR"]) / f"{name}.xml"), *words)
 
 
-def test_what_others_changed_while_a_shadow_was_worked_on_stays(shadows: Node) -> None:
+def test_concurrent_changes_survive_the_commit_of_a_shadow(shadows: Node) -> None:
     for number, commit in enumerate((("crm_shadow",), ("cib", "commit"))):
         assert tool(shadows, "-b", "-c", f"s{number}")[0] == 0
         in_shadow(shadows, f"s{number}", "configure", "primitive", f"mine{number}", *NEVER)
@@ -54,7 +54,7 @@ def test_what_others_changed_while_a_shadow_was_worked_on_stays(shadows: Node) -
             shadows.good(*commit, f"s{number}")
         shown = shadows.good("configure", "show")
         assert f"primitive mine{number} " in shown and f"primitive theirs{number} " in shown
-        # What was committed is the base of what comes next: nothing is undone by a second commit.
+        # The committed state is the new base, so a second commit undoes nothing.
         shadows.good("configure", "delete", f"mine{number}")
         assert tool(shadows, "-f", "-C", f"s{number}") == (0, "")
         assert f"mine{number}" not in shadows.good("configure", "show")
@@ -94,7 +94,7 @@ def test_a_shadow_begun_empty_replaces_everything(shadows: Node, tmp_path: Path)
     assert tool(shadows, "-f", "-D", "fresh")[0] == 0 and not list(tmp_path.iterdir())
 
 
-def test_a_commit_says_what_it_costs_and_never_empties_the_cluster(shadows: Node) -> None:
+def test_a_commit_names_its_consequences_and_never_empties_the_cluster(shadows: Node) -> None:
     shadows.good("configure", "property", "fencing-enabled=false")
     for name in ("kept", "kept-too", "goes"):
         shadows.good("configure", "primitive", name, "ocf:vigil:Dummy")

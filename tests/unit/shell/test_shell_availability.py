@@ -65,7 +65,7 @@ def test_programs_get_every_outage(log: str, capsys: pytest.CaptureFixture[str])
     assert [each["cause"] for each in service["outages"]] == ["op-1"]
 
 
-def test_what_an_agent_said_is_text_in_the_page(log: str, tmp_path: Path) -> None:
+def test_agent_output_is_escaped_in_the_page(log: str, tmp_path: Path) -> None:
     page = tmp_path / "report.html"
     assert run(["availability", "--file", log, "--html", str(page)]) == 0
     text = page.read_text()
@@ -93,7 +93,7 @@ def test_months_are_those_of_the_calendar() -> None:
 
 
 def test_all_records_are_read_although_an_answer_has_a_limit_and_clocks_differ() -> None:
-    """Half a million milliseconds with a record each, and one node whose clock is ten seconds behind."""
+    """The records span 500,000 ms with one record per millisecond. The clock of one node is ten seconds behind."""
     step_ms = 37
     records = [
         {"node": f"n{number % 2}", "order": number, "time_ms": 10**9 + number * step_ms - 10_000 * (number % 2)}

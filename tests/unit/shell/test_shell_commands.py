@@ -1,4 +1,4 @@
-"""The `crm` command on a CIB file: what it prints, what it writes, its exit codes."""
+"""The `crm` command on a CIB file: its output, its changes, and its exit codes."""
 
 from __future__ import annotations
 
@@ -101,7 +101,7 @@ def test_a_statement_is_committed_at_once_and_said_in_one_line(cib: Path, capsys
         ("status --watch", "a file does not change by itself"),
     ],
 )  # fmt: skip
-def test_what_cannot_be_done_is_said_with_exit_code_1_and_changes_nothing(
+def test_a_failed_command_exits_with_1_and_changes_nothing(
     cib: Path, capsys: pytest.CaptureFixture[str], line: str, said: str
 ) -> None:
     before = cib.read_bytes()
@@ -113,12 +113,12 @@ def test_what_cannot_be_done_is_said_with_exit_code_1_and_changes_nothing(
 
 
 @pytest.mark.parametrize("line", ["bogus", "configure bogus", "resource start", "resource move", "status --bogus"])
-def test_what_is_not_understood_is_exit_code_2(cib: Path, capsys: pytest.CaptureFixture[str], line: str) -> None:
+def test_a_usage_error_exits_with_2(cib: Path, capsys: pytest.CaptureFixture[str], line: str) -> None:
     assert crm(line) == 2
     assert "Traceback" not in capsys.readouterr().err
 
 
-def test_a_misspelt_command_is_told_what_was_meant(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_a_misspelt_command_gets_a_suggestion(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert crm("configure primitve x") == 2
     assert "Did you mean 'primitive'?" in capsys.readouterr().err
 
@@ -131,7 +131,7 @@ def test_a_misspelt_command_is_told_what_was_meant(cib: Path, capsys: pytest.Cap
         ("primitive x ocf:vigil:Dummy", "Use crm configure primitive"),
     ],
 )
-def test_a_command_without_its_level_is_told_the_whole_command(
+def test_a_command_without_its_level_gets_the_full_command_as_a_hint(
     cib: Path, capsys: pytest.CaptureFixture[str], line: str, said: str
 ) -> None:
     assert crm(line) == 2
@@ -160,7 +160,7 @@ def test_a_ticket_is_explained_and_the_line_for_scripts_stays(cib: Path, capsys:
     assert "never granted" not in capsys.readouterr().err
 
 
-def test_force_commits_what_agents_object_to_and_never_what_is_no_configuration(cib: Path) -> None:
+def test_force_overrides_objections_of_agents_but_never_an_invalid_configuration(cib: Path) -> None:
     assert crm("configure primitive p ocf:vigil:Nonsense") == 1
     assert crm("--force configure primitive p ocf:vigil:Nonsense") == 0
     assert "primitive p ocf:vigil:Nonsense" in shown(cib)
@@ -170,7 +170,7 @@ def test_force_commits_what_agents_object_to_and_never_what_is_no_configuration(
 
 
 def dangle(path: Path) -> None:
-    """An error that somebody else has made."""
+    """Add a constraint for a missing resource, as an error of another user."""
     text = '<rsc_location id="l" rsc="nothing" node="n1" score="1"/>'
     path.write_text(path.read_text().replace("<constraints/>", f"<constraints>{text}</constraints>"))
     assert "nothing" in path.read_text()
@@ -296,7 +296,7 @@ def test_a_minus_begins_no_option_inside_a_statement(cib: Path) -> None:
     assert "colocation apart -inf: web pages" in shown(cib)
 
 
-def test_erase_asks_and_without_somebody_to_ask_refuses(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_erase_asks_and_refuses_without_a_terminal(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert crm("configure erase") == 1
     assert "--force" in capsys.readouterr().err
     assert crm("--force configure erase") == 0
@@ -314,7 +314,9 @@ def test_start_and_stop_set_the_target_role(cib: Path, capsys: pytest.CaptureFix
     assert meta(cib, "web") == {"target-role": "Started"}
 
 
-def test_a_groups_target_role_takes_the_place_of_its_members(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_target_role_of_a_group_replaces_those_of_its_members(
+    cib: Path, capsys: pytest.CaptureFixture[str]
+) -> None:
     assert crm("resource stop web") == 0
     capsys.readouterr()
     assert crm("resource start front") == 0
@@ -421,7 +423,7 @@ def test_a_resource_inside_a_bundle_is_found_and_its_container_is_no_node_with_s
     assert "it is a container of the bundle shop" in capsys.readouterr().err
 
 
-def test_who_names_an_unknown_resource_is_told_which_there_are(cib: Path) -> None:
+def test_an_unknown_resource_gets_a_list_of_the_existing_ones(cib: Path) -> None:
     with pytest.raises(VerbError) as caught:
         values.find(FileTarget(str(cib)), "nosuch")
     assert {"ip", "web", "front", "copies"} <= set(caught.value.known)
@@ -493,9 +495,10 @@ _WHAT = "start(['status']); print([name for name in ('typer', 'pydantic', 'async
 
 
 def test_status_starts_quickly(cib: Path) -> None:
-    """0.2 s on a free core.
+    """The start takes 0.2 s on a free core.
 
-    Here a loose bound on processor time: other work on the machine must not fail it, an import of typer must.
+    The test sets a loose limit on processor time. Other load on the machine must not exceed it, but an import of typer
+    must.
     """
     command = [sys.executable, "-c", "import sys; from crm.shell.main import start; sys.exit(start(['status']))"]
     spent = []
@@ -511,7 +514,7 @@ def test_status_starts_quickly(cib: Path) -> None:
     assert seen.stdout.split()[-1] == b"[]"
 
 
-def test_a_reader_that_goes_away_is_no_traceback(cib: Path) -> None:
+def test_a_closed_pipe_causes_no_traceback(cib: Path) -> None:
     command = [sys.executable, "-m", "crm.shell.main", "options"]
     reader = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     assert reader.stdout is not None

@@ -1,4 +1,4 @@
-"""Committing to a CIB that others change too: nothing of theirs is lost, nothing of ours half done."""
+"""Commits to a CIB that others change, too. Their changes are never lost, and ours are never half done."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ def test_a_status_update_in_between_does_not_disturb_a_commit(session: Crowded) 
     assert session.query_cib().find("status/node_state[@id='9']") is not None
 
 
-def test_a_one_shot_change_is_made_again_on_what_others_made_of_the_configuration(session: Crowded) -> None:
+def test_a_one_shot_change_is_reapplied_after_concurrent_changes(session: Crowded) -> None:
     session.before_apply.append(theirs("location other g 1: n1"))
     transact(session, put("location mine g 2: n1"))
     assert "location other g 1: n1" in text_of(session)
@@ -121,7 +121,7 @@ def test_edits_of_the_same_object_are_a_conflict_that_names_it(session: Crowded)
 
 
 def test_another_configuration_of_the_same_version_is_a_conflict_too(session: Crowded) -> None:
-    """As after a partition in which both sides came to one epoch."""
+    """This happens after a partition in which both sides reached the same epoch."""
     configuration = Configuration(session.query_cib())
     configuration.apply(parse("location l g 7: n1"), Mode.UPDATE)
 
@@ -155,7 +155,7 @@ def test_status_updates_without_end_do_not_hold_up_a_commit(session: Crowded) ->
     assert committing.try_commit(session, configuration), "at the first attempt"
 
 
-def test_a_configuration_that_never_rests_is_given_up_with_nothing_done(session: Crowded) -> None:
+def test_a_commit_gives_up_on_a_constantly_changing_configuration(session: Crowded) -> None:
     session.before_apply.extend([bump] * 200)
     with pytest.raises(ShellError, match="nothing was changed"):
         transact(session, put("location l g 7: n1"))
@@ -173,7 +173,7 @@ def test_a_refused_operation_is_an_api_error_and_leaves_the_file(session: Crowde
     assert session.path.read_bytes() == before
 
 
-def test_what_needs_a_cluster_says_so(session: Crowded) -> None:
+def test_a_command_that_needs_a_cluster_says_so(session: Crowded) -> None:
     with pytest.raises(ShellError, match="needs a running cluster"):
         session.call("status")
 

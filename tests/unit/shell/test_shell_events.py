@@ -39,7 +39,7 @@ def test_times_are_read_as_people_write_them(text: str, expected: float) -> None
 
 
 @pytest.mark.parametrize("text", ["soon", "10", "25:00", "10 parsecs", ""])
-def test_what_is_no_time_is_refused_with_what_is_one(text: str) -> None:
+def test_an_invalid_time_is_refused_with_the_valid_forms(text: str) -> None:
     with pytest.raises(ShellError, match="expected 10m"):
         moment_ms(text, NOON)
 
@@ -92,7 +92,7 @@ def test_the_files_of_several_nodes_make_one_story(files: list[str], capsys: pyt
     ]
 
 
-def test_details_come_when_everything_is_asked_for_and_programs_get_them_always(
+def test_details_are_shown_on_request_and_always_to_programs(
     files: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert "deciding" not in said(capsys, "--file", files[0])
@@ -101,7 +101,7 @@ def test_details_come_when_everything_is_asked_for_and_programs_get_them_always(
     assert [each["order"] for each in records] == [1, 3, 5, 6, 9]
 
 
-def test_only_the_last_ones_only_one_node_only_since_a_moment(
+def test_events_are_filtered_by_number_node_and_start_time(
     files: list[str], capsys: pytest.CaptureFixture[str]
 ) -> None:
     options = [word for path in files for word in ("--file", path)]
@@ -111,16 +111,14 @@ def test_only_the_last_ones_only_one_node_only_since_a_moment(
     assert "nothing happened" in said(capsys, *options, "--since", "2026-11-22", code=1)
 
 
-def test_only_what_concerns_a_resource_or_a_node_only_a_kind_only_until_then(
-    files: list[str], capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_events_are_filtered_by_subject_kind_and_end_time(files: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     options = [word for path in files for word in ("--file", path)]
     assert [line.split("  ")[-2] for line in said(capsys, *options, "--about", "web").splitlines()[1:]] == [
         "start of web ok in 12 ms",
         "web cleaned up",
     ]
     assert len(said(capsys, *options, "--about", "n2", "--kind", "fencing").splitlines()) == 2
-    assert "deciding" in said(capsys, *options, "--kind", "decide"), "who names a detail wants to see it"
+    assert "deciding" in said(capsys, *options, "--kind", "decide"), "a detail is shown if its kind is named"
     assert "nothing happened" in said(capsys, *options, "--until", "2026-11-20", code=1)
     assert "nothing of that kind happened" in said(capsys, *options, "--about", "db", code=1)
     assert "'fence' is no kind of record" in said(capsys, *options, "--kind", "fence", code=1)
@@ -134,17 +132,19 @@ def test_a_terminal_gets_lines_of_its_width_and_a_pipe_whole_ones(
     lines = said(capsys, "--file", files[0]).splitlines()
     assert max(map(len, lines)) <= 60 < max(map(len, whole))
     assert " ".join(" ".join(lines).split()) == " ".join(" ".join(whole).split())
-    assert any(line.startswith(" " * 22) and "[late-n2.5]" in line for line in lines), "below where the words begin"
+    assert any(line.startswith(" " * 22) and "[late-n2.5]" in line for line in lines), (
+        "continued lines are aligned with the text"
+    )
 
 
-def test_details_take_no_place_from_what_is_shown(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_hidden_details_do_not_count_towards_the_limit(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     path = tmp_path / "events"
     details = [record("n1", number, "decide", number=number, reason="x") for number in range(2, 500)]
     path.write_text("\n".join([record("n1", 1, "fenced", target="n2", action="off"), *details]))
     assert "n2 was fenced" in said(capsys, "--file", str(path))
 
 
-def test_what_cannot_be_answered_is_refused(files: list[str], capsys: pytest.CaptureFixture[str]) -> None:
+def test_an_invalid_query_is_refused(files: list[str], capsys: pytest.CaptureFixture[str]) -> None:
     assert "nothing is known of 'view-9.9'" in said(capsys, "--file", files[0], "--cause", "view-9.9", code=1)
     assert "cannot read /nowhere" in said(capsys, "--file", "/nowhere", code=1)
     assert "--follow goes on without an end" in said(capsys, "--follow", "--until", "1m", code=1)

@@ -68,14 +68,14 @@ def said(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) ->
     return say
 
 
-def test_the_transitions_are_listed_with_what_they_were_to_do_and_why(said: Any) -> None:
+def test_transitions_are_listed_with_their_plans_and_reasons(said: Any) -> None:
     lines = said("transitions")[1:]
     assert len(lines) == 2 and "transition 3" in lines[0] and "[cib-0.5.0]" in lines[0]
     assert "transition 4: fence n2, start web on n1" in lines[1] and "[view-7.1]" in lines[1]
     assert len(said("transitions", "-n", "1")) == 2
 
 
-def test_the_latest_and_any_other_transition_are_told_from_cause_to_end(said: Any) -> None:
+def test_any_transition_is_shown_from_cause_to_end(said: Any) -> None:
     assert [line.split()[1:3] for line in said("latest")[1:]] == [
         ["n2", "is"],
         ["transition", "4:"],

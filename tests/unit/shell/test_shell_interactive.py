@@ -254,7 +254,7 @@ def completions(path: tuple[str, ...], text: str, cib: Path) -> set[str]:
         (("configure",), "clone c fr", {"front"}),
     ],
 )  # fmt: skip
-def test_what_can_come_next(cib: Path, path: tuple[str, ...], text: str, expected: set[str]) -> None:
+def test_completion_offers_the_next_words(cib: Path, path: tuple[str, ...], text: str, expected: set[str]) -> None:
     found = completions(path, text, cib)
     if "--" in text:
         assert {"--promoted", "--wait"} <= found

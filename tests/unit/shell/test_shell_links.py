@@ -1,6 +1,4 @@
-"""What `crm cluster links` and `crm cluster doctor` say of findings; the findings themselves are tested in real
-networks.
-"""
+"""The output of `crm cluster links` and `crm cluster doctor`. The findings themselves are tested in real networks."""
 
 from __future__ import annotations
 
@@ -39,7 +37,7 @@ def advice(*trials: dict[str, Any]) -> list[str]:
     return found
 
 
-def test_where_all_gets_through_there_is_nothing_to_do() -> None:
+def test_a_working_network_needs_no_remedy() -> None:
     lines, good = doctor.describe({"links": [link(peer(), peer("n3"))]})
     assert good
     assert lines == [
@@ -93,7 +91,7 @@ def test_a_host_name_is_checked_on_the_node_that_uses_it() -> None:
     assert "/etc/hosts on n3, then there: crm cluster restart" in lines[-1]
 
 
-def test_what_the_cluster_does_not_use_is_shown_and_no_fault() -> None:
+def test_an_unused_path_is_shown_and_is_no_fault() -> None:
     assert (
         advice(
             link(peer(here=["unicast", "dscp-48"], there=["unicast", "dscp-48", "size-576", "size-1280", "size-1500"]))
@@ -130,7 +128,7 @@ def test_a_serial_line_that_does_not_work_has_its_remedy(trial: dict[str, Any], 
     assert [says in text for text in advice(trial)] == [True]
 
 
-def test_links_are_a_table_with_what_is_unusual_named() -> None:
+def test_links_are_a_table_that_names_anomalies() -> None:
     answer = {
         "links": [
             {
@@ -174,7 +172,7 @@ def test_links_are_a_table_with_what_is_unusual_named() -> None:
     ]
 
 
-def test_a_node_that_died_was_heard_so_long_ago_as_a_person_would_say() -> None:
+def test_the_last_contact_with_a_dead_node_is_shown_in_readable_units() -> None:
     def said(ms: int) -> tuple[str, str]:
         peer = {"name": "n3", "state": "down", "silent_ms": ms, "stream": False}
         link = {"number": 0, "mode": "unicast", "address": "10.0.0.1", "sent": 1, "received": 1, "peers": [peer]}

@@ -29,7 +29,7 @@ LIMIT_S = 60.0
 
 @dataclass(frozen=True)
 class Node:
-    """A node of its own in a folder; `crm` runs the command and returns code, output and errors."""
+    """A node in its own folder. `crm` runs the command and returns exit code, output and errors."""
 
     folder: Path
 
@@ -42,7 +42,7 @@ class Node:
         return [sys.executable, "-m", "crm.shell.main", *words]
 
     def crm(self, *words: str) -> tuple[int, str, str]:
-        """In this process, because starting Python for each command would take most of the time."""
+        """Run the command in this process, because starting Python for each command would take most of the time."""
         output, errors = io.StringIO(), io.StringIO()
         with (
             mock.patch.dict(os.environ, self.environment, clear=True),
@@ -71,19 +71,19 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
     folder = tmp_path_factory.mktemp("live")
     node = Node(folder)
     config = str(folder / "vigil.toml")
-    # An address that nobody else uses: a port that is free now may be another's when it is needed.
+    # Use a private address. A port that is free now may be taken when it is needed.
     address = "127." + ".".join(str(1 + secrets.randbelow(250)) for _ in range(3))
     node.good(
         "cluster", "init", "--config", config, "--name", "live", "--node", f"solo={address}", "--as", "solo",
         "--deadtime-ms", "200", "--state-dir", str(folder / "state"), "--run-dir", str(folder / "run"),
     )  # fmt: skip
-    # A process of its own: it leaves a daemon behind.
+    # Use a separate process, because the command leaves a daemon behind.
     subprocess.run(
         node.command("cluster", "start", "--config", config), env=node.environment, timeout=LIMIT_S, check=True
     )
     yield node
     node.crm("cluster", "stop")
-    for name in ("vigild", "messaging", "crm"):  # the supervisor first: it starts the others again
+    for name in ("vigild", "messaging", "crm"):  # The supervisor goes first, because it restarts the others.
         pid_file = folder / "run" / f"{name}.pid"
         if pid_file.exists():
             os.kill(int(pid_file.read_text().split()[0]), signal.SIGKILL)
@@ -91,7 +91,7 @@ def node(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Node]:
 
 @pytest.fixture(scope="module")
 def fenceless(node: Node) -> Node:
-    """Fencing off, one Dummy configured and running; tests leave it so."""
+    """Provide a node without fencing and with one running Dummy. Tests must leave it in that state."""
     node.good("configure", "property", "fencing-enabled=false")
     node.good(
         "--wait", "configure", "primitive", "d1", "ocf:vigil:Dummy", "op", "monitor", "interval=10s", "timeout=20s"
@@ -201,7 +201,7 @@ def test_a_wrong_agent_is_refused_and_the_cluster_sees_nothing_of_it(node: Node)
     assert node.good("cib", "version") == before
 
 
-def test_a_node_that_is_there_is_neither_deleted_nor_called_off(node: Node) -> None:
+def test_a_present_node_is_neither_deleted_nor_confirmed_off(node: Node) -> None:
     assert "is in the cluster" in node.crm("--force", "node", "delete", "solo")[2]
     assert "member of the cluster" in node.crm("node", "clearstate", "solo", "--force")[2]
 
@@ -235,7 +235,7 @@ def test_status_for_programs(fenceless: Node) -> None:
     assert {daemon["name"] for daemon in answer["daemons"]} == {"messaging", "crm", "policy worker"}
 
 
-def test_the_picture_is_drawn_again_when_something_happens(fenceless: Node) -> None:
+def test_the_live_status_is_redrawn_after_an_event(fenceless: Node) -> None:
     terminal, other_end = pty.openpty()
     environment = {**fenceless.environment, "TERM": "xterm", "COLUMNS": "100", "LINES": "40", "NO_COLOR": "1"}
     watching = subprocess.Popen(
@@ -300,15 +300,15 @@ def test_a_resource_runs_again_after_its_restart_was_killed(fenceless: Node) -> 
     fenceless.good("--wait", "configure", "primitive", "orphan", "ocf:vigil:Dummy")
     with Client(str(fenceless.folder / "run")) as client:
         ban = TemporaryBan(client, "orphan", None, lasts_s=10)
-        ban.remove()  # somebody else has cleared it: no error
+        ban.remove()  # Another client has cleared it, which is no error.
         ban.renew()  # nothing removes it now
     until(lambda: fenceless.crm("resource", "locate", "orphan")[0] == 1, "it is stopped")
     until(lambda: fenceless.crm("resource", "locate", "orphan")[0] == 0, "it runs again")
 
 
 @pytest.mark.parametrize("words", [("crm_resource", "--restart", "-r"), ("crm", "resource", "restart")])
-def test_a_restart_that_is_ended_leaves_nothing_stopped(fenceless: Node, words: tuple[str, ...]) -> None:
-    """By `timeout`, or by closing the terminal; Ctrl-C is the same to it."""
+def test_an_interrupted_restart_leaves_nothing_stopped(fenceless: Node, words: tuple[str, ...]) -> None:
+    """`timeout` or a closed terminal interrupts it. Ctrl-C has the same effect."""
     name = f"slow-{words[0].replace('_', '-')}"
     fenceless.good("--wait", "configure", "primitive", name, "ocf:vigil:Dummy", "params", "op_sleep=1")
     command = [str(Path(sys.executable).parent / words[0]), *words[1:], name]

@@ -32,4 +32,4 @@ def test_a_terminal_gets_colours_and_lines_of_its_width(
     assert "\x1b[32mup\x1b[0m" in out and "mupper" not in out
     plain = re.sub(r"\x1b\[[0-9;]*m", "", out).splitlines()
     assert max(map(len, plain)) <= 60 and " ".join(" ".join(plain[:-1]).split()) == LONG
-    assert plain[1].startswith("    "), "what goes on is indented"
+    assert plain[1].startswith("    "), "continued lines are indented"

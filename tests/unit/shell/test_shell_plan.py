@@ -1,4 +1,4 @@
-"""What follows from a verb is told beforehand, and nobody is asked about what he named himself."""
+"""A command shows its consequences in advance. It never asks about the objects that the user has named."""
 
 from __future__ import annotations
 
@@ -57,7 +57,7 @@ def started(text: str) -> etree._Element:
 
 @pytest.fixture(scope="module")
 def running() -> etree._Element:
-    """db, web and alone on n1, which alone cannot leave; ping everywhere."""
+    """Provide a cluster with db, web and `alone` on n1, and ping on every node. `alone` cannot leave n1."""
     return started(TEXT)
 
 
@@ -69,19 +69,19 @@ def after(cib: etree._Element, verb: object, *about: str) -> plan.Plan:
     return found
 
 
-def test_what_stops_beside_the_resource_that_was_named_is_what_others_are(running: etree._Element) -> None:
+def test_others_are_the_stopped_resources_that_were_not_named(running: etree._Element) -> None:
     assert after(running, lifecycle.stop, "db").others(["db"]) == ("web",)
     assert after(running, lifecycle.stop, "web").others(["web"]) == ()
     assert after(running, lifecycle.stop, "db").others() == ("db", "web")
 
 
-def test_who_names_a_node_expects_that_resources_leave_it_but_not_that_they_end(running: etree._Element) -> None:
+def test_naming_a_node_implies_moves_but_not_stops(running: etree._Element) -> None:
     found = after(running, nodes.standby, "n1")
     assert {line.split()[1] + " " + line.split()[2] for line in found.lines} >= {"Move db", "Move web", "Stop alone"}
     assert found.others(["n1"]) == ("alone",)
 
 
-def test_a_ban_that_leaves_no_node_is_no_stop_that_somebody_has_asked_for(running: etree._Element) -> None:
+def test_a_ban_that_leaves_no_node_is_an_unrequested_stop(running: etree._Element) -> None:
     def lost(edit: Callable[[DocumentTarget], object]) -> tuple[str, ...]:
         root = deepcopy(running)
         edit(DocumentTarget(root, check=False))
@@ -95,11 +95,11 @@ def test_a_ban_that_leaves_no_node_is_no_stop_that_somebody_has_asked_for(runnin
     assert lost(lambda target: lifecycle.delete(target, "alone", "primitive")) == ()
 
 
-def test_a_move_takes_along_what_is_bound_to_it(running: etree._Element) -> None:
+def test_a_move_takes_its_dependents_along(running: etree._Element) -> None:
     assert after(running, moves.move, "db", "n2").others(["db"]) == ("web",)
 
 
-def test_nothing_is_told_of_what_changes_nothing(running: etree._Element) -> None:
+def test_a_change_without_effect_shows_no_plan(running: etree._Element) -> None:
     assert after(running, lifecycle.start, "web") == plan.Plan((), ())
 
 
@@ -177,7 +177,7 @@ def test_fencing_is_not_switched_off_unasked_while_a_lost_node_may_run_a_service
     shell, root = Shell(), deepcopy(running)
     shell.use(Answering(base))
 
-    changes.tell_consequences(shell, base, root)  # Nobody is lost: a script gets a warning.
+    changes.tell_consequences(shell, base, root)  # No node is lost, so a script only gets a warning.
     for state in base.iterfind("status/node_state[@uname='n1']"):
         state.set("crmd", "offline")
         state.set("in_ccm", "false")
@@ -197,7 +197,7 @@ def test_fencing_is_not_switched_off_unasked_while_a_lost_node_may_run_a_service
 
 @pytest.fixture(scope="module")
 def failed_over(running: etree._Element) -> etree._Element:
-    """db did not start on n1, which it prefers, and runs on n2 with web."""
+    """Provide a cluster in which db failed to start on its preferred node n1, and runs on n2 with web."""
     cib = deepcopy(running)
     spec = inject.OperationSpec("db", "start", 0, "n1", 1)
     inject.operation(cib, "db_start_0@n1=1", spec, 1_700_000_001)
@@ -298,7 +298,7 @@ def test_no_command_deletes_a_node_that_may_still_run_services(
     assert "cib.apply" not in session.called
 
 
-def test_a_failed_member_is_cleaned_up_with_its_group_and_what_runs_counts_as_running() -> None:
+def test_a_failed_member_is_cleaned_up_with_its_group_and_running_members_stay_running() -> None:
     cib = started(
         "node n1\nnode n2\nprimitive a ocf:vigil:Dummy op monitor interval=10s\nprimitive b ocf:vigil:Dummy\n"
         "group both a b\nprimitive c ocf:vigil:Dummy\nproperty fencing-enabled=false"

@@ -1,4 +1,4 @@
-"""What the cluster would do, shown instead of done: on a CIB in a file."""
+"""Previews of the cluster's reaction to a change, on a CIB in a file."""
 
 from __future__ import annotations
 
@@ -99,7 +99,7 @@ def test_a_preview_never_reaches_a_cluster_with_a_change(tmp_path: Path) -> None
             session.call_patiently(method)
 
 
-def test_what_changed_between_two_versions_is_named(cib: Path) -> None:
+def test_the_changes_between_two_versions_are_named(cib: Path) -> None:
     old, new = xml.parse(CIB), xml.parse(CIB.replace('value="false"', 'value="true"').replace("n2", "nx"))
     resources = new.find("configuration/resources")
     assert resources is not None

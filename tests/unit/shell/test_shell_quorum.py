@@ -31,7 +31,7 @@ def asked(capsys: pytest.CaptureFixture[str], config: str, *words: str) -> list[
     return capsys.readouterr().out.splitlines()
 
 
-def test_each_side_of_a_split_is_told_its_verdict_and_what_follows(
+def test_each_side_of_a_split_gets_its_verdict_and_the_consequences(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     assert asked(capsys, file(tmp_path, 3), "--split", "n1/n2,n3") == [
@@ -43,7 +43,7 @@ def test_each_side_of_a_split_is_told_its_verdict_and_what_follows(
     ]
 
 
-def test_who_is_named_nowhere_is_the_other_side(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_unnamed_nodes_form_the_other_side(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     lines = asked(capsys, file(tmp_path, 5), "--down", "n5", "--split", "n1")
     assert [line for line in lines if not line.startswith((" ", "an "))] == [
         "n1: NOT quorate: 1 of 5 votes; 3 needed",
@@ -66,7 +66,7 @@ def test_after_a_boot_wait_for_all_waits(tmp_path: Path, capsys: pytest.CaptureF
     assert "wait_for_all: 1 not seen" in asked(capsys, config, "--down", "n2", "--cold")[0]
 
 
-def test_what_depends_on_the_ping_target_says_so_unless_it_is_told_who_sees_it(
+def test_a_verdict_that_depends_on_the_ping_target_says_so_unless_its_reach_is_given(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     config = file(tmp_path, 2, '[quorum.tie_breaker]\ntype = "ping"\ntargets = ["10.0.0.254"]\n')
@@ -78,7 +78,7 @@ def test_what_depends_on_the_ping_target_says_so_unless_it_is_told_who_sees_it(
     assert any(line.startswith("n2: quorate:") for line in told)
 
 
-def test_the_window_of_the_last_man_is_told(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_window_of_last_man_standing_is_shown(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     config = file(tmp_path, 5, "[quorum]\nlast_man_standing = true\nauto_tie_breaker = true\n")
     lines = asked(capsys, config, "--down", "n4,n5")
     assert lines[0] == "n1, n2, n3: quorate: 3 of 5 votes; majority"
@@ -86,7 +86,7 @@ def test_the_window_of_the_last_man_is_told(tmp_path: Path, capsys: pytest.Captu
     assert lines[-1] == "an even split is decided by auto_tie_breaker lowest: the side with n1"
 
 
-def test_who_is_away_now_does_not_help_the_rest_unless_it_is_named() -> None:
+def test_an_absent_node_does_not_count_unless_it_is_named() -> None:
     names = {1: "n1", 2: "n2", 3: "n3"}
     standing = forecast.whole(dict.fromkeys(names, 1), 3, Rules())
     away = quorum.absent({"members": [1, 2]}, names)
@@ -101,10 +101,10 @@ def test_who_is_away_now_does_not_help_the_rest_unless_it_is_named() -> None:
     assert "n1, n2: quorate: 2 of 3 votes; majority" in asking(down="n3")
     assert asking(split="n1/n2,n3")[2].startswith("n2, n3: quorate")
     assert asking(down="n1", cold=True)[0].startswith("n2, n3: quorate")
-    assert quorum.absent({"members": []}, names) == frozenset(), "a node without a view does not know who is away"
+    assert quorum.absent({"members": []}, names) == frozenset(), "a node without a view does not know the absent nodes"
 
 
-def test_who_is_away_already_is_not_fenced_again() -> None:
+def test_an_absent_node_is_not_fenced_again() -> None:
     names = {1: "n1", 2: "n2", 3: "n3", 4: "n4", 5: "n5"}
     standing = forecast.whole(dict.fromkeys(names, 1), 5, Rules())
     question, then = quorum.Question(down="n4"), Consequences("stop", True)
@@ -127,12 +127,12 @@ def test_a_question_that_makes_no_sense_is_refused(
     assert says in capsys.readouterr().err
 
 
-def test_the_options_of_what_if_are_not_taken_for_the_state(capsys: pytest.CaptureFixture[str]) -> None:
+def test_the_options_of_what_if_are_refused_without_it(capsys: pytest.CaptureFixture[str]) -> None:
     assert start(["cluster", "quorum", "--down", "n1"]) == 1
     assert "what-if" in capsys.readouterr().err
 
 
-def test_what_the_cib_says_about_quorum_and_fencing() -> None:
+def test_the_quorum_and_fencing_policies_are_read_from_the_cib() -> None:
     properties = '<nvpair name="no-quorum-policy" value="freeze"/><nvpair name="stonith-enabled" value="false"/>'
     cib = etree.fromstring(
         f"<cib><configuration><crm_config><cluster_property_set>{properties}</cluster_property_set></crm_config>"
@@ -143,7 +143,7 @@ def test_what_the_cib_says_about_quorum_and_fencing() -> None:
 
 
 def waiting(**more: Any) -> dict[str, Any]:
-    """What messaging answers on n1, which started alone. n3 was invited and has never joined."""
+    """Return the answer of messaging on n1, which started alone. n3 was invited and has never joined."""
     roll = {"since": [0, 0], "current": {"members": [1, 2], "expected": 2, "retired": []}, "pending": None}
     last = {"together": ["n1", "n2"], "since_ms": 1_700_000_000_000, "may_be_newer": ["n2"], "went_on": False}
     return {
@@ -159,17 +159,17 @@ def waiting(**more: Any) -> dict[str, Any]:
     }
 
 
-def test_a_node_that_starts_alone_says_how_to_go_on_and_whom_to_start_first() -> None:
+def test_a_node_that_starts_alone_says_how_to_go_on_and_which_node_to_start_first() -> None:
     assert quorum.solo_start(waiting()) == [
         "to go on without n2: crm cluster quorum unblock",
         "    Better start n2 first, if you can. Use it only if n2 cannot be running now",
     ]
     assert quorum.solo_start(waiting(wait_for_all=False))[0].endswith("crm cluster expected-votes 1")
     assert quorum.solo_start(waiting(quorate=True)) == []
-    assert quorum.solo_start(waiting(members=[1, 2])) == [], "n3 has never joined: nobody waits for it"
+    assert quorum.solo_start(waiting(members=[1, 2])) == [], "no node waits for n3, which has never joined"
 
 
-def test_who_has_the_newest_state_is_only_said_without_quorum() -> None:
+def test_the_newest_state_is_only_mentioned_without_quorum() -> None:
     last = waiting()["last_quorum"]
     assert quorum.newest_state(waiting())[0].startswith("newest state: perhaps with n2.")
     assert quorum.newest_state(waiting(last_quorum={**last, "may_be_newer": []}))[0].startswith("newest state: here.")
@@ -188,7 +188,7 @@ def test_who_has_the_newest_state_is_only_said_without_quorum() -> None:
         (5, 10, "of 10 expected votes only 5 are here"),
     ],
 )
-def test_a_number_of_expected_votes_has_one_danger_at_most(present: int, votes: int, danger: str) -> None:
+def test_setting_expected_votes_asks_at_most_one_question(present: int, votes: int, danger: str) -> None:
     """--force says yes to every question of a command, so a second one would be answered unseen."""
     standing = forecast.whole(dict.fromkeys(range(1, 6), 1), 5, Rules())
     answer = {

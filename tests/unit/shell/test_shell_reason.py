@@ -1,4 +1,4 @@
-"""`--reason`: with every command, passed on by every client, gone when the command is over."""
+"""Every command accepts `--reason`, and every client passes it on. The reason ends with its command."""
 
 from __future__ import annotations
 

@@ -27,7 +27,7 @@ def mode_of(path: Path) -> int:
     return stat.S_IMODE(path.stat().st_mode)
 
 
-def test_init_writes_a_configuration_that_loads_and_keys_for_nobody_else(tmp_path: Path) -> None:
+def test_init_writes_a_valid_configuration_and_private_keys(tmp_path: Path) -> None:
     assert init(tmp_path / "etc", "--ping", "127.0.0.9", "--tie-breaker", "ping") == 0
     config = configuration.load(tmp_path / "etc" / "vigil.toml")
     assert config.cluster_name == "demo"
@@ -66,7 +66,7 @@ def test_init_does_not_overwrite_unless_forced(tmp_path: Path, capsys: pytest.Ca
         (["--tie-breaker", "ping"], "targets"),
     ],
 )
-def test_what_is_wrong_is_said_and_nothing_is_written(
+def test_errors_are_reported_and_nothing_is_written(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], more: list[str], said: str
 ) -> None:
     assert init(tmp_path / "etc", *more) == 1
@@ -74,7 +74,7 @@ def test_what_is_wrong_is_said_and_nothing_is_written(
     assert not (tmp_path / "etc").exists()
 
 
-def test_which_node_this_is_must_be_said_when_the_host_name_does_not_tell(
+def test_the_node_must_be_named_if_the_host_name_does_not_identify_it(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     words = ["cluster", "init", "--config", str(tmp_path / "vigil.toml"), "--node", "no-such-host=127.0.0.1"]
@@ -114,7 +114,7 @@ def test_an_invited_node_begins_with_the_votes_that_count_without_it(tmp_path: P
         setup.join(source, keys, "n2", tmp_path / "b/vigil.toml", tmp_path / "b/keys", extra=extra, force=True)
 
     join(quorum.roll_document(quorum.configured({1: 1, 2: 1}, 2)))
-    assert not state.exists(), "it counts itself, as the cluster does"
+    assert not state.exists(), "the node counts itself, as the cluster does"
     with pytest.raises(ShellError, match="whose votes count"):
         join({"current": {"members": ["?"]}})
     join(of_first)
@@ -180,8 +180,8 @@ def test_a_machine_without_the_nodes_address_does_not_join(tmp_path: Path, capsy
 
 
 @pytest.mark.parametrize("failing", [0, 1, 2])
-def test_a_failure_at_any_step_takes_back_what_was_written(tmp_path: Path, failing: int) -> None:
-    """The place of one file is a folder that cannot be made, each in turn."""
+def test_a_failure_at_any_step_removes_the_written_files(tmp_path: Path, failing: int) -> None:
+    """For each file in turn, its folder cannot be created."""
     (tmp_path / "file").write_text("in the way")
     files = [setup.File(tmp_path / f"new{number}" / "f", "text", 0o600) for number in range(3)]
     files[failing] = setup.File(tmp_path / "file" / "f", "text", 0o600)
@@ -200,7 +200,7 @@ def test_daemons_that_wrote_something_before_they_failed_hide_no_reason(tmp_path
     assert not (tmp_path / "state" / "messaging.json").exists()
 
 
-def test_a_failure_puts_back_what_was_there(tmp_path: Path) -> None:
+def test_a_failure_restores_the_earlier_files(tmp_path: Path) -> None:
     old = tmp_path / "old"
     old.write_text("as it was")
     old.chmod(0o640)
@@ -211,8 +211,8 @@ def test_a_failure_puts_back_what_was_there(tmp_path: Path) -> None:
     assert mode_of(old) == 0o640
 
 
-def test_an_interruption_puts_back_what_was_there(tmp_path: Path) -> None:
-    """Ctrl-C while the daemons start: nobody may find half a cluster there."""
+def test_an_interruption_restores_the_earlier_files(tmp_path: Path) -> None:
+    """Ctrl-C while the daemons start must not leave half a cluster behind."""
 
     def interrupted() -> None:
         raise KeyboardInterrupt
@@ -270,7 +270,7 @@ def test_a_key_is_added_below_the_others_for_rotation(tmp_path: Path) -> None:
     assert sorted(ring.keys) == [1, 2]
 
 
-def test_check_says_all_that_is_wrong(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+def test_check_reports_all_errors(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert init(tmp_path) == 0
     (tmp_path / "keys").chmod(0o644)
     assert start(["cluster", "check", "--config", str(tmp_path / "vigil.toml")]) == 1

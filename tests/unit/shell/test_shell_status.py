@@ -1,4 +1,4 @@
-"""`crm status`: what is read from a CIB and from the daemon, and how it is drawn."""
+"""`crm status`: the data that it reads from a CIB and from the daemon, and how it draws them."""
 
 from __future__ import annotations
 
@@ -78,7 +78,7 @@ def happened(
     status: int = 0,
     call: int = 1,
 ) -> None:
-    """Puts one operation into a node's history."""
+    """Add one operation to a node's history."""
     resources = root.find(f"status/node_state[@id='{node}']/lrm/lrm_resources")
     assert resources is not None
     history = resources.find(f"lrm_resource[@id='{resource}']")
@@ -115,7 +115,7 @@ def drawn(status: ClusterStatus, **style: Any) -> str:
 
 
 def section(text: str, title: str) -> str:
-    """The lines below a title."""
+    """Return the lines below a title."""
     return text.split(f"\n{title}\n", 1)[1].split("\n\n", 1)[0]
 
 
@@ -141,7 +141,7 @@ def test_the_picture_of_a_healthy_cluster(running: etree._Element) -> None:
     assert read(running, OVERVIEW, NOW).good
 
 
-def test_who_may_not_read_everything_is_told_so_and_nothing_that_would_follow_from_what_is_missing() -> None:
+def test_a_restricted_user_gets_a_note_and_no_conclusions_from_missing_parts() -> None:
     part = xml.parse(
         '<cib validate-with="pacemaker-4.0"><configuration><resources>'
         '<primitive id="web" class="ocf" provider="vigil" type="Dummy"/></resources></configuration></cib>'
@@ -150,7 +150,7 @@ def test_who_may_not_read_everything_is_told_so_and_nothing_that_would_follow_fr
     assert "that the access control lists let you read" in notice.text
 
 
-def test_who_changed_the_configuration_is_told_as_far_as_it_is_known(running: etree._Element) -> None:
+def test_the_author_of_the_last_change_is_shown_if_known(running: etree._Element) -> None:
     running.set("cib-last-written", "Sat Nov 21 16:22:06 2026")
     for name, value, expected in (
         ("origin", "n1", "2026 on n1"),
@@ -294,13 +294,13 @@ def test_a_failure_is_shown_with_its_reason_count_and_remedy(running: etree._Ele
     assert not status.good
 
 
-def test_a_failure_that_somebody_declared_is_told_as_one(running: etree._Element) -> None:
+def test_a_declared_failure_is_shown_as_such(running: etree._Element) -> None:
     happened(running, "1", "web", "asyncmon", 1, call=3)
     text = section(drawn(read(running, OVERVIEW, NOW)), "Failures")
     assert "web on n1: declared failed by somebody" in text and "asyncmon" not in text
 
 
-def test_what_is_under_way_is_shown_as_such(running: etree._Element) -> None:
+def test_pending_operations_are_shown_as_such(running: etree._Element) -> None:
     happened(running, "2", "ip", "start", 193, status=-1)
     history = running.find("status/node_state[@id='1']/lrm/lrm_resources/lrm_resource[@id='ip']")
     assert history is not None
@@ -314,7 +314,7 @@ def test_what_is_under_way_is_shown_as_such(running: etree._Element) -> None:
     assert status.activity == "transition 12: ip_start_0 on n2"
 
 
-def test_disabled_unmanaged_and_maintenance_are_flags_of_what_has_them(running: etree._Element) -> None:
+def test_disabled_unmanaged_and_maintenance_are_flags_of_their_resource(running: etree._Element) -> None:
     configuration = Configuration(running)
     text = "group front ip web meta target-role=Stopped\nprimitive power stonith:fence_lab meta is-managed=false"
     configuration.apply(parse(text), Mode.UPDATE)
@@ -429,7 +429,7 @@ def test_colours_are_left_out_where_they_are_not_wanted(
 
 
 def many(count: int) -> etree._Element:
-    """A cluster in which so many groups of two run, one of them not as it should."""
+    """Return a cluster with this number of groups of two. One group is unhealthy."""
     root = cib()
     resources = root.find("configuration/resources")
     assert resources is not None
@@ -448,7 +448,7 @@ def many(count: int) -> etree._Element:
     return root
 
 
-def test_of_many_resources_only_those_that_are_not_well_keep_lines_of_their_own() -> None:
+def test_of_many_resources_only_unhealthy_ones_keep_their_own_lines() -> None:
     status = read(many(20), None, NOW)
     text = drawn(status, width=80)
     assert "site01-web" in section(text, "Resources") and "site00" not in section(text, "Resources")

@@ -1,4 +1,4 @@
-"""Past decisions taken again: the same engine decides the same, and what another one had decided is shown."""
+"""Replays of past decisions: the same engine decides the same, and differences from another engine are shown."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def record(event: str, at_s: int, **fields: object) -> str:
 
 @pytest.fixture
 def past(tmp_path: Path) -> Path:
-    """web starts on n1; nothing is left to do; n1 dies and web moves."""
+    """Provide three past decisions: web starts on n1, the cluster is idle, n1 dies and web moves."""
     cib = etree.fromstring(CIB)
     for node in ("n1", "n2"):
         inject.node_up(cib, node)
@@ -71,9 +71,7 @@ def test_the_same_engine_decides_the_same(past: Path, capsys: pytest.CaptureFixt
     assert capsys.readouterr().out == "3 decisions taken again: none would differ\n"
 
 
-def test_what_would_differ_is_shown_with_its_input_and_ends_with_code_1(
-    past: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
+def test_a_difference_is_shown_with_its_input_and_exits_with_1(past: Path, capsys: pytest.CaptureFixture[str]) -> None:
     text = (past / "events").read_text()
     assert "start web on n1" in text
     (past / "events").write_text(text.replace("start web on n1", "start web on n2"))
@@ -84,9 +82,9 @@ def test_what_would_differ_is_shown_with_its_input_and_ends_with_code_1(
     assert "3 decisions taken again: 1 would differ" in shown
 
 
-def test_a_number_that_was_used_again_is_no_record_of_the_earlier_decision() -> None:
+def test_a_reused_input_number_does_not_match_the_earlier_decision() -> None:
     records = replay.Records([json.loads(record("transition", NOW, plan=["start web on n1"], input="pe-input-0.bz2"))])
     assert records.of("pe-input-0.bz2", NOW, None) == ("start web on n1",)
     assert records.of("pe-input-0.bz2", NOW - 5000, NOW) is None  # before the records begin
-    assert records.of("pe-input-0.bz2", NOW + 5000, NOW + 5060) == ()  # nothing to do leaves no record
+    assert records.of("pe-input-0.bz2", NOW + 5000, NOW + 5060) == ()  # An empty transition leaves no record.
     assert records.of("pe-input-0.bz2", NOW + 5000, NOW + 5001) is None  # overtaken, perhaps

@@ -1,4 +1,4 @@
-"""Whatever `crm status` can say at its top is explained in docs/guide/troubleshooting.md."""
+"""docs/guide/troubleshooting.md explains every notice at the top of `crm status`."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from crm.verbs.status import notices
 
 PAGE = (Path(__file__).resolve().parents[3] / "docs/guide/troubleshooting.md").read_text(encoding="utf-8")
 WORDS = 4
-"""So many at the beginning tell a notice from the others."""
+"""Number of leading words that identify a notice."""
 
 
 def beginnings() -> list[str]:
-    """Of every notice in the source: what comes before the first name or number."""
+    """Return the beginning of every notice in the source, up to its first name or number."""
     source = ast.parse(Path(notices.__file__).read_text(encoding="utf-8"))
     given = [
         *(each.args[1] for each in ast.walk(source) if isinstance(each, ast.Call) and len(each.args) > 1),
