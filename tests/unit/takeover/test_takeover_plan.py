@@ -1,4 +1,4 @@
-"""What a takeover brings along, what it converts, and what stands in its way."""
+"""The plan of a takeover: the state that it carries over, its conversions, and its obstacles."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def primitive(standard: str, kind: str, **values: str) -> str:
     return f'<primitive id="r" class="{standard}" {provider}type="{kind}"><instance_attributes id="r-i">{pairs}</instance_attributes></primitive>'
 
 
-def test_tickets_and_promotion_scores_come_along_and_what_a_manager_tells_itself_does_not() -> None:
+def test_tickets_and_promotion_scores_are_carried_over_but_internal_attributes_are_not() -> None:
     found = carried.of(cib(status=RUNNING))
     assert found.tickets == {"siteA": {"granted": "true", "last-granted": "5"}}
     assert found.attributes == {"a": {"master-db": "1000"}}
@@ -58,7 +58,7 @@ def test_the_start_of_a_fence_device_disturbs_no_service() -> None:
         ),
     ],
 )
-def test_what_needs_corosync_stands_in_the_way(resource: str, word: str) -> None:
+def test_a_resource_that_needs_corosync_is_an_obstacle(resource: str, word: str) -> None:
     (said,) = plan.obstacles(cib(resource))
     assert said.startswith("r ") and word in said
 
@@ -67,7 +67,7 @@ def test_what_needs_corosync_stands_in_the_way(resource: str, word: str) -> None
     "resource",
     [primitive("ocf", "Filesystem", fstype="ext4"), primitive("ocf", "LVM-activate", vg_access_mode="system_id")],
 )
-def test_storage_of_one_node_at_a_time_does_not(resource: str) -> None:
+def test_single_node_storage_is_no_obstacle(resource: str) -> None:
     assert list(plan.obstacles(cib(resource))) == []
 
 

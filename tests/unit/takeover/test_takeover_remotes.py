@@ -30,7 +30,7 @@ def planned(cib: etree._Element) -> list[str]:
     return [f"{each.change} {each.resource.id}" for each in schedule(deepcopy(cib), 1).summary.changes]
 
 
-def test_only_the_connection_starts_until_the_remote_node_has_said_what_it_runs() -> None:
+def test_only_the_connection_starts_until_the_remote_node_has_reported_its_resources() -> None:
     cib = xml.parse(CIB)
     assert planned(cib) == []
     remotes.connect(cib)

@@ -1,4 +1,4 @@
-"""SBD without a disk: when it is found, what replaces it, and who has to wait for whom."""
+"""SBD without a disk: its detection, its replacement, and the order in which nodes may leave."""
 
 from __future__ import annotations
 
