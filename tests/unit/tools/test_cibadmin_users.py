@@ -1,5 +1,5 @@
-"""`cibadmin --user` and `--show-access`: what the access control lists of a CIB let a user see and do, without being
-that user.
+"""`cibadmin --user` and `--show-access` show the permissions of another user according to the access control lists of a
+CIB.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ def test_access_to_a_part_is_that_of_the_whole_document(guarded: Bench) -> None:
     assert shown[1:3] == ["vvv---[ WRITABLE ]---vvv", '<group id="g">']
 
 
-def test_lists_that_are_off_can_be_tried_and_root_has_none(guarded: Bench) -> None:
+def test_disabled_acls_can_be_tried_and_never_apply_to_root(guarded: Bench) -> None:
     guarded.path.write_text(guarded.path.read_text().replace('name="enable-acl" value="true"', 'name="x" value="y"'))
     tried = guarded.run("cibadmin", "-Q", "-U", "somebody", "-S")
     assert tried.code == 0 and "~DENIED~" in tried.out and "not in force" in tried.err

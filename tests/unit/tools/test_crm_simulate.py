@@ -117,10 +117,8 @@ def test_an_injected_failure_is_recovered_from(cib: Path, capsys: pytest.Capture
     assert out.rstrip().endswith("    * Clone Set: C [B]:\n      * Started: [ n1 n2 ]")
 
 
-def test_an_injected_failure_counts_in_a_history_that_does_not_say_where_it_comes_from(
-    cib: Path, capsys: pytest.CaptureFixture[str]
-) -> None:
-    """As people write histories by hand; and with parameters, which no injected entry can know the digest of."""
+def test_an_injected_failure_counts_in_a_handwritten_history(cib: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """The history is written by hand, and the resource has parameters whose digest an injected entry cannot know."""
     started = (
         '<lrm_resources><lrm_resource id="A" class="ocf" provider="pacemaker" type="Dummy"><lrm_rsc_op id="A_last_0" operation="start" '
         'operation_key="A_start_0" call-id="7" rc-code="0" op-status="0" interval="0" transition-key="1:1:0:x"/></lrm_resource></lrm_resources>'
@@ -204,7 +202,7 @@ def test_a_broken_file_is_refused_with_its_place(
     assert got == status and out == "" and message in err
 
 
-def test_what_cannot_be_is_refused(cib: Path, capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
+def test_invalid_input_is_refused(cib: Path, capsys: pytest.CaptureFixture[str], tmp_path: Path) -> None:
     assert run(capsys, "-x", tmp_path / "none", "-S")[0] == 66
     assert "Invalid operation spec: foo" in run(capsys, "-x", cib, "-S", "-i", "foo")[2]
     assert "Invalid resource name: X" in run(capsys, "-x", cib, "-S", "-i", "X_monitor_0@n1=0")[2]
@@ -232,7 +230,7 @@ def test_an_injected_result_is_recorded_where_pacemaker_records_it(
     assert ("Injecting attribute fail-count-A#" in out) == counted
 
 
-def test_what_an_injected_result_does_not_say_stays_as_it_was(
+def test_an_injected_result_keeps_the_other_fields_of_its_entry(
     cib: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     """Without its digest, an operation would look as if its definition had changed."""
@@ -261,7 +259,7 @@ def test_an_instance_of_a_unique_clone_is_named_with_its_number(
         (("-X", "-p"), "argument -X/--in-place: which file? It needs -x/--xml-file FILE"),
     ],
 )
-def test_wrong_usage_is_told_in_one_line_with_the_status_for_it(
+def test_wrong_usage_is_reported_in_one_line_with_its_exit_code(
     capsys: pytest.CaptureFixture[str], arguments: tuple[str, ...], said: str
 ) -> None:
     with pytest.raises(SystemExit) as ended:
@@ -286,11 +284,11 @@ def test_a_file_that_is_no_cib_does_not_keep_the_others_from_being_timed(
     assert status == 65 and f"Testing {cib} ..." in out and err.startswith("crm_simulate: Could not read '")
 
 
-def test_on_a_terminal_a_large_cluster_shows_how_far_it_is(
+def test_a_large_cluster_shows_progress_on_a_terminal(
     cib: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(crm_simulate, "LARGE", 1)
-    assert run(capsys, "-x", cib, "-S")[2] == "", "not in a file"
+    assert run(capsys, "-x", cib, "-S")[2] == "", "no progress without a terminal"
     monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
     status, out, err = run(capsys, "-x", cib, "-S")
     shown = [line.removeprefix("\x1b[K") for line in err.split("\r")[1:]]

@@ -1,6 +1,4 @@
-"""`stonith_admin` against a daemon that says what the test wants; its XML fits the schema that comes with Pacemaker's
-commands.
-"""
+"""`stonith_admin` against a daemon with scripted answers. Its XML fits the schema of Pacemaker's commands."""
 
 from __future__ import annotations
 
@@ -123,7 +121,7 @@ def test_a_refusal_is_a_line_and_a_code_and_in_xml_a_document(
 @pytest.mark.parametrize(
     "words", ["", "-M", "-r n1 -i 1", "-R d", "-c -L", "-F n1 -t x", "-R d -a x -o y", "-F n1 -y -2"]
 )
-def test_what_is_missing_or_wrong_is_told_before_anything_is_done(daemon: Daemon, words: str) -> None:
+def test_missing_or_wrong_arguments_are_reported_before_any_action(daemon: Daemon, words: str) -> None:
     assert stonith_admin.main(words.split()) == exits.USAGE
     assert daemon.calls == []
 

@@ -1,4 +1,4 @@
-"""crm_attribute and its relatives on a CIB file: where a value lives, what is printed, which code is returned."""
+"""crm_attribute and its relatives on a CIB file: the place of a value, the output, and the exit code."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ def test_a_value_is_found_where_the_options_say(bench: Bench, words: str, answer
 @pytest.mark.parametrize(
     "words", ["-N n1 -n nope", "-N n1 -l reboot -n loc", "-n nope -G", "-t op_defaults -n timeout", "-N n1 -n x -z"]
 )
-def test_what_is_not_set_is_no_such_object(bench: Bench, words: str) -> None:
+def test_an_unset_value_is_no_such_object(bench: Bench, words: str) -> None:
     ran = bench.run("crm_attribute", *words.split())
     assert (ran.code, ran.out) == (exits.NOSUCH, "")
     assert "No such device or address" in ran.err
@@ -120,7 +120,7 @@ def test_values_count(bench: Bench, scope: tuple[str, str]) -> None:
         assert bench.run("crm_attribute", "-N", "n1", *scope, "-n", "count", "-Gq").out == f"{after}\n"
 
 
-def test_deleting_says_what_went_and_deleting_nothing_is_no_error(bench: Bench) -> None:
+def test_deleting_names_the_deleted_value_and_deleting_nothing_is_no_error(bench: Bench) -> None:
     ran = bench.run("crm_attribute", "-N", "n1", "-n", "loc", "-D")
     assert (ran.code, ran.out) == (exits.OK, "Deleted nodes attribute: id=nodes-1-loc name=loc\n")
     assert bench.values("loc") == []
@@ -151,7 +151,9 @@ def test_an_agent_sets_and_reads_its_promotion_score(bench: Bench, monkeypatch: 
     assert bench.run("crm_master", "-l", "reboot", "-D").code == exits.OK
     assert bench.run("crm_master", "-l", "reboot", "-G").code == exits.NOSUCH
     assert bench.run("crm_master", "-v", "7").code == exits.OK
-    assert bench.find("//node[@id='2']//nvpair[@name='master-st']")[0]["value"] == "7", "permanent, unless told"
+    assert bench.find("//node[@id='2']//nvpair[@name='master-st']")[0]["value"] == "7", (
+        "the default lifetime is permanent"
+    )
 
 
 def test_standby_is_asked_set_and_cleared(bench: Bench) -> None:
@@ -168,7 +170,7 @@ def test_standby_is_asked_set_and_cleared(bench: Bench) -> None:
     assert bench.run("crm_standby", "-N", "nx", "-G").code == exits.NOSUCH
 
 
-def test_fail_counts_are_summed_over_the_operations_or_told_of_one(bench: Bench) -> None:
+def test_fail_counts_are_summed_or_shown_for_one_operation(bench: Bench) -> None:
     for name, value in (
         ("d1#monitor_10000", "3"),
         ("d1#start_0", "2"),
@@ -244,8 +246,6 @@ def test_an_agent_learns_its_nodes_name_without_a_daemon(bench: Bench, monkeypat
         ("-n t -B 1", exits.USAGE),
     ],
 )
-def test_a_delay_means_nothing_in_a_file_and_what_only_a_cluster_has_is_refused(
-    bench: Bench, words: str, code: int
-) -> None:
+def test_a_file_ignores_delays_and_refuses_live_only_options(bench: Bench, words: str, code: int) -> None:
     ran = bench.run("attrd_updater", *words.split())
     assert ran.code == code and "Traceback" not in ran.err

@@ -1,5 +1,5 @@
-"""crm_resource past the cluster: agents run by hand, with what the cluster would give them; and attributes of a
-resource's element.
+"""crm_resource runs agents by hand, with the environment that the cluster would give them. It also changes attributes
+of a resource's element.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ exit 0
 
 @pytest.fixture
 def agent(bench: Bench, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """`d1` and the clone `c` are run by an agent that writes down its environment; the folder where it does."""
+    """Give `d1` and the clone `c` an agent that records its environment. Return the folder of these records."""
     path = tmp_path / "ocf" / "test" / "Teller"
     path.parent.mkdir(parents=True)
     path.write_text(AGENT.format(folder=tmp_path))
@@ -43,7 +43,7 @@ def said(folder: Path, action: str) -> dict[str, str]:
     return {name: value for name, _, value in (line.partition("=") for line in lines)}
 
 
-def test_the_agent_gets_what_the_cluster_would_give_it(bench: Bench, agent: Path) -> None:
+def test_the_agent_gets_the_same_environment_as_in_the_cluster(bench: Bench, agent: Path) -> None:
     ran = bench.run("crm_resource", "-r", "d1", "--force-stop")
     assert (ran.code, ran.out) == (exits.OK, "Operation force-stop for d1 (ocf:test:Teller) returned 0 (ok)\n")
     environment = said(agent, "stop")
@@ -68,7 +68,7 @@ def test_parameters_are_changed_for_one_run(bench: Bench, agent: Path) -> None:
     assert bench.path.read_text() == before
 
 
-def test_what_the_agent_finds_is_the_exit_code_and_its_words_are_shown(bench: Bench, agent: Path) -> None:
+def test_the_result_of_the_agent_is_the_exit_code_and_its_output_is_shown(bench: Bench, agent: Path) -> None:
     ran = bench.run("crm_resource", "-r", "d1", "--force-check=10")
     assert ran.code == 7
     assert ran.out.startswith("Operation force-check for d1 (ocf:test:Teller) returned 7 (not running: gone fishing)\n")
@@ -102,7 +102,7 @@ def test_a_primitive_that_is_active_on_another_node_is_not_started_here_unless_f
     assert "already active on n1" in ran.err
     assert bench.run("crm_resource", "-r", "d1", "--force-start", "--force").code == exits.OK
     monkeypatch.setenv("OCF_RESKEY_CRM_meta_on_node", "n1")
-    assert bench.run("crm_resource", "-r", "d1", "--force-start").code == exits.OK, "it is here anyway"
+    assert bench.run("crm_resource", "-r", "d1", "--force-start").code == exits.OK, "it is already active on this node"
 
 
 def test_parameters_can_be_validated_without_a_resource(bench: Bench, agent: Path) -> None:
@@ -143,6 +143,6 @@ def test_attributes_of_the_element_are_shown_set_and_deleted(bench: Bench) -> No
     assert bench.find("//primitive[@id='d1']")[0]["description"] == "the first"
     assert bench.run("crm_resource", "-r", "d1", "--element", "-d", "description").code == exits.OK
     assert "description" not in bench.find("//primitive[@id='d1']")[0]
-    assert len(bench.find("//primitive[@id='d1']//nvpair")) == 2, "all else is as it was"
+    assert len(bench.find("//primitive[@id='d1']//nvpair")) == 2, "everything else is unchanged"
     assert bench.run("crm_resource", "-r", "d1", "--element", "-p", "id", "-v", "other").code == exits.USAGE
     assert bench.run("crm_resource", "-r", "d1", "-t", "group", "-S", "description", "-v", "x").code == exits.NOSUCH

@@ -73,7 +73,7 @@ def test_versions_are_bumped_and_raised(bench: Bench) -> None:
 
 
 @pytest.mark.parametrize("words", [("-E",), ("-u",), ("-d", "-A", "//nvpair")])
-def test_what_is_dangerous_needs_force(bench: Bench, words: tuple[str, ...]) -> None:
+def test_dangerous_operations_need_force(bench: Bench, words: tuple[str, ...]) -> None:
     before = bench.path.read_bytes()
     ran = bench.run("cibadmin", *words)
     assert ran.code == exits.UNSAFE
@@ -105,7 +105,7 @@ def test_erasing_leaves_the_status(bench: Bench) -> None:
         (("--empty", "pacemaker-9"), exits.USAGE, "expected a schema"),
     ],
 )
-def test_what_is_wrong_is_said_and_changes_nothing(
+def test_an_error_is_reported_and_changes_nothing(
     bench: Bench, words: tuple[str, ...], code: int, complaint: str
 ) -> None:
     before = bench.path.read_bytes()
@@ -130,7 +130,7 @@ def test_verify_is_silent_about_a_good_configuration(bench: Bench) -> None:
     assert bench.run("crm_verify", "-X", CIB).code == exits.OK
 
 
-def test_verify_tells_everything_that_is_wrong_with_its_line(bench: Bench) -> None:
+def test_verify_reports_every_error_with_its_line(bench: Bench) -> None:
     text = CIB.replace('value="false"', 'value="maybe"').replace('provider="pacemaker" type="Stateful"', "", 1)
     bench.path.write_text(text)
     ran = bench.run("crm_verify", "-x", str(bench.path))
@@ -142,13 +142,13 @@ def test_verify_tells_everything_that_is_wrong_with_its_line(bench: Bench) -> No
     assert (quiet.code, quiet.err) == (exits.CONFIG, "")
 
 
-def test_verify_knows_what_is_well_formed_and_will_not_work(bench: Bench) -> None:
+def test_verify_finds_well_formed_configurations_that_cannot_work(bench: Bench) -> None:
     bench.path.write_text(CIB.replace('name="stonith-enabled" value="false"', 'name="stonith-enabled" value="true"'))
     ran = bench.run("crm_verify", "-L")
     assert ran.code == exits.CONFIG
     assert "there is no fence device" in ran.err
 
 
-def test_verify_refuses_what_is_no_xml(bench: Bench, tmp_path: Path) -> None:
+def test_verify_refuses_invalid_xml(bench: Bench, tmp_path: Path) -> None:
     assert bench.run("crm_verify", "-X", "<cib").code == exits.DATAERR
     assert bench.run("crm_verify", "-x", str(tmp_path / "nope")).code == exits.NOINPUT

@@ -1,8 +1,8 @@
-"""Ours and Pacemaker's own commands, side by side on the same file: the same exit code, the same configuration
-afterwards, the same answer.
+"""Our commands and Pacemaker's, on the same file, give the same exit code, the same answer, and the same configuration
+afterwards.
 
-Where ours deliberately differ (messages for people, a value added to the set that is there instead of to a new one) a
-command is not in this list.
+Commands that differ on purpose are not listed. They have other messages for people, or add a value to the existing set
+instead of a new one.
 """
 
 from __future__ import annotations
@@ -154,21 +154,21 @@ CHANGES = [
 
 @pytest.fixture
 def theirs(tmp_path: Path) -> Path:
-    """A second file of the same content, for Pacemaker's commands."""
+    """Provide a second file with the same content, for Pacemaker's commands."""
     if not (THEIRS / "crm_attribute").exists():
         pytest.skip("pacemaker-cli-utils is not installed")
     return write(tmp_path / "theirs.xml")
 
 
 def words_of(line: str) -> list[str]:
-    """XML is written without blanks in the lists above."""
+    """Split a command line into words. The lists above write XML without blanks."""
     words = line.split()
     return [word[:-2].replace("/", " ") + "/>" if word.startswith("<") else word for word in words]
 
 
 def run_theirs(line: str, path: Path) -> subprocess.CompletedProcess[str]:
     command, *words = words_of(line)
-    # Some of theirs are scripts that call others: theirs, not ours of an activated environment.
+    # Some of Pacemaker's commands are scripts that call others. They must not find ours in an activated environment.
     environment = {"PATH": "/usr/sbin:/usr/bin:/sbin:/bin", "CIB_file": str(path), "LC_ALL": "C"}
     environment |= {"TZ": os.environ["TZ"]} if "TZ" in os.environ else {}
     return subprocess.run(
@@ -251,7 +251,7 @@ RICH = (
 
 
 def section(text: str, name: str) -> list[str]:
-    """A section's lines, attributes sorted; the feature set is each cluster's own."""
+    """Return a section's lines with sorted attributes. The feature set is ignored, because each cluster has its own."""
     found = etree.fromstring(text.encode(), etree.XMLParser(remove_blank_text=True)).find(name)
     for element in found.iter() if found is not None else ():
         ordered = sorted((key, value) for key, value in element.attrib.items() if key != "feature_set")
@@ -315,7 +315,7 @@ def test_the_same_status_as_text(bench: Bench, theirs: Path, options: str) -> No
 
 
 def lasting(text: str) -> list[str]:
-    """The lines without the moment at which they were printed, in Pacemaker 3's words; the last ones may be empty."""
+    """Return the lines in the words of Pacemaker 3, without the time of printing and without empty lines at the end."""
     newer = text.rstrip().replace("Unpromoted n2 (unmanaged)", "Unpromoted n2 (maintenance)")
     newer = newer.replace("Unpromoted (unmanaged)", "Unpromoted (maintenance)")
     return [line for line in newer.splitlines() if "Last updated" not in line]

@@ -1,5 +1,5 @@
-"""crm_diff, crm_ticket, crm_rule, crm_error, iso8601, pacemakerd, crm_report: beside Pacemaker's where that has them,
-and what they are there for.
+"""crm_diff, crm_ticket, crm_rule, crm_error, iso8601, pacemakerd and crm_report: their main jobs, compared with
+Pacemaker's commands where possible.
 """
 
 from __future__ import annotations
@@ -142,7 +142,7 @@ def test_rules_as_pacemaker_judges_them(bench: Bench, beside: Path, rule: str) -
     assert (ran.code, ran.out, ran.err) == (expected.returncode, expected.stdout, expected.stderr)
 
 
-def test_a_difference_becomes_a_patch_that_leads_there(bench: Bench, tmp_path: Path) -> None:
+def test_a_difference_becomes_a_patch_that_reproduces_it(bench: Bench, tmp_path: Path) -> None:
     old, new = tmp_path / "old.xml", tmp_path / "new.xml"
     old.write_text(CIB)
     new.write_text(CIB.replace('value="x"', 'value="y"').replace('epoch="5"', 'epoch="9"').replace("<group id", "<group description='a' id"))  # fmt: skip
@@ -172,7 +172,7 @@ def test_pacemakers_commands_apply_our_patch(bench: Bench, beside: Path, tmp_pat
     assert configuration_of(beside.read_text()) == configuration_of(new.read_text())
 
 
-def test_a_section_is_taken_out_of_a_whole_cib_and_not_everything_taken_away(bench: Bench, tmp_path: Path) -> None:
+def test_replacing_a_section_from_a_whole_cib_takes_only_that_section(bench: Bench, tmp_path: Path) -> None:
     whole = tmp_path / "whole.xml"
     whole.write_bytes(b"\xef\xbb\xbf" + CIB.replace('name="resource-stickiness" value="1"', 'name="resource-stickiness" value="7"').encode())  # fmt: skip
     assert bench.run("cibadmin", "-R", "-o", "rsc_defaults", "-x", str(whole)).code == 0

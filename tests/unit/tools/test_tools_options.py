@@ -1,4 +1,4 @@
-"""Options are read as the field's commands read them."""
+"""Options are parsed as in Pacemaker's commands."""
 
 from __future__ import annotations
 
@@ -65,7 +65,7 @@ def test_an_optional_value_is_taken_unless_an_option_follows(words: tuple[str, .
         (("--qu",), "--qu could mean --query, --quiet"),
     ],
 )
-def test_what_cannot_be_understood_is_named(words: tuple[str, ...], complaint: str) -> None:
+def test_an_invalid_option_is_named(words: tuple[str, ...], complaint: str) -> None:
     with pytest.raises(Failure, match=complaint) as caught:
         read(*words)
     assert caught.value.code == exits.USAGE

@@ -1,4 +1,4 @@
-"""crm_resource on a CIB file: what runs where, values, moves and bans."""
+"""crm_resource on a CIB file: locations, values, moves and bans."""
 
 from __future__ import annotations
 
@@ -87,7 +87,7 @@ def test_an_agent_keeps_its_utilization_up_to_date(bench: Bench) -> None:
     assert bench.values("cpu") == []
 
 
-def test_meta_attributes_of_what_is_cloned_are_those_of_the_clone(bench: Bench) -> None:
+def test_meta_attributes_of_a_cloned_resource_go_to_the_clone(bench: Bench) -> None:
     ran = bench.run("crm_resource", "-r", "st", "-m", "-p", "is-managed", "-v", "false")
     assert ran.out.startswith("Performing update of 'is-managed' on 'c', the parent of 'st'\n")
     assert bench.find("//clone[@id='c']/meta_attributes/nvpair[@name='is-managed']")[0]["value"] == "false"
@@ -147,7 +147,9 @@ def test_a_move_without_a_node_is_a_ban_from_where_it_is(bench: Bench) -> None:
         ("-r d1 -C", exits.DISCONNECT, "needs a running cluster"),
     ],
 )
-def test_what_cannot_be_done_says_why_and_changes_nothing(bench: Bench, words: str, code: int, complaint: str) -> None:
+def test_an_impossible_request_says_why_and_changes_nothing(
+    bench: Bench, words: str, code: int, complaint: str
+) -> None:
     before = bench.path.read_bytes()
     ran = bench.run("crm_resource", *words.split())
     assert ran.code == code
@@ -168,7 +170,7 @@ def test_a_lifetime_becomes_a_rule_that_ends(bench: Bench) -> None:
     assert len(constraints(bench)) == 1
 
 
-def test_clear_takes_back_what_is_meant(bench: Bench) -> None:
+def test_clear_removes_only_the_selected_constraints(bench: Bench) -> None:
     for words in ("-r d1 -B -N n1", "-r d1 -B -N n2", "-r c -B -N n2 --promoted", "-r c -B -N n1"):
         assert bench.run("crm_resource", *words.split()).code == exits.OK
     assert bench.run("crm_resource", "-r", "d1", "-U", "-N", "n2").out == "Removing constraint: cli-ban-d1-on-n2\n"
@@ -210,7 +212,7 @@ def test_the_monitor_shows_the_cluster_once(bench: Bench) -> None:
         assert line in shown.splitlines()
     ran = bench.run("crm_mon", "-s")
     assert (ran.code, ran.out) == (exits.OK, "CLUSTER OK: 2 nodes online, 5 resource instances configured\n")
-    assert bench.run("crm_mon", "-d").code == exits.USAGE, "nowhere to write to"
+    assert bench.run("crm_mon", "-d").code == exits.USAGE, "no output file is given"
 
 
 def test_agents_of_databases_find_the_promoted_node_in_the_monitors_xml(bench: Bench) -> None:
@@ -234,7 +236,7 @@ def test_the_monitor_shows_failures_and_their_counts(bench: Bench) -> None:
 
 
 @pytest.mark.parametrize("option", ["--include", "--exclude"])
-def test_a_section_that_there_is_not_is_refused_with_those_that_there_are(bench: Bench, option: str) -> None:
+def test_an_unknown_section_is_refused_with_the_known_ones(bench: Bench, option: str) -> None:
     ran = bench.run("crm_mon", "-1", f"{option}=nodes,nope")
     assert ran.code == exits.USAGE
     assert "counts, dc, " in ran.err and ran.out == ""
@@ -250,7 +252,7 @@ def test_a_section_that_there_is_not_is_refused_with_those_that_there_are(bench:
         (["-I", "none,fencing-succeeded"], ["Fencing History:"]),
     ],
 )
-def test_the_monitor_shows_what_was_fenced_as_far_as_it_is_asked_for(
+def test_the_monitor_shows_the_requested_level_of_fencing_history(
     bench: Bench, options: list[str], shown: list[str]
 ) -> None:
     document = xml.parse(bench.path.read_bytes())
@@ -275,7 +277,7 @@ def test_the_list_for_test_suites_has_a_line_for_each_resource(bench: Bench) -> 
 
 
 @pytest.mark.parametrize(("every_attempt", "lines"), [(False, 2), (True, 4)])
-def test_fencing_that_ended_alike_is_told_once(bench: Bench, every_attempt: bool, lines: int) -> None:
+def test_fencings_with_the_same_result_are_shown_once(bench: Bench, every_attempt: bool, lines: int) -> None:
     common = {
         "device": "",
         "by": "n1",
@@ -292,7 +294,7 @@ def test_fencing_that_ended_alike_is_told_once(bench: Bench, every_attempt: bool
     assert len([line for line in shown if line.startswith("  * ")]) == lines
 
 
-def test_the_newest_failure_is_told_and_whether_it_went_well_later(bench: Bench) -> None:
+def test_the_newest_failure_is_shown_with_any_later_success(bench: Bench) -> None:
     common = {"device": "", "by": "n1", "client": "", "reason": "", "began": 1, "target": "n2", "action": "reboot"}
     ends = [("failed", "no route"), ("failed", "wrong password"), ("done", "")]
     history = [

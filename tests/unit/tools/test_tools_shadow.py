@@ -54,7 +54,7 @@ def test_a_shadow_is_made_worked_on_and_removed(
         ([], 64),
     ],
 )
-def test_what_cannot_be_done_is_refused(folder: Path, words: list[str], code: int) -> None:
+def test_an_impossible_request_is_refused(folder: Path, words: list[str], code: int) -> None:
     assert crm_shadow.main(words) == code
     assert list(folder.iterdir()) == []
 

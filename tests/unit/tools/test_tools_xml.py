@@ -87,7 +87,7 @@ def with_constraints(bench: Bench) -> Bench:
 
 
 def answer(text: str) -> etree._Element:
-    """Without what names this moment and the command."""
+    """Return the answer without its time stamps and the command line."""
     root = etree.fromstring(text.encode(), etree.XMLParser(remove_blank_text=True))
     root.attrib.pop("request", "")
     for element in root.iter():
@@ -121,7 +121,7 @@ def test_valid_by_pacemakers_schema(with_constraints: Bench, line: str) -> None:
         pytest.skip("pacemaker-common is not installed")
     command, *words = words_of(line)
     ran = with_constraints.run(command, *words, "--output-as=xml")
-    if "--nonsense" in line:  # the options could not be read, so nobody knows that XML is wanted
+    if "--nonsense" in line:  # The options are invalid, so the request for XML is unknown.
         assert (ran.code, ran.out) == (64, "")
         return
     root = etree.fromstring(ran.out.encode())
