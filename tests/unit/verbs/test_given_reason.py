@@ -1,4 +1,4 @@
-"""`crm status` has the reason that somebody gave for the last change, for a day."""
+"""`crm status` shows the reason that was given for the last change, for one day."""
 
 from __future__ import annotations
 

@@ -19,7 +19,7 @@ CIB = etree.fromstring(
 
 
 class Node:
-    """Has the token, and refuses every other value with this code."""
+    """A node that has the secret `token`, and refuses every other value with this code."""
 
     def __init__(self, code: str) -> None:
         self.code = code

@@ -1,4 +1,4 @@
-"""A node whose services run on without it is not forgotten: they would start elsewhere as well."""
+"""A node whose services keep running after it has left is not removed, because they would start elsewhere as well."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A service that cannot use its address: who sets the address decides what helps."""
+"""A service cannot use its address. The right fix depends on which component sets the address."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ REFUSED = "nginx: [emerg] bind() to {}:80 failed (99: Cannot assign requested ad
         (WEB, "[2001:db8::1]", "no resource sets 2001:db8::1: compare the address in the settings of web, and its name in /etc/hosts"),
     ],
 )  # fmt: skip
-def test_the_repair_depends_on_who_sets_the_address(resources: str, address: str, said: str) -> None:
+def test_the_repair_depends_on_the_owner_of_the_address(resources: str, address: str, said: str) -> None:
     cib = etree.fromstring(CIB.format(resources, REFUSED.format(address)))
     (entry,) = cib.iter("lrm_rsc_op")
     assert failure_hint(entry) == said
@@ -45,7 +45,7 @@ def test_the_netmask_may_be_wrong_and_not_the_address() -> None:
     assert said.endswith("crm resource param web set cidr_netmask NUMBER")
 
 
-def test_an_error_comes_before_what_is_in_order() -> None:
+def test_an_error_is_shown_without_the_success_messages_before_it() -> None:
     error = REFUSED.format("10.0.0.1")
     assert without_stamps(f"nginx: the configuration file /etc/nginx/nginx.conf syntax is ok {error}") == error
     assert without_stamps("the disk is ok") == "the disk is ok"

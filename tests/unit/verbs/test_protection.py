@@ -25,7 +25,7 @@ def test_maintenance_of_the_cluster_a_node_and_a_resource() -> None:
     assert str(found) == "The cluster stops protecting datas: if it or its node fails, it stays down."
 
 
-def test_unmanaged_resources_lose_it_too_and_the_end_of_maintenance_takes_nothing_away() -> None:
+def test_unmanaging_is_a_loss_of_protection_and_ending_maintenance_is_not() -> None:
     base = cib("ocf:vigil:Stateful", {}, {})
     unmanaged = deepcopy(base)
     lifecycle.set_one(unmanaged, "data", "is-managed", "false")
@@ -34,7 +34,7 @@ def test_unmanaged_resources_lose_it_too_and_the_end_of_maintenance_takes_nothin
     assert edited(unmanaged) == protection.Unprotected()
 
 
-def test_what_is_just_recovered_would_stay_down() -> None:
+def test_a_service_under_recovery_would_stay_down() -> None:
     base = cib("ocf:vigil:Stateful", {}, {})
     base.xpath("//nvpair[@name='stonith-enabled']")[0].set("value", "true")
     for state in base.iter("node_state"):

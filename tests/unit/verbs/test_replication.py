@@ -1,4 +1,4 @@
-"""How far standbys are behind, from what the agents record, and the switches that would lose data."""
+"""The lag of standbys according to the agents' records, and the switches that would lose data."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ STATE = """
 
 
 def cib(agent: str, primary: dict[str, str], other: dict[str, str], **parameters: str) -> etree._Element:
-    """n1 is promoted and n2 is not."""
+    """Return a CIB in which n1 is promoted and n2 is not."""
     _, provider, kind = agent.split(":")
 
     def pairs(values: dict[str, str], prefix: str) -> str:
@@ -146,7 +146,7 @@ def test_a_switch_to_a_disconnected_node_would_lose_data(how: str) -> None:
 
 
 class Live:
-    """A running cluster, as its clients see it: they cannot know that it is a document."""
+    """A document that looks like a running cluster to its clients."""
 
     def __init__(self, cib: etree._Element) -> None:
         self._document = DocumentTarget(cib, check=False)

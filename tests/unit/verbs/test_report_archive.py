@@ -1,4 +1,4 @@
-"""The files of another node come into a report, and nowhere else."""
+"""The files of another node are unpacked only into the report's folder."""
 
 from __future__ import annotations
 

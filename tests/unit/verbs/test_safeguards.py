@@ -18,7 +18,7 @@ DEVICE = '<primitive id="power" class="stonith" type="fence_vigil_lab"/>'
 
 
 def cluster(*, lost: str = "", quorate: bool = True, device: bool = True) -> etree._Element:
-    """Return a cluster whose service datas runs, with fencing. `lost`: node that is neither there nor fenced."""
+    """Return a cluster whose service datas runs, with fencing. `lost`: a node that is absent and not fenced."""
     found = cib("ocf:vigil:Stateful", {}, {})
     found.set("have-quorum", "1" if quorate else "0")
     put(found, "stonith-enabled", "true")
@@ -61,7 +61,7 @@ def test_without_fencing_a_node_that_left_in_maintenance_and_another_may_run_the
     assert found.now.startswith("n1 is absent and may still run datas. Without fencing, datas would start elsewhere")
 
 
-def test_while_all_nodes_are_there_it_matters_later() -> None:
+def test_with_all_nodes_present_the_cost_of_disabled_fencing_comes_later() -> None:
     found = without(cluster(), "stonith-enabled", "0")
     assert (found.now, "although it may still run them" in found.later) == ("", True)
 
@@ -70,7 +70,7 @@ def test_a_cluster_that_is_being_set_up_may_switch_fencing_off() -> None:
     assert without(cluster(device=False), "stonith-enabled", "false") == safeguards.Removed()
 
 
-def test_a_minority_that_ignores_quorum_may_write_what_the_others_write() -> None:
+def test_a_minority_that_ignores_quorum_may_write_the_same_data_as_the_others() -> None:
     assert "both parts may write" in without(cluster(quorate=False), "no-quorum-policy", "ignore").now
     assert without(cluster(), "no-quorum-policy", "ignore") == safeguards.Removed()
     assert without(cluster(quorate=False), "no-quorum-policy", "freeze") == safeguards.Removed()
@@ -105,7 +105,7 @@ def test_a_node_that_may_run_a_service_is_not_forgotten() -> None:
 
 
 class Live:
-    """Stands for a running cluster: passes calls on to a document."""
+    """Stands for a running cluster, and passes calls on to a document."""
 
     def __init__(self, document: etree._Element) -> None:
         self.document = document

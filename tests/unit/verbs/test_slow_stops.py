@@ -38,7 +38,7 @@ def test_status_names_a_slow_stop_until_it_gets_more_time() -> None:
         (17_000, 60_000, {}, {}),
         (3_000, 20_000, {}, {}),
         (3_000, 20_000, {"slow-stop-data": "17000"}, {"slow-stop-data": None}),
-        (900, 1_000, {}, {}),  # Nobody minds a stop of less than a second.
+        (900, 1_000, {}, {}),  # A stop of less than a second is never reported.
     ],
 )
 def test_only_the_last_stop_is_recorded(

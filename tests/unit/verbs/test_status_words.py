@@ -1,4 +1,4 @@
-"""What an agent says several times is printed once."""
+"""A repeated message of an agent is printed once."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ def test_repetitions_are_left_out(text: str, shown: str) -> None:
     assert once(text) == shown
 
 
-def test_what_is_the_same_for_several_nodes_is_one_sentence() -> None:
+def test_the_same_message_of_several_nodes_is_one_sentence() -> None:
     same = [f"{node} cannot ping 10.0.0.1 (pingd is 0 on {node}, set by gw)" for node in ("n1", "n2")]
     assert for_several(same, ["n1", "n2", "n10"]) == [
         "n1 and n2 cannot ping 10.0.0.1 (pingd is 0 on n1 and n2, set by gw)"
@@ -33,7 +33,7 @@ def test_what_is_the_same_for_several_nodes_is_one_sentence() -> None:
     assert for_several(different, ["n1", "n2"]) == different
 
 
-def test_a_repair_is_made_where_the_disk_is() -> None:
+def test_a_repair_names_the_node_that_has_the_disk_mounted() -> None:
     assert where_mounted(["n1", "n2"], {"n2": "disk"}) == "n2, where disk is mounted"
     assert where_mounted(["n1"], {"n2": "disk"}) == "n1"
     assert where_mounted(["n1", "n2", "n3"], {}) == "n1, n2 and n3"

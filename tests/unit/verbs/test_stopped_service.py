@@ -26,14 +26,14 @@ def cluster(*resources: ResourceStatus, failures: tuple[Failure, ...] = ()) -> C
     return ClusterStatus("c", "n1", True, "n1", True, "", "", "0.1.0", "", 1000, resources=resources, failures=failures)
 
 
-def test_the_part_of_a_group_that_is_down_is_to_be_asked_about() -> None:
+def test_the_hint_names_the_member_of_a_group_that_is_down() -> None:
     notice = stopped_service(cluster(ResourceStatus("site", "group", "", State.MIXED, ("n1",), (), "", (IP, WEB))))
     assert notice is not None
     assert (notice.level, notice.text) == (Level.ERROR, "site is down.")
     assert notice.hint.endswith("crm why web")
 
 
-def test_the_reason_is_what_the_agent_said() -> None:
+def test_the_reason_is_the_message_of_the_agent() -> None:
     failure = Failure("web", "n1", "start", 0, 1, "error", "No space left on device.", 0)
     notice = stopped_service(cluster(WEB, failures=(failure,)))
     assert notice is not None
@@ -64,7 +64,7 @@ def test_a_repair_is_named_if_all_failures_need_it() -> None:
     assert "df -h" not in notice.hint
 
 
-def test_the_reason_among_several_services_names_its_own() -> None:
+def test_with_several_services_down_the_reason_names_its_service() -> None:
     failure = Failure("web", "n1", "start", 0, 1, "error", "No space left on device", 0)
     notice = stopped_service(cluster(WEB, replace(WEB, id="shop"), failures=(failure,)))
     assert notice is not None
@@ -88,7 +88,7 @@ def test_a_long_message_begins_with_its_cause_and_ends_once() -> None:
     assert notice.text.endswith("…") and len(notice.text) < 170
 
 
-def test_a_start_after_a_failure_says_what_failed() -> None:
+def test_a_start_after_a_failure_names_the_failure() -> None:
     starting = replace(WEB, state=State.STARTING, nodes=("n2",))
     failure = Failure("web", "n1", "start", 0, 1, "error", "syntax error", 0)
     notice = stopped_service(cluster(starting, failures=(failure,)))
@@ -97,7 +97,7 @@ def test_a_start_after_a_failure_says_what_failed() -> None:
     assert stopped_service(cluster(starting)) is None
 
 
-def test_what_a_service_waits_for_is_said_once() -> None:
+def test_the_wait_of_a_service_is_mentioned_once() -> None:
     hint = "Only if no other site holds T:  crm site ticket grant T"
     ticket = Notice(Level.WARNING, f"{WAITS}web: {NOT_GRANTED}.", hint, Effect.WAITS, ("web",), NOT_GRANTED)
     other = Notice(Level.NOTICE, "Fencing is switched off.")
@@ -108,7 +108,7 @@ def test_what_a_service_waits_for_is_said_once() -> None:
     assert others == [other]
 
 
-def test_an_old_failure_does_not_hide_what_stops_the_service_everywhere() -> None:
+def test_an_old_failure_does_not_hide_the_reason_that_stops_the_service_everywhere() -> None:
     nodes = (NodeStatus("n1", "1", "", "online"), NodeStatus("n2", "2", "", "online"))
     web = replace(WEB, reason="ticket T is not granted")
     old = Failure("web", "n2", "start", 0, 1, "error", "port in use", 0, hint="stop the other program")
@@ -120,7 +120,7 @@ def test_an_old_failure_does_not_hide_what_stops_the_service_everywhere() -> Non
     assert notice.hint.splitlines()[0] == hint
 
 
-def test_what_a_person_has_stopped_comes_last_with_the_command_that_starts_it() -> None:
+def test_a_service_stopped_by_hand_comes_last_with_the_command_that_starts_it() -> None:
     off = replace(WEB, flags=("disabled",))
     power = ResourceStatus("power", "primitive", "stonith:fence_x", State.STOPPED, (), ("disabled",))
     service, device = shown_notices(cluster(IP, off, replace(off, id="db"), power))

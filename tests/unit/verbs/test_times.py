@@ -42,7 +42,7 @@ def test_a_span_follows_the_calendar(now: str, span: str, end: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "soon", "P", "PT0S", "-5min", "P-1M", "P" + "9" * 5000 + "X"])
-def test_what_is_no_span_has_no_end(text: str) -> None:
+def test_an_invalid_span_has_no_end(text: str) -> None:
     assert after(0, text) is None
 
 

@@ -1,4 +1,6 @@
-"""What starting, stopping, moving and leaving alone make of a configuration: the same for whoever asks."""
+"""The changes that starting, stopping, moving and unmanaging make to a configuration. They are the same for every
+client.
+"""
 
 from __future__ import annotations
 
@@ -13,7 +15,7 @@ from crm.verbs import lifecycle, maintenance, moves, nodes, problems
 from crm.verbs.problems import VerbError
 
 
-def test_a_primitive_and_a_member_are_stopped_themselves_and_what_is_cloned_as_its_clone() -> None:
+def test_primitives_and_members_are_stopped_directly_and_a_cloned_resource_through_its_clone() -> None:
     on = target()
     assert lifecycle.stop(on, "a", "g1", "ci") == [
         lifecycle.Set("a", "target-role", "Stopped"),
@@ -23,7 +25,7 @@ def test_a_primitive_and_a_member_are_stopped_themselves_and_what_is_cloned_as_i
     assert values(on, "target-role") == {"a": "Stopped", "g1": "Stopped", "g2": "Started", "c": "Stopped"}
 
 
-def test_members_of_a_group_lose_only_what_contradicts() -> None:
+def test_members_of_a_group_lose_only_contradicting_target_roles() -> None:
     on = target()
     assert lifecycle.start(on, "g")[0].members == ()
     assert values(on, "target-role")["g2"] == "Started"
@@ -41,7 +43,7 @@ def test_only_a_promotable_clone_is_promoted() -> None:
     assert refused.value.code == problems.NOT_SO
 
 
-def test_all_that_are_named_are_changed_or_none() -> None:
+def test_all_named_resources_are_changed_or_none() -> None:
     on = target()
     with pytest.raises(VerbError) as refused:
         lifecycle.stop(on, "a", "nix")
@@ -105,7 +107,7 @@ def test_a_lifetime_ends_when_people_expect(lifetime: str, end: str) -> None:
 
 
 @pytest.mark.parametrize("text", ["", "soon", "5", "P", "-5min", "2030-13-01", "PT0S"])
-def test_what_is_no_lifetime_is_refused(text: str) -> None:
+def test_an_invalid_lifetime_is_refused(text: str) -> None:
     with pytest.raises(VerbError):
         moves.end_of(text, 60)
 
@@ -154,7 +156,7 @@ def test_a_node_that_may_still_run_something_is_not_removed() -> None:
 
 
 def test_a_remote_node_goes_with_the_resource_that_connects_to_it() -> None:
-    """Without its state nothing would stop what runs there from being started elsewhere."""
+    """Without the node's state, its resources could start elsewhere while they still run there."""
     state = '<status><node_state id="r1" uname="r1" remote_node="true" in_ccm="true"/>'
     lost = CIB.replace("<status>", state)
     connected = lost.replace("</resources>", f'<primitive id="r1" {AGENT} type="remote"/></resources>')
@@ -165,7 +167,7 @@ def test_a_remote_node_goes_with_the_resource_that_connects_to_it() -> None:
     assert nodes.remove(target(lost), "r1") == nodes.Removed("r1")
 
 
-def test_a_document_refuses_what_needs_a_cluster() -> None:
+def test_a_document_refuses_verbs_that_need_a_cluster() -> None:
     with pytest.raises(ApiError) as refused:
         lifecycle.settle(target())
     assert refused.value.code == errors.UNAVAILABLE

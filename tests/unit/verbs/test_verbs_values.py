@@ -29,7 +29,7 @@ def test_a_value_is_set_where_it_stands_and_new_ones_get_the_usual_ids() -> None
     assert verbs.delete(on, "a", "ip") == []
 
 
-def test_meta_attributes_of_what_is_cloned_are_the_clones() -> None:
+def test_meta_attributes_of_a_cloned_resource_go_to_the_clone() -> None:
     on = target()
     assert verbs.put(on, "ci", "priority", "5", "meta").instead_of == "ci"
     assert values(on, "priority") == {"c": "5"}
@@ -40,7 +40,7 @@ def test_meta_attributes_of_what_is_cloned_are_the_clones() -> None:
     assert [each.owner for each in verbs.delete(on, "ci", "priority", "meta")] == ["c"]
 
 
-def test_a_name_that_is_set_twice_must_be_told_apart() -> None:
+def test_a_name_in_two_sets_is_ambiguous() -> None:
     on = target(CIB.replace('type="Dummy"/>', 'type="Dummy"><instance_attributes id="i1"><nvpair id="x1" name="x" value="1"/>'
         '</instance_attributes><instance_attributes id="i2"><nvpair id="x2" name="x" value="2"/></instance_attributes></primitive>', 1))  # fmt: skip
     with pytest.raises(VerbError) as refused:
@@ -89,7 +89,7 @@ def test_a_ticket_that_is_revoked_while_an_attribute_is_taken_away_stays_revoked
     tickets.put(on, "T", granted="true", owner="geo", term="1")
 
     class Busy:
-        """Somebody else revokes the ticket just before the first change."""
+        """Another client revokes the ticket just before the first change."""
 
         revoked = False
 
@@ -116,7 +116,7 @@ def test_a_file_stays_the_same_file(tmp_path: Path) -> None:
     assert text == path.read_text()
 
 
-def test_files_that_are_none(tmp_path: Path) -> None:
+def test_missing_and_invalid_files_are_refused(tmp_path: Path) -> None:
     for text, code in ((None, problems.UNREADABLE), ("", problems.NO_CIB), ("<x/>", problems.NO_CIB)):
         path = tmp_path / "cib.xml"
         if text is not None:
@@ -132,7 +132,7 @@ def shadow(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     return "trial"
 
 
-def test_only_what_was_changed_in_a_shadow_is_committed(shadow: str) -> None:
+def test_only_the_changes_of_a_shadow_are_committed(shadow: str) -> None:
     live = target()
     shadows.create(shadow, live)
     verbs.put(shadows.opened(shadow), "a", "ip", "1")
@@ -169,7 +169,7 @@ def test_an_empty_shadow_does_not_take_the_place_of_a_configuration(shadow: str)
     assert len(document(live).xpath("//nodes/node")) == 3  # type: ignore[arg-type]
 
 
-def test_edits_begin_again_when_somebody_was_quicker() -> None:
+def test_edits_are_retried_after_a_concurrent_change() -> None:
     on = target()
     seen = []
 
