@@ -1,4 +1,4 @@
-"""Who has set what a proposal takes back, and when."""
+"""The origin of a setting that a proposal reverts: its author and its time."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ STANDBY = '<nvpair id="s" name="standby" value="{}"/>'
 
 
 class History:
-    """The configurations on a node's disk, the newest first: who wrote each, and what it has."""
+    """The configurations on a node's disk, newest first, each with its author and content."""
 
     def __init__(self, *versions: tuple[str, str]) -> None:
         self._versions = versions
@@ -36,7 +36,7 @@ def at(seconds: int) -> str:
     return time.strftime("%Y-%m-%d %H:%M", time.localtime(seconds))
 
 
-def test_the_first_configuration_with_the_setting_says_who_made_it() -> None:
+def test_the_first_configuration_with_the_setting_names_its_author() -> None:
     history = History(("eve", BAN + STANDBY.format("on")), ("alice", BAN + STANDBY.format("off")), ("bob", ""))
     assert origins(history, ["cli-ban-web-on-n1", "s"]) == {
         "cli-ban-web-on-n1": f"set by alice on n2 at {at(5940)}",
@@ -49,7 +49,7 @@ def test_a_setting_made_again_counts_from_the_second_time() -> None:
     assert origins(history, ["cli-ban-web-on-n1"]) == {"cli-ban-web-on-n1": f"set by eve on n2 at {at(6000)}"}
 
 
-def test_nothing_is_said_of_what_is_older_than_the_record_or_not_configured() -> None:
+def test_a_setting_that_is_older_than_the_record_or_not_configured_has_no_origin() -> None:
     assert origins(History(("eve", BAN), ("alice", BAN)), ["cli-ban-web-on-n1", "transient"]) == {}
 
 
@@ -59,7 +59,7 @@ def test_an_unknown_user_is_left_out() -> None:
     }
 
 
-def test_who_may_not_read_the_history_gets_no_origins() -> None:
+def test_a_user_who_may_not_read_the_history_gets_no_origins() -> None:
     class Closed(History):
         def call(self, method: str, /, **params: Any) -> Any:
             raise ApiError(errors.REFUSED, "the access control lists forbid it")

@@ -1,4 +1,4 @@
-"""Which program uses the port that a service needs."""
+"""Finding the program that uses the port of a service."""
 
 from __future__ import annotations
 
@@ -54,5 +54,5 @@ def test_the_program_that_listens_is_named_with_its_pid() -> None:
     ],
 )
 def test_a_program_of_systemd_is_stopped_by_its_unit(groups: str, unit: str) -> None:
-    """Killed alone, it would come back."""
+    """If the program were only killed, systemd would restart it."""
     assert unit_in(groups) == unit

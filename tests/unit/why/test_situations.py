@@ -1,6 +1,4 @@
-"""What `crm why` says in situations that administrators meet within a year: the fact behind them, and what
-ends them.
-"""
+"""The answers of `crm why` in situations that administrators meet within a year: the cause, and the fix."""
 
 from __future__ import annotations
 
@@ -82,7 +80,7 @@ def transient(node: str, name: str, value: str) -> Event:
 
 
 def dies(name: str, task: str = "monitor", rc: int = 1) -> Event:
-    """Fail where it runs, and let the cluster react."""
+    """Return an event in which the resource fails on its node and the cluster reacts."""
 
     def event(cib: etree._Element) -> None:
         state = unpack(deepcopy(cib), NOW, masked=False)
@@ -105,7 +103,7 @@ def no_quorum(cib: etree._Element) -> None:
     inject.quorum(cib, "false")
 
 
-def test_what_failed_while_it_was_unmanaged_is_recovered_once_the_cluster_may() -> None:
+def test_a_resource_that_failed_while_unmanaged_is_recovered_once_it_is_managed() -> None:
     found = why(cluster(WEB, change(WEB.replace(" op", " meta is-managed=false op")), dies("web")))
     assert (
         "web has failed (its monitor failed on b (error)), and the cluster leaves it alone: web is unmanaged"
@@ -190,7 +188,7 @@ def test_a_window_of_time_names_its_end(rule: str, starts_s: int | None, monkeyp
         assert f"Without a command, it starts at {when}" in found
 
 
-def test_failures_that_expire_are_not_the_end() -> None:
+def test_failures_that_expire_name_the_time_of_the_next_start() -> None:
     meta = " meta migration-threshold=1 failure-timeout=1h op"
     found = why(cluster(WEB.replace(" op", meta), dies("web"), settle, dies("web"), settle))
     assert "Without a command, it starts at " in text_of(found)
@@ -216,13 +214,13 @@ def test_a_ping_resource_that_does_not_run_is_the_trouble_not_the_network() -> N
         ),
     ],
 )  # fmt: skip
-def test_an_attribute_that_nobody_has_set_can_be_set(text: str, repair: str) -> None:
+def test_a_missing_attribute_gets_the_command_that_sets_it(text: str, repair: str) -> None:
     found = why(cluster(WEB + text))
     assert repair in found.hints
     assert not found.ways
 
 
-def test_what_is_active_twice_and_blocked_needs_a_person() -> None:
+def test_a_resource_that_is_active_twice_and_blocked_needs_an_operator() -> None:
     cib = cluster(WEB.replace(" op", " meta multiple-active=block op"))
     for node in "ab":
         fail(cib, OperationSpec("web", "monitor", 0, node, 0), NOW)

@@ -1,4 +1,4 @@
-"""If nobody knows the cause of a failure, the answer names the files and addresses in which it may stand."""
+"""If the cause of a failure is unknown, the answer names the files and addresses that may show it."""
 
 from __future__ import annotations
 
