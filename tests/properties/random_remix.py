@@ -1,4 +1,4 @@
-"""Gives a recorded cluster random constraints and options, to get situations that nobody has prepared.
+"""Gives a recorded cluster random constraints and options, to get situations that no prepared case covers.
 
 `Remix(cib, source).run()` takes most constraints away and writes new ones of every kind between the cluster's own
 resources. Roles, tickets, dates, node attributes and sets of sets come more often than people write them. Some

@@ -1,7 +1,7 @@
 """The policy engine against what Pacemaker 3.0.2 decides, case by case (docs/conformance.md).
 
 The cases lie beside the checkout (../shared/conformance) and are not part of it; without them these tests say so. There
-are three sets: `cases`, `reduced` (a small cluster for each rule) and `random` (situations from random lives of
+are three sets: `cases`, `reduced` (a small cluster for each rule) and `random` (situations from random histories of
 clusters).
 
 Where our engine decides otherwise on purpose, the case is named below with the reason; the reasons are explained in
@@ -80,7 +80,7 @@ SHORT = {
 
 
 def _differing(name: str) -> dict[str, list[str]]:
-    """The cases of a set that fall short, by level."""
+    """Return the cases of a set that fall short, by level."""
     result = subprocess.run(
         [
             sys.executable,

@@ -1,4 +1,4 @@
-"""Whole clusters in the simulator: sixty seeds pass, runs are repeatable, and failing seeds are named."""
+"""Whole clusters in the simulator: sixty seeds pass, runs are repeatable, and the command reports failures."""
 
 from __future__ import annotations
 

@@ -316,7 +316,7 @@ def test_contradictory_optional_orderings_lose_their_weakest_link_which_is_named
     ]
 
 
-def test_contradictory_mandatory_orderings_start_neither_and_hold_up_nobody_else() -> None:
+def test_contradictory_mandatory_orderings_start_neither_and_block_nothing_else() -> None:
     plan = planned(
         cib(
             primitive("A"),

@@ -113,7 +113,7 @@ def test_with_last_man_standing_the_largest_part_wins_and_shrinks_to_one_node() 
 
 
 @pytest.mark.parametrize("lost", [False, True])
-def test_a_restarted_arbiter_lets_the_holder_go_on_and_nobody_else_win(lost: bool) -> None:
+def test_a_restarted_arbiter_keeps_the_vote_with_its_holder(lost: bool) -> None:
     world = quiet(2, 5)
     world.machines[1].side = 1
     world.run(2 * DEADTIME_MS)

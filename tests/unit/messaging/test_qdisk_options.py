@@ -91,7 +91,7 @@ def test_a_node_that_its_heuristics_find_unfit_gives_the_mastership_to_the_other
     asyncio.run(run())
 
 
-def test_without_master_wins_every_node_that_writes_in_time_has_evidence_and_nobody_is_evicted(disk: Path) -> None:
+def test_without_master_wins_every_node_that_writes_in_time_has_evidence_and_none_is_evicted(disk: Path) -> None:
     async def run() -> None:
         first, second = Node(disk, 1, master_wins=False), Node(disk, 2, master_wins=False)
         try:

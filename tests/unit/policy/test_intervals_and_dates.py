@@ -91,7 +91,7 @@ def test_a_time_alone_means_today() -> None:
 @pytest.mark.parametrize(
     "text", [None, "", "2005-13-01", "2005-02-30", "2005-366", "2005-W54-1", "2005-01-20 25:00", "x"]
 )
-def test_a_date_that_does_not_exist_is_none(text: str | None) -> None:
+def test_a_date_that_does_not_exist_is_invalid(text: str | None) -> None:
     assert parse_date(text) is None
 
 
