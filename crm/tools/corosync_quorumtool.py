@@ -6,6 +6,7 @@ import sys
 import time
 from typing import TYPE_CHECKING, Final
 
+from crm.api.errors import ApiError
 from crm.tools.cluster import connect
 from crm.tools.command import Given, run, usage
 from crm.verbs import quorum
@@ -38,7 +39,14 @@ def work(given: Given) -> int:
         votes = given.text("expected")
         if not votes.isdecimal():
             usage(f"{votes!r} is no number of votes")
-        quorum.expect_votes(cluster, int(votes))
+        try:
+            quorum.expect_votes(cluster, int(votes))
+        except ApiError as error:
+            if quorum.state(cluster).quorate:
+                raise
+            # The daemon advises --force, which this tool does not have.
+            problem = "this part of the cluster has no quorum. Only if you have made sure that the other nodes are off"
+            raise ApiError(error.code, f"{problem}:  crm cluster expected-votes {votes}") from None
         return 0
     found = quorum.state(cluster)
     status = quorum.messaging(cluster, "status")
