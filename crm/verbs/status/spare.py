@@ -1,22 +1,29 @@
 """Finds running services that no second node can take over, because of a forgotten ban or an old failure.
 
-Such a service still runs, but stops at the next fault of its node. Nodes that are off, lost or in standby have notices
-of their own.
+Such a service still runs, but stops at the next fault of its node. Nodes that are off or lost have notices of their
+own. If all other nodes are on standby, one notice covers all services.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import Final
 
 from crm.policy.model import ClusterState, Group, Node, Primitive, Resource
+from crm.policy.reasons.words import listed
+from crm.verbs.hands_off import services_on
 from crm.verbs.status.bans import read_bans
 from crm.verbs.status.model import Ban, Level, Notice
+
+MAX_NAMED: Final = 6
+"""Maximum number of nodes that a notice names. The others are counted."""
 
 
 def read(state: ClusterState) -> Iterator[Notice]:
     """Yield a notice for each service that can run on its present node only, with the commands that allow
     the others.
     """
+    yield from _last_node(state)
     bans = _bans(state)
     for rsc in state.resources:
         notice = _about(state, rsc, bans)
@@ -27,6 +34,17 @@ def read(state: ClusterState) -> Iterator[Notice]:
 def of_service(state: ClusterState, rsc: Resource) -> Notice | None:
     """Return the notice about the service that a resource belongs to. None if a second node could run it."""
     return _about(state, rsc.top, _bans(state))
+
+
+def _last_node(state: ClusterState) -> Iterator[Notice]:
+    """Yield a warning if one node runs services, and no other online node may take them over."""
+    online = [node for node in state.nodes if node.online and not node.is_guest]
+    resting = [node.name for node in online if node.standby]
+    working = [node for node in online if not node.standby]
+    if resting and len(working) == 1 and services_on(working[0]):
+        are = "is" if len(resting) == 1 else "are"
+        text = f"No other node can take over from {working[0].name}: {listed(resting, MAX_NAMED)} {are} on standby."
+        yield Notice(Level.WARNING, text, f"To end the standby:  crm node online {resting[0]}")
 
 
 def _bans(state: ClusterState) -> list[Ban]:

@@ -9,7 +9,7 @@ from test_rehearsal import NOW
 
 from crm.rehearsal.play import rest
 from crm.shell.cluster import rotating
-from crm.verbs import attributes, quorum, tickets
+from crm.verbs import attributes, nodes, quorum, tickets
 from crm.verbs.documents import DocumentTarget
 from messaging import forecast
 from messaging.quorum import Rules
@@ -59,3 +59,11 @@ def test_a_node_that_is_shutting_down_does_not_count_for_the_quorum_of_the_rest(
     assert quorum.lost_without(answer, cib, ["b"]) == ""
     attributes.put(DocumentTarget(cib, check=False), attributes.transient("c", "shutdown"), str(NOW))
     assert quorum.lost_without(answer, cib, ["b"]).startswith("Without b, c the rest (a) has no quorum")
+
+
+def test_the_status_warns_when_all_other_nodes_are_on_standby() -> None:
+    cib = site("a b c", "primitive strip stonith:fence_apc_snmp", WEB)
+    for name, warns in (("b", False), ("c", True), ("a", False)):
+        nodes.standby(DocumentTarget(cib, check=False), name)
+        rest(cib, NOW, frozenset())
+        assert ("No other node can take over from a: b and c are on standby." in notices(cib)) is warns
