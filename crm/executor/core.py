@@ -21,9 +21,7 @@ A resource that always fails soon after its start would be restarted hundreds of
 failure on, its first check is postponed, each time twice as long (`backoff`). It is treated like a `start-delay`:
 nothing waits for it, and the load on the node stays low.
 
-If an agent is missing on a node, it can neither check nor stop a resource. The meaning depends on earlier operations,
-which only the executor knows (`_judged`). A resource that never started here is not there, so its stop succeeds. One
-that was started here may still run, so its stop fails.
+`crm.executor.results` says what the answer of an agent means for its resource.
 
 Fence devices are not probed by running an agent. They count as started if this executor started them.
 
@@ -34,16 +32,17 @@ from __future__ import annotations
 
 import zlib
 from collections import deque
-from collections.abc import Container, Iterable, Mapping
-from dataclasses import dataclass, field, replace
+from collections.abc import Container, Iterable
+from dataclasses import replace
 from typing import Final
 
 from lxml import etree
 
-from agents.types import SHELL_FAILED, AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
+from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
 from crm.cib.live_migrations import ORDERED
-from crm.executor import backoff, history, state
+from crm.executor import history, results, state
 from crm.executor.history import Entry
+from crm.executor.resource import UNTRIED, Job, Recurring, Repeat, Resource
 from crm.executor.types import (
     META,
     RELOAD,
@@ -68,73 +67,8 @@ _ONCE: Final = (f"{META}start_delay", META + ORDERED)
 HARMLESS: Final = frozenset(("monitor", "notify", "validate-all", "meta-data"))
 """Actions that do not change the state of the resource."""
 
-_ROLES: Final = {
-    "start": OcfCode.OK,
-    "migrate_from": OcfCode.OK,
-    "demote": OcfCode.OK,
-    "stop": OcfCode.OK,
-    "promote": OcfCode.RUNNING_PROMOTED,
-}
-"""Exit codes that a monitor should return after these actions, while the resource is active."""
-
 OWN_PROBE: Final = f"0:-1:{int(OcfCode.NOT_RUNNING)}:00000000-0000-0000-0000-000000000000"
 """Transition key of a probe that no transition has ordered."""
-UNTRIED: Final = backoff.Health()
-_Recurring = tuple[str, int]
-
-
-@dataclass(slots=True)
-class _Job:
-    """One order in progress. `call_id` is 0 until the order is sent.
-
-    `over`: its result will be ignored. `check`: the executor itself started it.
-    """
-
-    order: Order
-    queued_ms: int
-    call_id: int = 0
-    sent_ms: int = 0
-    over: bool = False
-    check: bool = False
-
-
-@dataclass(slots=True)
-class _Repeat:
-    """Recurring operation. `last` is its last reported (rc, status), None before the first report.
-
-    `postponed`: accepted, but has not run yet.
-    """
-
-    order: Order
-    call_id: int = 0
-    last: tuple[int, ExecStatus] | None = None
-    postponed: bool = False
-
-
-@dataclass(slots=True)
-class _Resource:
-    """State of one resource. `role_rc` is the exit code that a monitor should return while it is active. `definition`
-    is an order with the parameters for its agent.
-
-    `over`: ids of entries that no longer exist. The next report contains them.
-    """
-
-    id: str
-    agent: AgentId
-    entries: dict[str, Entry] = field(default_factory=dict)
-    repeats: dict[_Recurring, _Repeat] = field(default_factory=dict)
-    queue: deque[_Job] = field(default_factory=deque)
-    running: _Job | None = None
-    active: bool = False
-    role_rc: int = int(OcfCode.OK)
-    definition: Order | None = None
-    over: set[str] = field(default_factory=set)
-    health: backoff.Health = UNTRIED
-
-    def jobs(self) -> Iterable[_Job]:
-        if self.running is not None:
-            yield self.running
-        yield from self.queue
 
 
 class Executor:
@@ -143,13 +77,12 @@ class Executor:
     def __init__(self, node: str, node_id: str) -> None:
         self._node = node
         self._node_id = node_id
-        self._resources: dict[str, _Resource] = {}
-        self._by_call: dict[int, _Resource] = {}
+        self._resources: dict[str, Resource] = {}
+        self._by_call: dict[int, Resource] = {}
         self._last_call = 0
         self._traits: dict[AgentId, AgentTraits] = {}
 
-    # --- state
-    # -----------------------------------------------------------------------------------------------------------
+    # --- state -------------------------------------------------------------------------------------------------------
 
     def active(self) -> bool:
         """Return whether a resource is running here, or may be.
@@ -186,8 +119,7 @@ class Executor:
         """True if nothing runs and nothing waits. Recurring operations between two runs do not count."""
         return not any(resource.running or resource.queue for resource in self._resources.values())
 
-    # --- events
-    # ----------------------------------------------------------------------------------------------------------
+    # --- events ------------------------------------------------------------------------------------------------------
 
     def on_traits(self, agent: AgentId, traits: AgentTraits) -> None:
         """Store facts from the agent's meta-data. The entries of later operations depend on them."""
@@ -207,7 +139,7 @@ class Executor:
             effects = self.forget(order.resource)
             return [*effects, _report(order, OcfCode.OK, ExecStatus.DONE, forget_resource=True)]
         if resource is None:
-            resource = self._resources[order.resource] = _Resource(order.resource, order.agent)
+            resource = self._resources[order.resource] = Resource(order.resource, order.agent)
         if any(job.order.transition_key == order.transition_key and not job.check for job in resource.jobs()):
             return []
         if len(resource.queue) >= MAX_QUEUED:
@@ -233,9 +165,9 @@ class Executor:
         if _forgets_device(order) and resource.running is not None and resource.running.over:
             # The device's monitor may hang for longer than the cluster waits for a stop. Its result is no longer
             # needed.
-            forgotten = self._numbered(_Job(order, now_ms), now_ms)
+            forgotten = self._numbered(Job(order, now_ms), now_ms)
             return effects + self._ended(resource, forgotten, OperationResult(OcfCode.OK), now_ms, epoch_s)
-        resource.queue.append(_Job(order, now_ms))
+        resource.queue.append(Job(order, now_ms))
         return effects + self._next(resource, now_ms, epoch_s)
 
     def on_result(self, call_id: int, result: OperationResult, now_ms: int, epoch_s: int) -> list[Effect]:
@@ -257,7 +189,7 @@ class Executor:
                 return self._send(resource, running, now_ms)
             for repeat in resource.repeats.values():
                 if _timer(repeat.order) == name:
-                    resource.queue.append(_Job(repeat.order, now_ms))
+                    resource.queue.append(Job(repeat.order, now_ms))
                     return self._next(resource, now_ms, epoch_s)
         return []
 
@@ -325,7 +257,7 @@ class Executor:
             if saved is None:
                 continue
             self._last_call = max(self._last_call, saved.last_call)
-            resource = _Resource(saved.resource, saved.agent)
+            resource = Resource(saved.resource, saved.agent)
             self._resources[saved.resource] = resource
             if saved.in_flight or (saved.active and not saved.entries):
                 # The state is unknown, so the resource counts as active until a probe finds otherwise.
@@ -339,30 +271,30 @@ class Executor:
             resource.active, resource.role_rc, resource.definition = saved.active, saved.role_rc, saved.definition
             for repeat in saved.repeats:
                 order = repeat.order
-                resource.repeats[(order.action, order.interval_ms)] = _Repeat(order, repeat.call_id, repeat.last)
+                resource.repeats[(order.action, order.interval_ms)] = Repeat(order, repeat.call_id, repeat.last)
                 effects.append(SetTimer(_timer(order), now_ms + _spread(order)))
             if not saved.repeats:
                 effects += self._look(resource, now_ms, epoch_s)
         return effects
 
-    def _look(self, resource: _Resource, now_ms: int, epoch_s: int) -> list[Effect]:
+    def _look(self, resource: Resource, now_ms: int, epoch_s: int) -> list[Effect]:
         """Check whether a resource that should be active still is."""
         known = resource.definition
         if known is None or not resource.active or resource.agent.standard == Standard.STONITH:
             return []
-        resource.queue.append(_Job(_monitor(known, resource.role_rc, ""), now_ms, check=True))
+        resource.queue.append(Job(_monitor(known, resource.role_rc, ""), now_ms, check=True))
         return self._next(resource, now_ms, epoch_s)
 
-    def _probe(self, resource: _Resource, known: Order | None, now_ms: int, epoch_s: int) -> list[Effect]:
+    def _probe(self, resource: Resource, known: Order | None, now_ms: int, epoch_s: int) -> list[Effect]:
         """Probe a resource, and report the result to the cluster as if it had ordered the probe."""
         if known is None or resource.agent.standard == Standard.STONITH:
             return [Persist(resource.id, None)]
-        resource.queue.append(_Job(_monitor(known, OcfCode.NOT_RUNNING, OWN_PROBE), now_ms))
+        resource.queue.append(Job(_monitor(known, OcfCode.NOT_RUNNING, OWN_PROBE), now_ms))
         return self._next(resource, now_ms, epoch_s)
 
     # --- one resource ------------------------------------------------------------------------------------------------
 
-    def _next(self, resource: _Resource, now_ms: int, epoch_s: int) -> list[Effect]:
+    def _next(self, resource: Resource, now_ms: int, epoch_s: int) -> list[Effect]:
         """Start the next waiting order, if no agent is running."""
         effects: list[Effect] = []
         while resource.running is None and resource.queue:
@@ -384,7 +316,7 @@ class Executor:
                 effects += self._send(resource, job, now_ms)
         return effects
 
-    def _send(self, resource: _Resource, job: _Job, now_ms: int) -> list[Effect]:
+    def _send(self, resource: Resource, job: Job, now_ms: int) -> list[Effect]:
         self._numbered(job, now_ms)
         self._by_call[job.call_id] = resource
         order = job.order
@@ -400,16 +332,14 @@ class Executor:
         )
         return [Run(job.call_id, operation)]
 
-    def _numbered(self, job: _Job, now_ms: int) -> _Job:
+    def _numbered(self, job: Job, now_ms: int) -> Job:
         """Give a job its call id. All runs of a recurring operation have the same id, like their history entry."""
         job.sent_ms = now_ms
         self._last_call += 1
         job.call_id = self._last_call
         return job
 
-    def _ended(
-        self, resource: _Resource, job: _Job, result: OperationResult, now_ms: int, epoch_s: int
-    ) -> list[Effect]:
+    def _ended(self, resource: Resource, job: Job, result: OperationResult, now_ms: int, epoch_s: int) -> list[Effect]:
         order = job.order
         if job.check:
             return self._checked(resource, job, result)
@@ -419,7 +349,7 @@ class Executor:
             # A notification only informs. Nothing may depend on the agent's answer.
             return [_report(order, order.target_rc, ExecStatus.DONE, text=result.exit_reason)]
         resource.active |= order.meta(ORDERED) is not None
-        result = _judged(resource, order, result)
+        result = results.judged(resource, order, result)
         call_id = job.call_id
         effects: list[Effect] = []
         repeat = resource.repeats.get((order.action, order.interval_ms)) if order.interval_ms else None
@@ -434,8 +364,8 @@ class Executor:
                 return effects
             repeat.last = (result.rc, result.status)
             repeat.postponed = False
-        resource.active = _active_after(resource.active, order, result)
-        resource.role_rc = _role_after(resource.role_rc, order, result)
+        resource.active = results.active_after(resource.active, order, result)
+        resource.role_rc = results.role_after(resource.role_rc, order, result)
         if order.action == "start" and result.ok:
             resource.health = resource.health.watched_from(now_ms)
         if not order.interval_ms:
@@ -461,29 +391,29 @@ class Executor:
         resource.over.clear()
         return [self._persist(resource), report, *effects]
 
-    def _checked(self, resource: _Resource, job: _Job, result: OperationResult) -> list[Effect]:
+    def _checked(self, resource: Resource, job: Job, result: OperationResult) -> list[Effect]:
         """Compare the first monitor after a restart with the saved state. If they differ, forget the resource."""
-        result = _judged(resource, job.order, result)
+        result = results.judged(resource, job.order, result)
         if result.status is ExecStatus.DONE and result.rc == job.order.target_rc:
             return []
-        resource.active = _active_after(resource.active, job.order, result)
+        resource.active = results.active_after(resource.active, job.order, result)
         text = f"{resource.id} is not what it was before the restart: {OcfCode.text_of(result.rc)}"
         report = _report(job.order, result.rc, result.status, forget_resource=True, text=text)
         return [*self.forget(resource.id), report]
 
     # --- recurring operations ----------------------------------------------------------------------------------------
 
-    def _repeat(self, resource: _Resource, order: Order) -> list[Effect]:
+    def _repeat(self, resource: Resource, order: Order) -> list[Effect]:
         """Register a recurring operation, and replace an earlier one of the same kind."""
         effects: list[Effect] = []
         key = (order.action, order.interval_ms)
         if key in resource.repeats:
             effects = self._end_repeat(resource, key)
-        resource.repeats[key] = _Repeat(order)
+        resource.repeats[key] = Repeat(order)
         resource.over.discard(order.key)
         return effects
 
-    def _postpone(self, resource: _Resource, order: Order, now_ms: int, text: str) -> list[Effect]:
+    def _postpone(self, resource: Resource, order: Order, now_ms: int, text: str) -> list[Effect]:
         """Accept a recurring operation with a later start. It is pending until then."""
         repeat = resource.repeats[(order.action, order.interval_ms)]
         self._last_call += 1
@@ -496,17 +426,17 @@ class Executor:
         return [self._persist(resource), SetTimer(_timer(order), now_ms + order.start_delay_ms), report]
 
     @staticmethod
-    def _drop_postponed(resource: _Resource, order: Order) -> None:
+    def _drop_postponed(resource: Resource, order: Order) -> None:
         resource.entries.pop(order.key, None)
         resource.over.add(order.key)
 
-    def _end_repeats(self, resource: _Resource) -> list[Effect]:
+    def _end_repeats(self, resource: Resource) -> list[Effect]:
         effects: list[Effect] = []
         for key in list(resource.repeats):
             effects += self._end_repeat(resource, key)
         return effects
 
-    def _end_repeat(self, resource: _Resource, key: _Recurring) -> list[Effect]:
+    def _end_repeat(self, resource: Resource, key: Recurring) -> list[Effect]:
         """Remove a recurring operation. If it never had a result, report that there will be none."""
         repeat = resource.repeats.pop(key)
         resource.queue = deque(job for job in resource.queue if job.order is not repeat.order)
@@ -519,7 +449,7 @@ class Executor:
             effects += self._cancelled(repeat.order)
         return effects
 
-    def _cancel(self, order: Order, resource: _Resource | None) -> list[Effect]:
+    def _cancel(self, order: Order, resource: Resource | None) -> list[Effect]:
         """End a recurring operation and delete its history. A remaining failure would cause the same order again."""
         action = order.meta("operation") or "monitor"
         interval = order.meta("interval") or "0"
@@ -541,15 +471,14 @@ class Executor:
         text = f"{order.key} was cancelled before it had a result"
         return [_report(order, OcfCode.UNKNOWN_ERROR, ExecStatus.CANCELLED, text=text)]
 
-    # --- helpers
-    # ---------------------------------------------------------------------------------------------------------
+    # --- helpers -----------------------------------------------------------------------------------------------------
 
-    def _may_run(self, resource: _Resource) -> bool:
+    def _may_run(self, resource: Resource) -> bool:
         if resource.agent.standard == Standard.STONITH:
             return False
         return resource.active or any(job.order.action not in HARMLESS for job in resource.jobs())
 
-    def _pending(self, resource: _Resource) -> list[Entry]:
+    def _pending(self, resource: Resource) -> list[Entry]:
         found = []
         for job in resource.jobs():
             order = job.order
@@ -561,7 +490,7 @@ class Executor:
                 found.append(history.pending_entry(order, self._node))
         return found
 
-    def _persist(self, resource: _Resource) -> Persist:
+    def _persist(self, resource: Resource) -> Persist:
         in_flight = resource.running is not None and resource.running.order.action not in HARMLESS
         repeats = tuple(state.SavedRepeat(r.order, r.call_id, r.last) for r in resource.repeats.values() if r.last)
         saved = state.Saved(
@@ -577,7 +506,7 @@ class Executor:
         )
         return Persist(resource.id, state.dump(saved))
 
-    def _named(self, timer: str) -> list[_Resource]:
+    def _named(self, timer: str) -> list[Resource]:
         resource = self._resources.get(timer.partition("|")[0])
         return [] if resource is None else [resource]
 
@@ -595,7 +524,7 @@ def _monitor(known: Order, target_rc: int, transition_key: str) -> Order:
     )
 
 
-def _as_started(resource: _Resource, order: Order) -> Order:
+def _as_started(resource: Resource, order: Order) -> Order:
     """Return a stop with the parameters of the start. Other orders are returned unchanged.
 
     The order has the parameters of the current configuration. They may have a new address, or be empty if the resource
@@ -643,79 +572,6 @@ def _forgets_device(order: Order) -> bool:
     No agent runs for that. So the stop cannot fail, and no healthy node is fenced because of it.
     """
     return order.agent.standard == Standard.STONITH and order.action == "stop"
-
-
-def _judged(resource: _Resource, order: Order, result: OperationResult) -> OperationResult:
-    """Return the result to report for an agent's answer. It differs if the answer does not show the resource's state.
-
-    Examples are a missing agent, and a probe that refuses the parameters. Such an answer does not prove that the
-    resource is stopped. If the resource never started here, its stop succeeds. A failed stop would get the node fenced.
-
-    A failed reload is recorded as a monitor, so the same rules apply to it.
-    """
-    looks = order.action in ("monitor", RELOAD)
-    refused = looks and result.rc == OcfCode.INVALID_PARAM
-    broken = order.action == "stop" and result.rc in SHELL_FAILED
-    if not (_absent(result) or refused or broken) or order.interval_ms:
-        return result
-    if order.action == "stop" and not resource.active and resource.definition is not None:
-        return replace(result, rc=int(OcfCode.OK), status=ExecStatus.DONE, exit_reason="")
-    if order.action == "stop":
-        # The policy engine blocks the resource for this status. For any other failure of a stop it fences the node. The
-        # exit code tells it that no other instance may be promoted.
-        promoted = resource.role_rc == OcfCode.RUNNING_PROMOTED
-        return replace(
-            result, rc=int(OcfCode.FAILED_PROMOTED) if promoted else result.rc, status=ExecStatus.NOT_INSTALLED
-        )
-    if not looks:
-        return result
-    if resource.active:
-        came = "may have arrived here by live migration" if order.meta(ORDERED) else "was started here"
-        reason = f"{result.exit_reason or OcfCode.text_of(result.rc)}, but {order.resource} {came} and may still run"
-        # Nothing has shown that it is no longer promoted, so no other instance may be promoted yet.
-        failed = OcfCode.FAILED_PROMOTED if resource.role_rc == OcfCode.RUNNING_PROMOTED else OcfCode.UNKNOWN_ERROR
-        return replace(result, rc=int(failed), status=ExecStatus.ERROR, exit_reason=reason)
-    return result if refused else replace(result, rc=int(OcfCode.NOT_INSTALLED))
-
-
-def _absent(result: OperationResult) -> bool:
-    """Return whether the service or its agent is missing, or the agent may not be executed."""
-    unusable = result.rc == OcfCode.INSUFFICIENT_PRIV and result.status is ExecStatus.ERROR
-    return unusable or result.rc == OcfCode.NOT_INSTALLED
-
-
-def _active_after(before: bool, order: Order, result: OperationResult) -> bool:
-    """Return whether the resource is active after this result, or may be."""
-    done = result.status is ExecStatus.DONE
-    if order.action == "monitor":
-        if done and result.rc == OcfCode.NOT_RUNNING:
-            return False
-        return before if _absent(result) or result.rc == OcfCode.INVALID_PARAM else True
-    if order.action == "stop":
-        return not (done and result.rc == OcfCode.OK)
-    if order.agent.standard == Standard.STONITH:
-        return result.ok  # A device that could not be started is not partly started.
-    if order.action == "migrate_from":
-        return True  # The resource has already arrived, even if its agent is missing here.
-    return before if _absent(result) else True
-
-
-_SHOWN_ROLES: Final[Mapping[int, int]] = {
-    OcfCode.OK: OcfCode.OK,
-    OcfCode.DEGRADED: OcfCode.OK,
-    OcfCode.NOT_RUNNING: OcfCode.OK,
-    OcfCode.RUNNING_PROMOTED: OcfCode.RUNNING_PROMOTED,
-    OcfCode.DEGRADED_PROMOTED: OcfCode.RUNNING_PROMOTED,
-    OcfCode.FAILED_PROMOTED: OcfCode.RUNNING_PROMOTED,
-}
-"""The role that an exit code of a monitor shows. All other exit codes show no role."""
-
-
-def _role_after(before: int, order: Order, result: OperationResult) -> int:
-    """Return the exit code that monitors should have from now on: running, or running promoted."""
-    if order.action == "monitor":
-        return _SHOWN_ROLES.get(result.rc, before)
-    return _ROLES.get(order.action, before) if result.ok else before
 
 
 def _timer(order: Order) -> str:

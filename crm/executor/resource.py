@@ -1,0 +1,70 @@
+"""The executor's state of one resource: its history, its queue of orders, and its recurring operations."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Final
+
+from agents.types import AgentId, ExecStatus, OcfCode
+from crm.executor import backoff
+from crm.executor.history import Entry
+from crm.executor.types import Order
+
+UNTRIED: Final = backoff.Health()
+Recurring = tuple[str, int]
+
+
+@dataclass(slots=True)
+class Job:
+    """One order in progress. `call_id` is 0 until the order is sent.
+
+    `over`: its result will be ignored. `check`: the executor itself started it.
+    """
+
+    order: Order
+    queued_ms: int
+    call_id: int = 0
+    sent_ms: int = 0
+    over: bool = False
+    check: bool = False
+
+
+@dataclass(slots=True)
+class Repeat:
+    """Recurring operation. `last` is its last reported (rc, status), None before the first report.
+
+    `postponed`: accepted, but has not run yet.
+    """
+
+    order: Order
+    call_id: int = 0
+    last: tuple[int, ExecStatus] | None = None
+    postponed: bool = False
+
+
+@dataclass(slots=True)
+class Resource:
+    """State of one resource. `role_rc` is the exit code that a monitor should return while it is active. `definition`
+    is an order with the parameters for its agent.
+
+    `over`: ids of entries that no longer exist. The next report contains them.
+    """
+
+    id: str
+    agent: AgentId
+    entries: dict[str, Entry] = field(default_factory=dict)
+    repeats: dict[Recurring, Repeat] = field(default_factory=dict)
+    queue: deque[Job] = field(default_factory=deque)
+    running: Job | None = None
+    active: bool = False
+    role_rc: int = int(OcfCode.OK)
+    definition: Order | None = None
+    over: set[str] = field(default_factory=set)
+    health: backoff.Health = UNTRIED
+
+    def jobs(self) -> Iterable[Job]:
+        if self.running is not None:
+            yield self.running
+        yield from self.queue

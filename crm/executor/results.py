@@ -1,0 +1,99 @@
+"""Says what the answer of an agent means for its resource: the result to report, whether it is active, and its role.
+
+If an agent is missing on a node, it can neither check nor stop a resource. The meaning depends on earlier operations,
+which only the executor knows. A resource that never started here is not there, so its stop succeeds. One that was
+started here may still run, so its stop fails.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Final
+
+from agents.types import SHELL_FAILED, ExecStatus, OcfCode, OperationResult, Standard
+from crm.cib.live_migrations import ORDERED
+from crm.executor.resource import Resource
+from crm.executor.types import RELOAD, Order
+
+_ROLES: Final = {
+    "start": OcfCode.OK,
+    "migrate_from": OcfCode.OK,
+    "demote": OcfCode.OK,
+    "stop": OcfCode.OK,
+    "promote": OcfCode.RUNNING_PROMOTED,
+}
+"""Exit codes that a monitor should return after these actions, while the resource is active."""
+
+
+def judged(resource: Resource, order: Order, result: OperationResult) -> OperationResult:
+    """Return the result to report for an agent's answer. It differs if the answer does not show the resource's state.
+
+    Examples are a missing agent, and a probe that refuses the parameters. Such an answer does not prove that the
+    resource is stopped. If the resource never started here, its stop succeeds. A failed stop would get the node fenced.
+
+    A failed reload is recorded as a monitor, so the same rules apply to it.
+    """
+    looks = order.action in ("monitor", RELOAD)
+    refused = looks and result.rc == OcfCode.INVALID_PARAM
+    broken = order.action == "stop" and result.rc in SHELL_FAILED
+    if not (_absent(result) or refused or broken) or order.interval_ms:
+        return result
+    if order.action == "stop" and not resource.active and resource.definition is not None:
+        return replace(result, rc=int(OcfCode.OK), status=ExecStatus.DONE, exit_reason="")
+    if order.action == "stop":
+        # The policy engine blocks the resource for this status. For any other failure of a stop it fences the node. The
+        # exit code tells it that no other instance may be promoted.
+        promoted = resource.role_rc == OcfCode.RUNNING_PROMOTED
+        return replace(
+            result, rc=int(OcfCode.FAILED_PROMOTED) if promoted else result.rc, status=ExecStatus.NOT_INSTALLED
+        )
+    if not looks:
+        return result
+    if resource.active:
+        came = "may have arrived here by live migration" if order.meta(ORDERED) else "was started here"
+        reason = f"{result.exit_reason or OcfCode.text_of(result.rc)}, but {order.resource} {came} and may still run"
+        # Nothing has shown that it is no longer promoted, so no other instance may be promoted yet.
+        failed = OcfCode.FAILED_PROMOTED if resource.role_rc == OcfCode.RUNNING_PROMOTED else OcfCode.UNKNOWN_ERROR
+        return replace(result, rc=int(failed), status=ExecStatus.ERROR, exit_reason=reason)
+    return result if refused else replace(result, rc=int(OcfCode.NOT_INSTALLED))
+
+
+def _absent(result: OperationResult) -> bool:
+    """Return whether the service or its agent is missing, or the agent may not be executed."""
+    unusable = result.rc == OcfCode.INSUFFICIENT_PRIV and result.status is ExecStatus.ERROR
+    return unusable or result.rc == OcfCode.NOT_INSTALLED
+
+
+def active_after(before: bool, order: Order, result: OperationResult) -> bool:
+    """Return whether the resource is active after this result, or may be."""
+    done = result.status is ExecStatus.DONE
+    if order.action == "monitor":
+        if done and result.rc == OcfCode.NOT_RUNNING:
+            return False
+        return before if _absent(result) or result.rc == OcfCode.INVALID_PARAM else True
+    if order.action == "stop":
+        return not (done and result.rc == OcfCode.OK)
+    if order.agent.standard == Standard.STONITH:
+        return result.ok  # A device that could not be started is not partly started.
+    if order.action == "migrate_from":
+        return True  # The resource has already arrived, even if its agent is missing here.
+    return before if _absent(result) else True
+
+
+_SHOWN_ROLES: Final[Mapping[int, int]] = {
+    OcfCode.OK: OcfCode.OK,
+    OcfCode.DEGRADED: OcfCode.OK,
+    OcfCode.NOT_RUNNING: OcfCode.OK,
+    OcfCode.RUNNING_PROMOTED: OcfCode.RUNNING_PROMOTED,
+    OcfCode.DEGRADED_PROMOTED: OcfCode.RUNNING_PROMOTED,
+    OcfCode.FAILED_PROMOTED: OcfCode.RUNNING_PROMOTED,
+}
+"""The role that an exit code of a monitor shows. All other exit codes show no role."""
+
+
+def role_after(before: int, order: Order, result: OperationResult) -> int:
+    """Return the exit code that monitors should have from now on: running, or running promoted."""
+    if order.action == "monitor":
+        return _SHOWN_ROLES.get(result.rc, before)
+    return _ROLES.get(order.action, before) if result.ok else before
