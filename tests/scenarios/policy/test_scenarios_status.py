@@ -13,7 +13,7 @@ ABOUT: dict[str, Any] = {
     "node": "n1",
     "dc": "n1",
     "quorum": {"quorate": True},
-    "view": {"id": "1.1", "members": [1, 2]},
+    "view": {"id": "1.1", "members": [{"id": 1, "name": "n1"}, {"id": 2, "name": "n2"}]},
 }
 TICKET = '<rsc_ticket id="t" rsc="web" ticket="site" loss-policy="stop"/>'
 
