@@ -132,8 +132,7 @@ class ParameterProblem:
     message: str
 
 
-# --- reading
-# --------------------------------------------------------------------------------------------------------------
+# --- reading ---------------------------------------------------------------------------------------------------------
 
 
 def parse(text: str | bytes, agent: AgentId) -> AgentMetadata:
@@ -225,8 +224,7 @@ def _text(element: etree._Element, name: str) -> str:
     return "" if chosen is None else "".join(str(part) for part in chosen.itertext()).strip()
 
 
-# --- loading
-# --------------------------------------------------------------------------------------------------------------
+# --- loading ---------------------------------------------------------------------------------------------------------
 
 
 def built_in(agent: AgentId) -> AgentMetadata | None:

@@ -51,8 +51,7 @@ class Agent:
         self.begun: list[tuple[str, subprocess.Popen[bytes], str]] = []
         """Processes that this run has started in the background, with the files of their output."""
 
-    # --- methods for the author to write
-    # ------------------------------------------------------------------------------------
+    # --- methods for the author to write -----------------------------------------------------------------------------
 
     def start(self) -> None:
         """Start the service. It counts as started when `monitor` finds it running."""
@@ -69,8 +68,7 @@ class Agent:
     def validate(self) -> None:
         """Check more than the types of the parameters. Raise Misconfigured or NotInstalled."""
 
-    # --- methods for the author to use
-    # --------------------------------------------------------------------------------------
+    # --- methods for the author to use -------------------------------------------------------------------------------
 
     @classmethod
     def parameters(cls) -> list[Parameter]:

@@ -131,8 +131,7 @@ def _code(text: str) -> Iterator[tuple[int, str]]:
             yield number, line
 
 
-# --- description
-# ----------------------------------------------------------------------------------------------------------
+# --- description -----------------------------------------------------------------------------------------------------
 
 
 def describe(path: Path, metadata: AgentMetadata, xml: str) -> list[Finding]:

@@ -96,8 +96,7 @@ class Trial:
                 await self._end_service()
             self.bench.end_all()
 
-    # --- states
-    # ---------------------------------------------------------------------------------------------------------
+    # --- states ------------------------------------------------------------------------------------------------------
 
     async def _steps(self) -> AsyncIterator[Finding]:
         """Run the given actions in their order, and compare their exit codes."""
@@ -432,8 +431,7 @@ class Trial:
             await self.bench.run("demote")
         return await self.bench.run("stop")
 
-    # --- helpers
-    # --------------------------------------------------------------------------------------------------------
+    # --- helpers -----------------------------------------------------------------------------------------------------
 
     def _cannot_start(self) -> bool:
         return any(finding.rule == "start" for finding in self._found)

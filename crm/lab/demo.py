@@ -80,8 +80,7 @@ class Tour:
     screen: Console
     broken: list[str] = field(default_factory=list)
 
-    # --- output
-    # -----------------------------------------------------------------------------------------------------------
+    # --- output ------------------------------------------------------------------------------------------------------
 
     def say(self, text: str) -> None:
         self.screen.print(f"\n[bold]{text}[/bold]")

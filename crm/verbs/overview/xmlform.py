@@ -261,8 +261,7 @@ def _role(rsc: Primitive) -> str:
     return ROLE_NAMES[rsc.role if rsc.role is not Role.UNKNOWN else Role.STOPPED]
 
 
-# --- node attributes and histories
-# -------------------------------------------------------------------------------------
+# --- node attributes and histories -----------------------------------------------------------------------------------
 
 
 def _attributes(root: etree._Element, state: ClusterState) -> None:
