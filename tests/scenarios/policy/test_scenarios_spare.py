@@ -40,7 +40,13 @@ def test_a_third_node_is_enough() -> None:
     assert len(said(cib(SHOP, nodes=3, constraints=(ban("shop", "n2"),), active=RUNS, attributes=standby))) == 1
 
 
-def test_a_healthy_cluster_and_a_node_in_standby_need_no_such_notice() -> None:
+def test_a_healthy_cluster_and_a_service_for_one_node_need_no_such_notice() -> None:
     assert said(cib(SHOP, nodes=2, active=RUNS)) == []
-    assert said(cib(SHOP, nodes=2, active=RUNS, attributes={"n2": {"standby": "on"}})) == []
     assert said(cib(primitive("web"), nodes=2, constraints=(location("web", "n2", "-INFINITY"),), active=RUNS)) == []
+
+
+def test_a_standby_of_the_only_other_node_gives_one_notice_for_all_services() -> None:
+    notices = said(cib(SHOP, nodes=2, active=RUNS, attributes={"n2": {"standby": "on"}}))
+    assert notices == [
+        ("No other node can take over from n1: n2 is on standby.", "To end the standby:  crm node online n2")
+    ]
