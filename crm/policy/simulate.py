@@ -10,7 +10,7 @@ priority below INFINITY are skipped.
 from __future__ import annotations
 
 import heapq
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 
 from lxml.etree import SubElement, _Element
@@ -45,14 +45,16 @@ def execute(
     failures: tuple[OperationSpec, ...] = (),
     realistic: bool = False,
     report: Callable[[int, int], None] | None = None,
+    unfenceable: Collection[str] = (),
 ) -> Execution:
     """Execute the transition's graph on `cib`, and change its status section. `report` gets the number of finished and
     of all actions.
 
     `crm_simulate` leaves out the actions of the cluster itself: clean-ups, clearing of fail counts, cancellations and
-    shutdowns. With `realistic`, these also change the CIB.
+    shutdowns. With `realistic`, these also change the CIB. The fencing of the nodes in `unfenceable` never ends, so
+    the actions that wait for it are left out.
     """
-    return _Simulation(cib, transition, now, failures, realistic).run(report)
+    return _Simulation(cib, transition, now, failures, realistic).run(report, unfenceable)
 
 
 class _Simulation:
@@ -68,7 +70,7 @@ class _Simulation:
         self.known_names = transition.known_names()
         self._known: dict[tuple[object, ...], tuple[Mapping[str, str], str]] = {}  # by the kind of action
 
-    def run(self, report: Callable[[int, int], None] | None = None) -> Execution:
+    def run(self, report: Callable[[int, int], None] | None, unfenceable: Collection[str]) -> Execution:
         synapses, inputs = self.transition.synapses, self.transition.inputs
         waiting = [0] * len(synapses)
         followers: list[list[int]] = [[] for _ in synapses]
@@ -84,7 +86,8 @@ class _Simulation:
         while ready:
             number = heapq.heappop(ready)
             action = synapses[number]
-            if not self.result.failed or self._priority(action) >= INFINITY:
+            stuck = action.task == "stonith" and action.node is not None and action.node.name in unfenceable
+            if not stuck and (not self.result.failed or self._priority(action) >= INFINITY):
                 self._fire(action)
             else:
                 self.result.complete = False

@@ -18,6 +18,7 @@ from crm.policy.schedule import Transition, schedule
 from crm.policy.simulate import execute
 from crm.rehearsal.faults import Fault
 from crm.rehearsal.votes import Names, Votes
+from crm.verbs import fence_reach
 
 MAX_TRANSITIONS: Final = 12
 """Maximum number of transitions.
@@ -87,6 +88,8 @@ class Stage:
     restless: bool = False
     touched: frozenset[str] = frozenset()
     done_ms: Mapping[str, int] = field(default_factory=dict)
+    unfenced: Names = frozenset()
+    """Lost nodes that no device can fence. Their services wait."""
 
 
 def begin(cib: _Element, now: int, votes: Votes) -> tuple[Stage, ClusterState]:
@@ -110,7 +113,7 @@ def play(stage: Stage, fault: Fault, now: int, votes: Votes, times: Times) -> St
             return replace(stage, touched=frozenset(), done_ms={})
         spec = OperationSpec(fault.what, "monitor", fault.interval_ms, node, FAILED)
         fail(cib, spec, now)
-        after, _ = _settle(cib, now, stage.nodes, times, fault.interval_ms)
+        after, _ = _settle(cib, now, stage.nodes, times, fault.interval_ms, stage.unfenced)
         return replace(after, tie_breaker=stage.tie_breaker)
     half = frozenset(fault.what.split(",")) & stage.nodes
     others = stage.nodes - half
@@ -119,11 +122,13 @@ def play(stage: Stage, fault: Fault, now: int, votes: Votes, times: Times) -> St
     sides = [others] if fault.kind == "node" else [half, others]
     winners = votes.winners([side for side in sides if side], tie_breaker=stage.tie_breaker)
     survivors = winners[0] if winners else frozenset()
-    for name in stage.nodes - (survivors or others):
+    lost = stage.nodes - (survivors or others)
+    for name in lost:
         inject.node_fail(cib, name)
     if not survivors:
         inject.quorum(cib, "false")
-    after, _ = _settle(cib, now, survivors, times, times.notice_ms)
+    unfenced = stage.unfenced | lost.intersection(fence_reach.beyond_reach(cib, now, survivors) if survivors else ())
+    after, _ = _settle(cib, now, survivors, times, times.notice_ms, unfenced)
     return replace(after, tie_breaker=stage.tie_breaker)
 
 
@@ -159,7 +164,7 @@ def _without_tie_breaker(stage: Stage, now: int, votes: Votes, times: Times) -> 
         return lost
     cib = deepcopy(stage.cib)
     inject.quorum(cib, "false")
-    after, _ = _settle(cib, now, frozenset(), times, times.notice_ms)
+    after, _ = _settle(cib, now, frozenset(), times, times.notice_ms, stage.unfenced)
     return replace(after, tie_breaker=False)
 
 
@@ -168,23 +173,25 @@ def rest(cib: _Element, now: int, nodes: Names) -> Stage:
     return _settle(cib, now, nodes, Times(), 0)[0]
 
 
-def _settle(cib: _Element, now: int, nodes: Names, times: Times, begun_ms: int) -> tuple[Stage, ClusterState]:
+def _settle(
+    cib: _Element, now: int, nodes: Names, times: Times, begun_ms: int, unfenced: Names = frozenset()
+) -> tuple[Stage, ClusterState]:
     touched: set[str] = set()
     done: dict[str, int] = {}
-    clock = begun_ms
+    clock, restless = begun_ms, False
     for _ in range(MAX_TRANSITIONS):
         transition = schedule(cib, now, masked=False)
         if transition.idle:
             break
-        execution = execute(cib, transition, now, realistic=True)
-        if not execution.executed:
+        executed = execute(cib, transition, now, realistic=True, unfenceable=unfenced).executed
+        if not executed or (unfenced and all(action.flags & PSEUDO for action in executed)):
             break
-        clock = _follow(transition, execution.executed, times, clock, touched, done)
+        clock = _follow(transition, executed, times, clock, touched, done)
     else:
-        return Stage(
-            cib, nodes, placement_of(transition.state), restless=True, touched=frozenset(touched), done_ms=done
-        ), transition.state
-    return Stage(cib, nodes, placement_of(transition.state), touched=frozenset(touched), done_ms=done), transition.state
+        restless = True
+    placement = placement_of(transition.state)
+    stage = Stage(cib, nodes, placement, restless=restless, touched=frozenset(touched), done_ms=done, unfenced=unfenced)
+    return stage, transition.state
 
 
 def _follow(

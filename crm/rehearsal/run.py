@@ -112,6 +112,9 @@ def why_down(stage: Stage, parts: Sequence[str], now: int) -> dict[str, str]:
     found = {}
     for part in parts:
         rsc = explanation.resource(part)
+        if held := sorted({node.name for node in rsc.active_nodes} & stage.unfenced):
+            found[part] = f"{part} may still run on {held[0]}, and no device can fence {held[0]}"
+            continue
         conflict = explanation.conflict(rsc)
         sentences = conflict.sentences if conflict is not None else explanation.why_stopped(rsc)
         found[part] = sentences[0].partition("; without any")[0]

@@ -55,6 +55,12 @@ def endangered(cib: etree._Element, now: int, leaving: Collection[str] = ()) -> 
     return [node for node in out_of_reach(configuration, absent) if node not in absent and present - {node}]
 
 
+def beyond_reach(cib: etree._Element, now: int, present: Collection[str]) -> list[str]:
+    """Return the nodes that the members in `present` could not fence. Empty if fencing is disabled."""
+    configuration = read_configuration(cib, {}, now)
+    return out_of_reach(configuration, configuration.members.difference(present)) if configuration.enabled else []
+
+
 def lost_by_edit(base: etree._Element, root: etree._Element, now: int) -> str:
     """Return a warning about the nodes that can be fenced with `base`, but not with `root`. Empty if there are none."""
     after = read_configuration(root, {}, now)

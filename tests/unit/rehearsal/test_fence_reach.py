@@ -6,12 +6,13 @@ from copy import deepcopy
 
 import pytest
 from lxml import etree
-from test_rehearsal import NOW, cluster
+from test_rehearsal import NOW, ask, cluster
 
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar import statements
 from crm.editing.review import leaving, plan
 from crm.policy import inject
+from crm.rehearsal.outcome import Effect
 from crm.rehearsal.play import rest
 from crm.verbs import fence_reach, losses, nodes
 from crm.verbs.documents import DocumentTarget
@@ -126,3 +127,14 @@ def test_an_attribute_of_a_remote_node_takes_no_device_from_a_member() -> None:
     configuration = read_configuration(cib, {}, NOW)
     assert configuration.members == {"a", "b"}
     assert configuration.devices[0].hosts == {"a"}
+
+
+@pytest.mark.parametrize(("more", "effect"), [(THIRD, Effect.MOVED), ("", Effect.DOWN)])
+def test_a_rehearsal_moves_no_service_away_from_a_node_that_cannot_be_fenced(more: str, effect: Effect) -> None:
+    others = "primitive db ocf:vigil:Dummy\ngroup back db\nlocation at-a back 10: a"
+    cib = site("a b c", EACH_ITS_OWN, more, WEB, "location at-c web 10: c", others)
+    deaths = {each.faults[0].what: each for each in ask(cib).results if each.faults[0].kind == "node"}
+    assert [deaths["c"].outcomes[name].effect for name in ("web", "back")] == [effect, Effect.NONE]
+    assert ("no device can fence c" in deaths["c"].reasons.get("web", "")) == (effect is Effect.DOWN)
+    assert deaths["a"].outcomes["back"].effect is Effect.MOVED
+    assert not deaths["c"].restless
