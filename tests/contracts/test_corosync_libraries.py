@@ -16,6 +16,8 @@ import pytest
 from namespace import Namespace
 
 COROSYNC = shutil.which("corosync", path="/usr/sbin:/usr/bin")
+QUORUMTOOL = shutil.which("corosync-quorumtool", path="/usr/sbin:/usr/bin")
+"""The tool of corosync. In an activated environment, the PATH would lead to Vigil's command of this name."""
 pytestmark = [
     pytest.mark.skipif(os.geteuid() != 0, reason="only root can make a network with interfaces"),
     pytest.mark.skipif(COROSYNC is None, reason="corosync is not installed"),
@@ -83,7 +85,7 @@ def test_one_group_message_and_verdict(network: Namespace, tmp_path: Path) -> No
         network.run(f"mkdir -p {folder} && mount -t tmpfs tmpfs {folder}")
     network.run(f"{COROSYNC} -f -c {tmp_path}/corosync.conf > {tmp_path}/log 2>&1 & echo $! > {tmp_path}/pid")
     try:
-        network.run("for i in $(seq 600); do corosync-quorumtool -s >/dev/null 2>&1 && exit 0; sleep 0.1; done; exit 1")
+        network.run(f"for i in $(seq 600); do {QUORUMTOOL} -s >/dev/null 2>&1 && exit 0; sleep 0.1; done; exit 1")
         (tmp_path / "ask.py").write_text(LIBRARIES)
         told = json.loads(network.run(f"{sys.executable} {tmp_path}/ask.py {ROOT}"))
     finally:
