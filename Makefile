@@ -21,12 +21,12 @@ $(STAMP): constraints.txt pyproject.toml
 demo: setup
 	@$(BIN)/crm lab demo
 
-# The unit tests that start no daemons and wait for nothing, for the time between two changes.
+# The unit tests that start no daemons and wait for nothing. Run them after each change.
 quick: setup
 	$(PYTEST) -q -n 2 -m "not slow" tests/unit
 
-# Tests with machines wait half of the time. What only computes runs beside them, with the time that they leave, and is
-# shown when it has ended. Tests that depend on how soon things happen come last, without others that have machines.
+# Tests with machines wait half of the time. So the checks, scenarios and simulations run beside them at the lowest
+# priority, and their output comes last. Tests that are sensitive to delays run after all other tests with machines.
 test: setup
 	@failed=0; said=$$(mktemp); \
 	$(BIN)/python tests/spare_time.py $(MAKE) --no-print-directory --keep-going check computed > "$$said" 2>&1 & beside=$$!; \
