@@ -327,13 +327,18 @@ class Services:
                 f"It had {', '.join(f'{key}={value}' for key, value in source.values.items()) or 'no parameters'}",
             )
             return name, primitive(name, "ocf:heartbeat:Dummy", {}, operations=operations)
+        return name, primitive(name, AGENTS[tag][0], self._parameters(element, source, title), operations=operations)
+
+    def _parameters(self, element: Element, source: Element, title: str) -> dict[str, str]:
+        """Return the parameters of the agent that replaces a resource in `AGENTS`, and note what differs."""
+        tag = element.tag
         if source.values.get("fstype", "gfs2" if tag == "clusterfs" else "") in SHARED:
             self.note(
                 element.place,
                 f"{source.title}: a file system that several nodes mount needs DLM, and DLM needs corosync: "
                 f"let Vigil run on top of it (docs/guide/corosync.md)",
             )
-        agent, called = AGENTS[tag]
+        _, called = AGENTS[tag]
         parameters = {called[key]: source.get(key) for key in called if key in source.values}
         if tag == "netfs":
             parameters = {"device": f"{source.get('host')}:{source.get('export')}", **parameters}
@@ -371,7 +376,7 @@ class Services:
             parameters["directory"] = parameters.get("directory") or self._exported(element)
             self.exports += 1
             parameters["fsid"] = str(self.exports)
-        return name, primitive(name, agent, parameters, operations=operations)
+        return parameters
 
     def _script(self, name: str, source: Element, operations: tuple[str, ...]) -> str:
         path = source.get("file")
