@@ -31,7 +31,7 @@ import select
 import signal
 import sys
 import time
-from typing import Final
+from typing import Final, NoReturn
 
 from agents.syscalls import pidfd_open, pidfd_send_signal
 from crm.resolved import Kept, write_file
@@ -106,22 +106,40 @@ class Child:
         return True
 
     def start(self) -> None:
-        streams = []
-        if self.log_file is not None:
-            flags = os.O_WRONLY | os.O_CREAT | os.O_APPEND
-            streams = [(os.POSIX_SPAWN_OPEN, number, self.log_file, flags, 0o640) for number in (1, 2)]
-        self.pid = os.posix_spawn(
-            self.command[0],
-            self.command,
-            {**os.environ, PREDECESSOR: self.fate} if self.fate else os.environ,
-            file_actions=[(os.POSIX_SPAWN_OPEN, 0, "/dev/null", os.O_RDONLY, 0), *streams],
-            setsigmask=[],
-            setsigdef=[signal.SIGTERM, signal.SIGINT, signal.SIGCHLD, signal.SIGPIPE],
-        )
+        before = signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)  # vigild's handlers must not run in the child
+        try:
+            self.pid = os.fork()
+            if self.pid == 0:
+                self._become_child()
+        finally:
+            signal.pthread_sigmask(signal.SIG_SETMASK, before)
         self.pidfd = pidfd_open(self.pid)
         self.own, self.start_at, self.status = True, None, None
         self.started_at = time.monotonic()
-        write_file(self.pid_file, f"{self.pid} {start_time(self.pid)}\n")
+
+    def _become_child(self) -> NoReturn:
+        """Write the pid file in the new process, and then run its program.
+
+        If vigild wrote the file, it could be killed just before. Its successors would not know the process, and would
+        fail to start a second one. The new process holds vigild's lock until its program runs, so they wait for it.
+        """
+        try:
+            with contextlib.suppress(OSError):  # a full RUN_DIR must not keep a daemon from restarting
+                write_file(self.pid_file, f"{os.getpid()} {start_time(os.getpid())}\n")
+            os.dup2(os.open(os.devnull, os.O_RDWR), 0)
+            if self.log_file is not None:
+                log = os.open(self.log_file, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o640)
+                for stream in (1, 2):
+                    os.dup2(log, stream)
+            for number in (*_SIGNALS, signal.SIGCHLD, signal.SIGPIPE):
+                signal.signal(number, signal.SIG_DFL)
+            signal.pthread_sigmask(signal.SIG_SETMASK, ())
+            environment = {**os.environ, PREDECESSOR: self.fate} if self.fate else os.environ
+            os.execve(self.command[0], self.command, environment)
+        except OSError as error:
+            say(f"{self.name} cannot be started: {error}", "ERROR")
+        finally:
+            os._exit(1)
 
     def ended(self) -> int:
         """Record the end of the process and return its exit status.
