@@ -3,6 +3,7 @@
 Theory of operation. vigild is small so that it does not fail: standard library, no threads, and no event loop beyond
 one `poll`. It sleeps until a child ends or a signal arrives. A short-lived child (`python -m crm.config`) validates the
 configuration and writes `RUN_DIR/resolved.json`, so neither vigild nor messaging needs the libraries for validation.
+This module avoids pathlib, because that import costs memory on every node.
 
 *A child that dies* is restarted at once, or after growing pauses if it dies right after its start. More than
 `RESTART_LIMIT` restarts within `RESTART_WINDOW_S` show a fault that restarting does not fix. Then vigild kills the
@@ -10,8 +11,9 @@ other child and ends with an error, so that the peers fence this node and a serv
 
 *When vigild itself is killed*, messaging and crm continue. The next vigild, started by a service manager, finds them
 through `RUN_DIR/messaging.pid` and `crm.pid`. These files have the process id and its start time, so that a reused id
-is not mistaken. It watches them through pidfds, as if it had started them. Without a next vigild they continue
-unwatched; if crm dies then, the peers see a node without crm and fence it.
+is not mistaken. Each child writes its file before its program runs, so no daemon runs unrecorded. vigild watches them
+through pidfds, as if it had started them. Without a next vigild they continue unwatched; if crm dies then, the peers
+see a node without crm and fence it.
 
 *SIGTERM* or SIGINT: crm asks the cluster to move all resources off this node and ends with 0; then messaging leaves and
 ends; then vigild. The time limit for this is crm's (`shutdown-escalation`). If crm ends with 0 without a signal, the

@@ -187,7 +187,7 @@ class Network:
             if all(now[key] == value for key, value in wanted.items()):
                 return
             assert time.monotonic() < deadline, f"n{node} sees link {link} to n{peer} as {now}, not {wanted}"
-            await asyncio.sleep(0.05)
+            await asyncio.sleep(0.05)  # the pause between two polls of real daemons
 
     async def until_heard(self, node: int, link: int, peer: int) -> None:
         """Wait until a node gets a new heartbeat of a peer over this link."""
@@ -198,13 +198,13 @@ class Network:
             if silent_ms is not None and silent_ms + 1 < 1000 * waited_s:
                 return
             assert waited_s < LIMIT_S, f"n{node} does not hear n{peer} over link {link}"
-            await asyncio.sleep(0.05)
+            await asyncio.sleep(0.05)  # the pause between two polls of real daemons
 
     async def keeps_views(self, seconds: float) -> None:
         """Let the present fault last for this time, and fail as soon as a node installs a view."""
         views, end = self.views(), time.monotonic() + seconds
         while time.monotonic() < end:
-            await asyncio.sleep(0.05)
+            await asyncio.sleep(0.05)  # the pause between two polls of real daemons
             assert self.views() == views, self.crms[1].views
 
     async def until_members(self, node: int, members: set[int]) -> None:
