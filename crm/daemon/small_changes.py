@@ -151,7 +151,8 @@ class SmallChanges:
         if None in parts:
             return None
         status = b"<status>" + b"".join(part for part in parts if part is not None) + b"</status>"
-        transition = schedule(xml.parse(configuration.replace(_MARK, status, 1), comments=False), epoch_s, masked=False)
+        part = xml.parse(configuration.replace(_MARK, status, 1), comments=False)
+        transition = schedule(part, epoch_s, masked=False, overlapping=True)
         return transition if _holds_beside_others(transition) else None
 
     def graph(self, transition: Transition) -> str:

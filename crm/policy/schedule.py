@@ -25,6 +25,7 @@ from crm.policy.actions.plan import Plan
 from crm.policy.actions.probes import create_probes
 from crm.policy.actions.remote import order_remote
 from crm.policy.actions.requested import create_lock_deletions, create_requested
+from crm.policy.actions.unfinished import unfinished_operations
 from crm.policy.assign import assign
 from crm.policy.assign.identity import keep_running_instances
 from crm.policy.constraints.order import declare_constraints
@@ -136,6 +137,7 @@ def schedule(
     now: int,
     *,
     masked: bool = True,
+    overlapping: bool = False,
     explain: bool = False,
     show_scores: bool = False,
     show_utilization: bool = False,
@@ -144,7 +146,8 @@ def schedule(
 
     `now` is in epoch seconds. `masked`: private parameters such as passwords may be hidden in this CIB. A difference in
     them alone then does not count. The cluster's own CIB hides no values. Its histories come from our own executor,
-    whose digests leave out tracing.
+    whose digests leave out tracing. `overlapping`: the graph will be carried out while pending operations still run, so
+    it must wait for them (`actions.unfinished`).
     """
     with without_collection():
         state = unpack(cib, now, masked)
@@ -157,7 +160,7 @@ def schedule(
             show_scores=show_scores,
             show_utilization=show_utilization,
         )
-        return plan_transition(state, constraints, assignment)
+        return plan_transition(state, constraints, assignment, overlapping=overlapping)
 
 
 @contextmanager
@@ -180,13 +183,15 @@ def without_collection() -> Iterator[None]:
 _REPLANS = 3  # each new plan leaves out restarts that the previous one made pointless
 
 
-def plan_transition(state: ClusterState, constraints: Constraints, assignment: Assignment) -> Transition:
+def plan_transition(
+    state: ClusterState, constraints: Constraints, assignment: Assignment, *, overlapping: bool = False
+) -> Transition:
     """Return the transition that leads to an assignment."""
     keep_running_instances(state, assignment)
     problems = list(state.problems)
     pointless: dict[tuple[str, str], None] = {}
     for _ in range(_REPLANS):
-        plan, propagation = _plan(state, constraints, assignment, pointless, problems)
+        plan, propagation = _plan(state, constraints, assignment, pointless, problems, overlapping)
         summary = summarize(plan)
         writer = GraphWriter(plan, propagation)
         writer.collect()
@@ -207,6 +212,7 @@ def _plan(
     assignment: Assignment,
     pointless: dict[tuple[str, str], None],
     problems: list[ReportItem],
+    overlapping: bool,
 ) -> tuple[Plan, Propagation]:
     """Create all actions and their relations, and decide which actions are needed and possible."""
     plan = Plan(state, assignment)
@@ -218,6 +224,8 @@ def _plan(
     definitions = DefinitionCheck(plan, state.digests)
     definitions.run()
     plan.adopt(assignment)
+    if overlapping:
+        plan.unfinished = unfinished_operations(plan)
     definitions.run_deferred()
     create_probes(plan)
     clear_removed(plan)

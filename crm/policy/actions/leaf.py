@@ -46,8 +46,9 @@ def create_leaf_actions(plan: Plan, rsc: Primitive) -> None:
     moving = (
         current is not None and assigned is not None and current is not assigned and plan.next_role[i] >= Role.STARTED
     )
-    need_stop = moving
-    allow_migrate = moving and migration.allowed(plan, rsc, current, assigned)
+    unfinished = plan.unfinished[rsc][0] if rsc in plan.unfinished else None
+    need_stop = moving or unfinished == "stop"
+    allow_migrate = moving and unfinished is None and migration.allowed(plan, rsc, current, assigned)
     if rsc in plan.partial:
         if not _continue_partial(plan, rsc, current, allow_migrate):
             need_stop, allow_migrate = True, False
@@ -73,6 +74,9 @@ def create_leaf_actions(plan: Plan, rsc: Primitive) -> None:
             need_stop = True
         elif plan.role[i] > Role.STARTED and current is not None and assigned is not None:
             need_stop = need_stop or not plan.request(rsc, "start", assigned, optional=True).flags & OPTIONAL
+    if unfinished == "demote":
+        demote(plan, rsc, optional=False)
+    need_promote = need_promote or unfinished in ("demote", "promote")
     _restart_walk(plan, rsc, assigned, need_stop, need_promote)
     _role_walk(plan, rsc, assigned)
     recurring.create(plan, rsc)

@@ -28,6 +28,7 @@ class NotifySet:
     confirmed_post: Action
     values: dict[str, str] = field(default_factory=dict)
     busy: bool = False  # some instance does the task
+    begun: bool = False  # all these instances are doing it already, so it is too late to announce it
 
 
 def _pseudo(plan: Plan, rsc: Resource, kind: str, task: str, key_task: str, like: Action, runnable: bool) -> Action:
@@ -111,6 +112,8 @@ def create_notifications(plan: Plan, rsc: Clone) -> None:
         values, acting = _collect(plan, rsc)
         group.values = values
         group.busy = bool(acting[task])
+        running = {(each.id, node) for each, (operation, node) in plan.unfinished.items() if operation == task}
+        group.begun = group.busy and running.issuperset(acting[task])
         if group.busy:
             for action in (group.pre, group.confirmed_pre, group.post, group.confirmed_post):
                 if action is not None:
@@ -223,6 +226,8 @@ def _notify_where_assigned(plan: Plan, leaf: Primitive, group: NotifySet) -> Non
 
 
 def _notify(plan: Plan, leaf: Primitive, node: Node, group: NotifySet, before: bool) -> None:
+    if before and group.begun:
+        return
     around, done = (group.pre, group.confirmed_pre) if before else (group.post, group.confirmed_post)
     if around is not None and done is not None and around.flags & RUNNABLE and plan.online[node.index]:
         key = f"{leaf.id}_{'pre' if before else 'post'}_notify_{group.task}_0"

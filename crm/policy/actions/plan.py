@@ -69,6 +69,7 @@ class Plan(ActionStore):
             if isinstance(rsc, Primitive) and (rsc.partial_migration_source or rsc.partial_migration_target)
         }
         self.start_pending: set[Resource] = {r for r in everything if isinstance(r, Primitive) and r.start_pending}
+        self.unfinished: dict[Resource, tuple[str, Node]] = {}  # see `actions.unfinished`
         self.reload: set[Resource] = set()
         self.notify_sets: dict[tuple[Resource, str], NotifySet] = {}
         self.stop_unexpected: set[Resource] = set()

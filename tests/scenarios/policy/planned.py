@@ -13,10 +13,10 @@ from crm.policy.simulate import execute
 
 
 class Planned:
-    def __init__(self, text: str, now: int = NOW) -> None:
+    def __init__(self, text: str, now: int = NOW, *, overlapping: bool = False) -> None:
         self.cib = parsed(text)
         self.now = now
-        self.transition: Transition = schedule(self.cib, now)
+        self.transition: Transition = schedule(self.cib, now, overlapping=overlapping)
 
     @property
     def real(self) -> list[str]:

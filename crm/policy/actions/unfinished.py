@@ -1,0 +1,25 @@
+"""Finds the stops, demotions and promotions that a new transition must wait for (spec: Unfinished operations).
+
+Pacemaker's DC lets running operations end before it decides again. Vigil's DC also decides while they run: after a
+change of the view, and during a slow stop. The history then shows a role that the resource is leaving, or has not
+reached yet. So the graph contains the running operation again, and orderings make other actions wait for it. The DC
+does not order it a second time (`crm.controller.dispatch`).
+"""
+
+from __future__ import annotations
+
+from crm.policy.actions.plan import Plan
+from crm.policy.model import Node, Primitive, Resource
+
+
+def unfinished_operations(plan: Plan) -> dict[Resource, tuple[str, Node]]:
+    """Return the operation and its node for each managed resource whose role is changing on a healthy node."""
+    found: dict[Resource, tuple[str, Node]] = {}
+    for rsc in plan.state.all_resources:
+        if not isinstance(rsc, Primitive) or rsc.changing is None:
+            continue
+        node = rsc.changing[1]
+        # The source of a live migration is stopped, too. The resource is not active there any more.
+        if plan.managed[rsc.index] and not plan.blocked[rsc.index] and plan.clean(node) and node in rsc.active_nodes:
+            found[rsc] = rsc.changing
+    return found

@@ -1,0 +1,174 @@
+"""A mandatory ordering holds on the machines, also when the DC decides again while a slow operation runs.
+
+All agents are slow and succeed. While one runs, an administrator takes a command back, or the crm of an idle node
+restarts, which changes the view.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+
+import pytest
+
+from agents.types import Operation
+from crm.cib.operations import Kind
+from crm.cib.operations import Operation as Change
+from crm.daemon.node import Node
+from crm.policy import schedule
+from crm.simulator.cluster import course, swarm
+from crm.simulator.cluster.agents import CHANGING, Temper
+from crm.simulator.cluster.box import PROMOTED, STARTED, Box
+from crm.simulator.cluster.configuration import Configuration
+from crm.simulator.cluster.dice import Dice
+from crm.simulator.cluster.watch import Watch
+from crm.simulator.cluster.world import ClusterWorld
+
+SEED = next(seed for seed in range(1, 40) if swarm.draw(Dice(seed)).size == 3)
+IDLE = 3
+NEEDS = {"app": ("disk", STARTED), "address": ("db", PROMOTED)}
+"""By resource: what must be complete on the same machine before it starts."""
+
+
+def primitive(name: str, agent: str = "Dummy") -> str:
+    return f'<primitive id="{name}" class="ocf" provider="sim" type="{agent}"/>'
+
+
+def configuration(notify: bool) -> Configuration:
+    meta = (
+        f'<nvpair id="p" name="promotable" value="true"/><nvpair id="n" name="notify" value="{str(notify).lower()}"/>'
+    )
+    hosts = '<instance_attributes id="f"><nvpair id="f1" name="pcmk_host_list" value="n1 n2 n3"/></instance_attributes>'
+    tops = ["g0", "dbs", "address"]
+    return Configuration(
+        options={"stonith-enabled": "true"},
+        resources=[
+            f'<primitive id="fence0" class="stonith" type="fence_sim">{hosts}</primitive>',
+            f'<group id="g0">{primitive("disk")}{primitive("app")}</group>',
+            f'<clone id="dbs"><meta_attributes id="m">{meta}</meta_attributes>{primitive("db", "Stateful")}</clone>',
+            primitive("address"),
+        ],
+        constraints=[
+            '<rsc_order id="o" first="dbs" first-action="promote" then="address" then-action="start"/>',
+            '<rsc_colocation id="c" rsc="address" with-rsc="dbs" with-rsc-role="Promoted" score="INFINITY"/>',
+            *(f'<rsc_location id="not-{top}" rsc="{top}" node="n{IDLE}" score="-INFINITY"/>' for top in tops),
+        ],
+        primitives=["disk", "app", "address"],
+        tops=["g0"],
+        clones=["db"],
+        promotables=["db"],
+    )
+
+
+def set_role(run: course.Course, tag: str, top: str, role: str) -> None:
+    pair = f'<meta_attributes id="{top}-wish"><nvpair id="{top}-role" name="target-role" value="{role}"/></meta_attributes>'
+
+    async def change(node: Node) -> None:
+        text = f'<{tag} id="{top}">{pair}</{tag}>'
+        await node.cib.request(Change(Kind.MODIFY, xml=text, scope="resources", allow_create=True))
+
+    run.clients.ask(run.world.boxes[1], change)
+
+
+def wait_for_agent(world: ClusterWorld, action: str, name: str) -> None:
+    for _ in range(400):
+        if any(is_of(job.operation, name) == action for box in world.boxes.values() for job in box.jobs):
+            return
+        world.run_for(50)
+
+
+def is_of(operation: Operation, name: str) -> str:
+    """Return the action if the operation belongs to this resource or to an instance of it."""
+    return operation.action if operation.resource.partition(":")[0] == name else ""
+
+
+def started_during_a_stop(run: course.Course) -> None:
+    set_role(run, "group", "g0", "Stopped")
+    wait_for_agent(run.world, "stop", "disk")
+    set_role(run, "group", "g0", "Started")
+    wait_for_agent(run.world, "start", "app")
+
+
+def new_view_during_a_promotion(run: course.Course) -> None:
+    set_role(run, "clone", "dbs", "Unpromoted")
+    wait_for_agent(run.world, "demote", "db")
+    run.world.run_for(15_000)
+    set_role(run, "clone", "dbs", "Promoted")
+    wait_for_agent(run.world, "promote", "db")
+    run.world.kill_crm(IDLE)
+    wait_for_agent(run.world, "start", "address")
+
+
+def promoted_during_a_demotion(run: course.Course) -> None:
+    set_role(run, "clone", "dbs", "Unpromoted")
+    wait_for_agent(run.world, "demote", "db")
+    set_role(run, "clone", "dbs", "Promoted")
+    run.world.kill_crm(IDLE)
+    wait_for_agent(run.world, "start", "address")
+
+
+STORIES = (started_during_a_stop, new_view_during_a_promotion, promoted_during_a_demotion)
+
+
+def agents_of(
+    story: Callable[[course.Course], None], notify: bool, monkeypatch: pytest.MonkeyPatch
+) -> tuple[str, list[str]]:
+    """Play a story in a calm cluster. Return the failure of the run, and the agents that began during the story."""
+    begun: list[str] = []
+    early: list[str] = []
+    action_begun, draw = Watch.action_begun, swarm.draw
+
+    def calm(dice: Dice) -> swarm.ClusterSwarm:
+        plain = {"fencing": True, "remotes": 0, "parts": (), "restart_ms": 50, "decide_ms": 5}
+        return replace(draw(dice), configuration=configuration(notify), switches=swarm.Switches(), **plain)
+
+    def check(watch: Watch, box: Box, operation: Operation) -> None:
+        action_begun(watch, box, operation)
+        when = operation.meta.get("CRM_meta_notify_type")
+        action = f"{when}-{operation.meta['CRM_meta_notify_operation']}" if when else operation.action
+        begun.append(f"{action} {operation.resource}")
+        if operation.action == "start" and operation.resource in NEEDS:
+            first, role = NEEDS[operation.resource]
+            changing = any(is_of(job.operation, first) in CHANGING for job in box.jobs)
+            if box.running.get(first) != role or changing:
+                early.append(f"{operation.resource} starts before {first} is ready")
+
+    def play(run: course.Course) -> None:
+        run.world.temper = Temper()
+        run.world.run_for(5_000)
+        begun.clear()
+        with monkeypatch.context() as slow:
+            slow.setattr(Temper, "takes_ms", lambda temper, rng: 2_500)
+            story(run)
+
+    monkeypatch.setattr(course, "draw", calm)
+    monkeypatch.setattr(Watch, "action_begun", check)
+    monkeypatch.setattr(course.Course, "safety", play)
+    return course.run(SEED).failure or "; ".join(early), begun
+
+
+@pytest.mark.parametrize("notify", [False, True])
+@pytest.mark.parametrize("story", STORIES)
+def test_a_resource_starts_only_after_the_one_that_it_needs(
+    story: Callable[[course.Course], None], notify: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    failure, begun = agents_of(story, notify, monkeypatch)
+    assert not failure, f"seed {SEED}: {failure}"
+    assert begun.count("start app") + begun.count("start address") == 1, begun
+    for operation in ("stop disk", "promote db", "demote db"):
+        assert begun.count(operation) <= 1, begun
+
+
+def test_a_promotion_is_announced_and_confirmed_once_although_the_view_changes(monkeypatch: pytest.MonkeyPatch) -> None:
+    _, begun = agents_of(new_view_during_a_promotion, True, monkeypatch)
+    told = [each for each in begun if "promote" in each]
+    assert told == ["pre-promote db"] * 2 + ["promote db"] + ["post-promote db"] * 2
+
+
+@pytest.mark.parametrize("story", STORIES)
+def test_the_stories_fail_if_the_graph_leaves_out_running_operations(
+    story: Callable[[course.Course], None], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(schedule, "unfinished_operations", lambda plan: {})
+    failure, _ = agents_of(story, False, monkeypatch)
+    assert "starts before" in failure, f"seed {SEED}"
