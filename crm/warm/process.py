@@ -64,7 +64,8 @@ READ_AT_START: Final = (
     *("TERMINAL_WIDTH", "GITHUB_ACTIONS", "FORCE_COLOR", "PY_COLORS"),
 )
 """Prefixes of environment variables that the interpreter, the linker and libraries only read when they are loaded."""
-
+FOR_OTHER_PROGRAMS: Final = (b"LD_LIBRARY_PATH",)
+"""Variables that may differ nevertheless. Agents such as pgsql, oracle and db2 set them for their own programs."""
 
 TREE: Final = "crm.shell.commandline.tree"
 """Module with the tree of commands. To build a level of it takes longer than most commands."""
@@ -325,7 +326,11 @@ def _speaks_utf8(environment: dict[bytes, bytes]) -> bool:
 
 def _read_at_start(environment: Any) -> dict[bytes, bytes]:
     beginnings = tuple(map(os.fsencode, READ_AT_START))
-    return {name: value for name, value in environment.items() if name.startswith(beginnings)}
+    return {
+        name: value
+        for name, value in environment.items()
+        if name.startswith(beginnings) and name not in FOR_OTHER_PROGRAMS
+    }
 
 
 def _our_files() -> list[str]:

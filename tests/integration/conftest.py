@@ -32,11 +32,11 @@ from crm.lab.layout import Isolation, Lab, LabError, TieBreaker, Timers
 from crm.lab.node_init import MARKER
 from crm.shell import main as shell
 
-FORM_LIMIT_S = 90.0
-ANSWER_LIMIT_S = 90.0
-GONE_LIMIT_S = 20.0
-TEST_LIMIT_S = 600
-"""Time limit for a wait. It is generous, because a busy machine is slow and only a failing test reaches it."""
+ANSWER_LIMIT_S = 300.0
+"""Time limit for a wait. Only a failing test may reach it: beside three other labs, a step takes five times as long."""
+FORM_LIMIT_S = ANSWER_LIMIT_S
+GONE_LIMIT_S = 60.0
+TEST_LIMIT_S = 900
 LONGEST = frozenset(
     [
         *("test_exercises", "test_lab_survival", "test_packages", "test_recipes"),

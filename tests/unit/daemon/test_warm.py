@@ -120,6 +120,10 @@ def test_a_variable_for_the_interpreter_makes_the_command_run_cold(run_dir: Path
     assert run(run_dir, "crm_error", "0", further={variable: "default"})[1] == "cold\n"
 
 
+def test_the_library_path_that_an_agent_sets_for_its_own_programs_leaves_the_command_warm(run_dir: Path) -> None:
+    assert run(run_dir, "crm_error", "0", further={"LD_LIBRARY_PATH": "/opt/database/lib"})[1] == "OK\n"
+
+
 @pytest.mark.parametrize("path", ["/dev/fd/63", "/proc/self/fd/5"])
 def test_a_descriptor_of_the_caller_makes_the_command_run_cold(run_dir: Path, path: str) -> None:
     """bash passes the output of another command as such a path, and Debian's redis agent relies on it."""
