@@ -254,10 +254,13 @@ class Keeper:
         return {"stopped": len(pids), "at": time.time()}
 
     async def _resume(self, request: Reply) -> Reply:
-        pids = self.nodes[request["node"]].pids()
+        node = self.nodes[request["node"]]
+        pids = node.pids()
         for pid in pids:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGCONT)
+        if isinstance(node, machine.MachineNode):
+            node.continue_callers()
         return {"resumed": len(pids), "at": time.time()}
 
     async def _tell_init(self, request: Reply) -> Reply:

@@ -45,6 +45,8 @@ def die_with_parent() -> None:
 
 STRANGERS_S = 1.0
 """Time in seconds for which a node remembers processes that do not belong to it."""
+CALLERS_S = 0.5
+"""Time in seconds after which a power cut that has not ended looks for stopped callers."""
 SYSTEM_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
 """Folders of programs such as `ip` and `nft`, which are not in the PATH of Debian's ordinary users."""
 
@@ -215,13 +217,27 @@ class MachineNode:
                     await command("ip", "link", "delete", f"{kind}-{self.name}"[:15])
         if self.init_pid is not None and self._ended is not None and not self._ended.done():
             os.kill(self.init_pid, signal.SIGKILL)
-        await self.wait_ended()
+        while self._ended is not None and not (await asyncio.wait([self._ended], timeout=CALLERS_S))[0]:
+            self.continue_callers()
         if self._process.returncode is None:
             self._process.kill()
         await self._process.wait()
         self._process = self._ended = self.init_pid = None
         if self._systemd:
             systemd_init.leave(systemd_init.groups(str(self.lab.node_folder(self.name))))
+
+    def continue_callers(self) -> None:
+        """Continue the processes outside the node that have started a command in it.
+
+        nsenter stops when its command is stopped, as in a pause. It then does not collect the command's exit status,
+        and process 1 cannot end before that (pid_namespaces(7)).
+        """
+        inside = self.pids()
+        for pid in inside:
+            with contextlib.suppress(OSError):  # The process has just ended.
+                parent = int(Path(f"/proc/{pid}/stat").read_bytes().rpartition(b")")[2].split()[1])
+                if parent > 1 and parent not in inside:
+                    os.kill(parent, signal.SIGCONT)
 
     def press_power_button(self) -> None:
         """Ask process 1 to end cleanly. This does not wait for the end."""

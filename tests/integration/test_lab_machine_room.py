@@ -97,6 +97,23 @@ def test_a_paused_node_is_stopped_and_goes_on_when_resumed(lab: Lab) -> None:
     assert ask(lab, "status")["nodes"]["n1"]["power"] == "off"
 
 
+@pytest.mark.usefixtures("machines")
+def test_a_command_from_outside_goes_on_or_ends_with_its_paused_node(make_lab: Callable[..., LabCluster]) -> None:
+    lab = make_lab(form=False).lab
+    prefix, environment = cluster.enter(lab, "n1")
+    pipe = subprocess.PIPE
+    for then, said in (("resume", "still here\n"), ("crash", "")):
+        with subprocess.Popen([*prefix, "cat"], env=environment, stdin=pipe, stdout=pipe, text=True) as command:
+            assert command.stdin is not None and command.stdout is not None
+            command.stdin.write("here\n")
+            command.stdin.flush()
+            assert command.stdout.readline() == "here\n"
+            ask(lab, "pause", node="n1")
+            cluster.wait_for(lambda: state_of(command.pid) == "T", LIMIT_S, "nsenter is not stopped")
+            ask(lab, then, node="n1")
+            assert command.communicate("still here\n", timeout=LIMIT_S)[0] == said
+
+
 def state_of(pid: int) -> str:
     return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
 
