@@ -38,9 +38,7 @@ SETTLE_S = 120.0
 DISTURBANCES = ("", "", "commit", "move", "standby", "cleanup", "restart")
 KEYS = 12
 NOTICED_S = 8
-"""Time until a monitor has seen that a process of the service is gone. nginx still answers without its
-master process.
-"""
+"""Time until a monitor has seen that a process of the service is gone."""
 PAUSE_S = 3.0
 """The longest pause that lost packets alone cause for a client."""
 REPORT = (
