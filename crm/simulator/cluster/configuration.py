@@ -8,6 +8,7 @@ from __future__ import annotations
 import random
 import re
 from dataclasses import dataclass, field
+from itertools import combinations
 from typing import Final
 
 KINDS: Final = ("primitive", "primitive", "primitive", "group", "clone", "promotable")
@@ -51,6 +52,8 @@ class Configuration:
     """For each resource that contains a guest node, the name of this node."""
     containers: list[str] = field(default_factory=list)
     """Names of the guest nodes that are containers of a bundle."""
+    follows: set[tuple[str, str]] = field(default_factory=set)
+    """Pairs of a member of a group and a later member."""
     storage: bool = False
     """Whether a fence device cuts nodes off from their storage, and unfences them later."""
 
@@ -238,6 +241,7 @@ def _top(made: Configuration, rng: random.Random, number: int) -> None:
             name = f"g{number}"
             members = [f"{name}m{i}" for i in range(rng.randint(2, 3))]
             made.primitives += members
+            made.follows.update(combinations(members, 2))
             body = "".join(_primitive(rng, member, "Dummy") for member in members)
             made.resources.append(f'<group id="{name}">{body}</group>')
         case "clone":

@@ -9,6 +9,8 @@
   the report.
 - A node that was cut off from its storage starts nothing in its next incarnation before it was unfenced.
 - A resource has at most one running agent on a machine, whichever process started it.
+- A member of a group starts only after the agents of earlier members have ended, and stops only after those of later
+  ones.
 - A crm that starts does not treat a running resource as inactive.
 - The DC's orders follow from the configuration that it knows. A transition without an abort can be completed.
 - A change that was confirmed to a client exists at the end. `Promise` defines this for each kind of change.
@@ -147,6 +149,14 @@ class Watch:
             if job.operation.resource == operation.resource:
                 text = f"{job.operation.action} and {operation.action} of {operation.resource} on {box.name}"
                 self._fail(f"two agents at work on one resource: {text}")
+            if self._overtakes(operation, job.operation):
+                text = f"{operation.action} of {operation.resource} during {job.operation.action}"
+                self._fail(f"out of order: {text} of {job.operation.resource} on {box.name}")
+
+    def _overtakes(self, new: Operation, running: Operation) -> bool:
+        """Return whether the order of a group demands that the new operation waits for the running one."""
+        pair = {"start": (running.resource, new.resource), "stop": (new.resource, running.resource)}.get(new.action)
+        return running.action in ("start", "stop") and pair in self._world.configuration.follows
 
     def action_ended(self, box: Box, operation: Operation, result: OperationResult) -> None:
         """Note the result of an agent. From now on, the cluster can know of it."""
