@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sys
 
-from crm.tools import exits
+from crm.tools import asking, exits
 from crm.tools.cluster import connect, local_node
 from crm.tools.command import Failure, Given, run
 from crm.verbs.xmltext import element
@@ -27,10 +27,11 @@ FEATURE_SET: Final = "3.16.1"
 FEATURES: Final = ("acls", "cibsecrets", "systemd")
 TABLE: Final[Table] = (
     ("F", "features", "", "Display full version and list of features"),
-    ("S", "shutdown", "", "Have this node leave the cluster, and its daemons end"),
+    ("S", "shutdown", "", "Have this node leave the cluster, and its daemons end. Optional: --force (do not ask)"),
     ("s", "standby", "", "Put this node on standby"),
     ("f", "foreground", "", "(Ignored)"),
     ("p", "pid-file", "FILE", "(Ignored)"),
+    asking.FORCE,
 )
 
 
@@ -42,7 +43,9 @@ def work(given: Given) -> int:
         given.answer(element("pacemakerd", fields, f"\n  <features>{features}\n  </features>\n"))
         return exits.OK
     if given.has("shutdown"):
-        connect().call("shutdown")
+        cluster = connect()
+        asking.before_leaving(given, cluster, local_node(cluster))
+        cluster.call("shutdown")
         return exits.OK
     if given.has("standby"):
         from crm.verbs import attributes

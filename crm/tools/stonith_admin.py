@@ -12,7 +12,7 @@ import sys
 import time
 
 from crm.policy.dates import parse_interval_ms
-from crm.tools import exits
+from crm.tools import asking, exits
 from crm.tools.cluster import connect
 from crm.tools.command import Failure, run, usage
 from crm.verbs.xmltext import element, escape
@@ -51,7 +51,7 @@ TABLE: Final[Table] = (
     ("h", "last", "NODE", "Indicate when the node was last fenced. Optional: --as-node-id"),
     ("K", "validate", "", "Validate a device. Requires: --agent. Optional: --option, --env-option, --quiet"),
     "Fencing Commands:",
-    ("F", "fence", "HOST", "Switch the host off. Optional: --timeout, --tolerance, --delay"),
+    ("F", "fence", "HOST", "Switch the host off. Optional: --timeout, --tolerance, --delay, --force (do not ask)"),
     ("U", "unfence", "HOST", "Unfence (switch on) the host. Optional: as --fence"),
     ("B", "reboot", "HOST", "Reboot the host. Optional: as --fence"),
     ("C", "confirm", "HOST", "Tell the cluster that the host is now safely down"),
@@ -74,6 +74,7 @@ TABLE: Final[Table] = (
     ("n", "as-node-id", "", "With --last: NODE is the node's id"),
     ("", "tolerance", "TIME", "Do nothing if the same succeeded less than this ago (default 0)"),
     ("q", "quiet", "", "Be less descriptive"),
+    asking.FORCE,
 )
 COMMANDS: Final = (
     *("register", "deregister", "register-level", "deregister-level", "list", "list-registered", "list-installed"),
@@ -116,6 +117,8 @@ def _on_cluster(command: str, given: Given) -> int:
             # Leave unused options out, since a node with an older version does not know them.
             asked |= {"delay_ms": 1000 * delay_s} if delay_s else {}
             asked |= {"tolerance_ms": tolerance_ms} if tolerance_ms else {}
+            if command != "unfence":
+                asking.before_leaving(given, cluster, subject, power=True)
             cluster.call("node.fence", **asked)
         case "confirm":
             cluster.call("node.confirm_fenced", node=subject)

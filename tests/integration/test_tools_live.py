@@ -36,11 +36,14 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
         yield made
 
 
-def run(cluster: Cluster, node: str, line: str, **environment: str) -> subprocess.CompletedProcess[str]:
+def run(
+    cluster: Cluster, node: str, line: str, terminal: int | None = None, **environment: str
+) -> subprocess.CompletedProcess[str]:
     command, *words = line.split()
     surroundings = {"PATH": os.environ["PATH"], "VIGIL_RUN_DIR": str(cluster.nodes[node].run_dir), **environment}
+    streams = {"stdin": terminal, "stdout": subprocess.PIPE, "stderr": terminal or subprocess.PIPE}
     return subprocess.run(
-        [str(BIN / command), *words], env=surroundings, capture_output=True, text=True, check=False, timeout=240
+        [str(BIN / command), *words], env=surroundings, text=True, check=False, timeout=240, **streams
     )
 
 
@@ -189,6 +192,28 @@ def test_what_the_running_cluster_would_do_can_be_simulated(cluster: Cluster) ->
     simulated = say(cluster, "n1", f"crm_simulate -LS -d {node}")
     assert f"  * Taking node {node} offline" in simulated and f"Started {other}" in simulated
     assert cluster.running("web") == [node], "the simulation changed nothing"
+
+
+@pytest.mark.parametrize(
+    ("node", "line"), [("n1", "stonith_admin -B n2"), ("n1", "stonith_admin -F n2"), ("n2", "pacemakerd -S")]
+)
+def test_a_person_is_asked_before_the_only_node_of_a_service_goes(cluster: Cluster, node: str, line: str) -> None:
+    say(cluster, "n1", "crm_resource --ban -r web -N n1")
+    wait_for(lambda: cluster.running("web") == ["n2"], "web to run on n2")
+    cluster.wait_idle(node)
+    person, terminal = os.openpty()
+    try:
+        os.write(person, b"n\n")
+        assert run(cluster, node, line, terminal).returncode == 107
+        shown = b""
+        while b"nothing was done" not in shown:
+            shown += os.read(person, 4096)
+    finally:
+        os.close(person)
+        os.close(terminal)
+        say(cluster, "n1", "crm_resource --clear -r web")
+    assert b"No other node can run web: it stops." in shown
+    assert cluster.running("web") == ["n2"]
 
 
 def test_a_node_is_fenced_and_the_history_shows_it(cluster: Cluster) -> None:

@@ -111,7 +111,10 @@ ALLOWED: dict[str, set[str]] = {
     },
     "crm.why": {"agents", "crm.api", "crm.cib", "crm.policy", "crm.rehearsal", "crm.verbs"},
     "crm.editing": {"crm.cib", "crm.policy", "crm.rehearsal", "crm.verbs", "agents", "agents.durations"},
-    "crm.tools": {"crm.verbs", "crm.api", "crm.cib", "crm.policy", "crm.config", "agents", "agents.durations"},
+    "crm.tools": {
+        *("crm.verbs", "crm.editing", "crm.api", "crm.cib", "crm.policy", "crm.config"),
+        *("agents", "agents.durations"),
+    },
     "crm.shell": {
         *(
             "crm.api",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import sys
 from pathlib import Path
 from typing import Any
@@ -10,6 +11,7 @@ import pytest
 from lxml import etree
 
 from crm.api.errors import ApiError
+from crm.editing.review import leaving
 from crm.tools import exits, stonith_admin
 
 SCHEMA = Path("/usr/share/pacemaker/api/api-result-2.25.rng")
@@ -132,3 +134,26 @@ def test_agents_are_listed_described_and_validated_without_a_cluster(capsys: pyt
     assert stonith_admin.main(["-M", "-a", "fence_vigil_lab", "--output-as=xml"]) == exits.OK
     assert "<resource-agent" in (xml_of(capsys.readouterr().out).findtext("metadata") or "")
     assert stonith_admin.main(["-K", "-a", "fence_nosuch"]) == exits.NOSUCH
+
+
+@pytest.mark.parametrize(
+    ("words", "terminal", "typed", "fenced"),
+    [
+        ("-B n2", True, "y\n", True),
+        ("-B n2", True, "\n", False),
+        ("-B n2", True, "", False),
+        ("-B n2 --force", True, "", True),
+        ("--f n2", False, "", True),
+        ("-U n2", True, "", True),
+    ],
+)
+def test_only_a_person_is_asked_about_a_loss(
+    daemon: Daemon, monkeypatch: pytest.MonkeyPatch, words: str, terminal: bool, typed: str, fenced: bool
+) -> None:
+    monkeypatch.setattr(leaving, "cost", lambda *_, **__: "The others lose their quorum.")
+    monkeypatch.setattr(sys, "stdin", io.StringIO(typed))
+    monkeypatch.setattr(sys, "stderr", io.StringIO())
+    for stream in (sys.stdin, sys.stderr):
+        monkeypatch.setattr(stream, "isatty", lambda: terminal)
+    assert stonith_admin.main(words.split()) == (exits.OK if fenced else exits.UNSAFE)
+    assert bool(daemon.calls) == fenced
