@@ -30,8 +30,8 @@ Other units can start a stopped one again. The unit would then run here and on a
 timers, sockets, paths and automounts that trigger the unit (`agents.unit_triggers`). `Upholds=` or a start job that
 cancels the stop (systemd.unit(5)) can start it nevertheless. So a unit that runs or starts after its stop is stopped
 once more, with a drop-in (`_KEPT_OFF`) that lets no start succeed until the cluster starts the unit. The same drop-in
-permits the stop of units with `RefuseManualStop=yes`. A start job can also cancel this second stop, while the unit is
-on its way down. So only the state afterwards counts.
+permits the stop of units with `RefuseManualStop=yes`. No start job can cancel this second stop, because it is
+irreversible (systemctl(1), `--job-mode=`).
 """
 
 from __future__ import annotations
@@ -168,7 +168,9 @@ class SystemdConvention:
         if shutil.which(self._paths.systemctl, path=self._base.get("PATH")) is None:
             return _without_systemd(operation, "systemctl is not installed")
         unit, others = unit_name(operation.agent.type), operation.parameters.get(_OTHERS, "").split()
-        options = (f"--property={PROPERTIES}",) if verb == "show" else ("--no-ask-password",)
+        options: tuple[str, ...] = (f"--property={PROPERTIES}",) if verb == "show" else ("--no-ask-password",)
+        if operation.action == "stop-for-good":
+            options = (*options, "--job-mode=replace-irreversibly")
         argv: tuple[str, ...] = (self._paths.systemctl, verb, *options, "--", unit)
         if verb == "disarm":
             argv = ("/bin/sh", "-c", DISARM, self._paths.systemctl, unit, WANTS, *others)

@@ -274,12 +274,19 @@ def test_a_trigger_that_is_a_resource_is_left_to_the_cluster(machine: Machine) -
             "pusher.service",
             "[Service]\nExecStart=/bin/sh -c 'while systemctl start --no-block pushed; do sleep 1; done'\n",
         ),
+        (
+            # The stop job has to wait for another unit, so the next start job would cancel it before it has begun.
+            *("queued", "ExecStart=/bin/sleep 1000\n", "active"),
+            "queuer.service",
+            "[Unit]\nAfter=queued.service\nPartOf=queued.service\n[Service]\nKillMode=none\nExecStop=/bin/sleep 3\n"
+            "ExecStart=/bin/sh -c 'while systemctl start --no-block queued queuer; do sleep 0.5; done'\n",
+        ),
     ],
 )
 def test_a_stop_succeeds_although_the_unit_is_started_meanwhile(
     machine: Machine, name: str, service: str, state: str, other: str, text: str
 ) -> None:
-    """Each start job cancels the stop, also the second one, and a failed stop would have the node fenced."""
+    """A start job cancels an ordinary stop job, and a failed stop would have the node fenced."""
     machine.unit(f"{name}.service", f"[Service]\n{service}")
     machine.unit(other, text)
     machine.run("systemctl", "start", other)
