@@ -1,14 +1,14 @@
 """Converts the table of servers to commands for ipvsadm. The functions are pure; the balancer runs the commands.
 
-Each change is only the difference to the old table, so that connections to the other servers continue. By default, IPVS
-silently drops the packets for a removed server until its connections expire, after 15 minutes for TCP. With `SETTINGS`
-the kernel deletes these connections at the next packet, so that clients connect again
+Each change is only the difference to the kernel's table, so that connections to the other servers continue. By default,
+IPVS silently drops the packets for a removed server until its connections expire, after 15 minutes for TCP. With
+`SETTINGS` the kernel deletes these connections at the next packet, so that clients connect again
 (Documentation/networking/ipvs-sysctl.rst).
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from agents.director.model import Forward, Real, Service, join
@@ -33,14 +33,27 @@ def begin(service: Service) -> Iterator[Command]:
     yield ("-A", *_virtual(service), "-s", service.scheduler, *persistence)
 
 
-def change(service: Service, before: tuple[Real, ...], after: tuple[Real, ...]) -> Iterator[Command]:
-    """Yield the commands for a change. Servers are added before others are removed, so that one always answers."""
-    old, new = ({join(*service.reach(real)): real for real in table} for table in (before, after))
-    for where, real in new.items():
-        if old.get(where) != real:
-            verb = "-e" if where in old else "-a"
-            yield (verb, *_virtual(service), "-r", where, _FORWARD[service.forward], "-w", str(real.weight))
-    for where in old:
+def listing(service: Service) -> Command:
+    return ("-ln", *_virtual(service))
+
+
+def weights(listed: str) -> dict[str, int]:
+    """Return the weight of each server in the output of `listing`, by address and port."""
+    rows = (line.split() for line in listed.splitlines())
+    return {row[1]: int(row[3]) for row in rows if row[:1] == ["->"] and row[3].isdigit()}
+
+
+def change(service: Service, present: Mapping[str, int], wanted: tuple[Real, ...]) -> Iterator[Command]:
+    """Yield the commands for a change. Servers are added before others are removed, so that one always answers.
+
+    `present` has the `weights` in the kernel.
+    """
+    new = {join(*service.reach(real)): real.weight for real in wanted}
+    for where, weight in new.items():
+        if present.get(where) != weight:
+            verb = "-e" if where in present else "-a"
+            yield (verb, *_virtual(service), "-r", where, _FORWARD[service.forward], "-w", str(weight))
+    for where in present:
         if where not in new:
             yield ("-d", *_virtual(service), "-r", where)
 

@@ -57,14 +57,16 @@ class Ipvs:
                 (SETTINGS / "ipv4/vs" / name).write_text("1\n", encoding="ascii")
 
     def change(self, service: Service, before: tuple[Real, ...], after: tuple[Real, ...]) -> None:
-        for command in ipvs.change(service, before, after):
+        # The kernel's table differs from `before` if a change failed in the middle, or if somebody used ipvsadm.
+        present = ipvs.weights(_run(("ipvsadm", *ipvs.listing(service))))
+        for command in ipvs.change(service, present, after):
             _run(("ipvsadm", *command))
 
     def end(self, service: Service) -> None:
         _run(("ipvsadm", *ipvs.end(service)), check=False)
 
     def there(self, service: Service) -> bool:
-        return bool(_run(("ipvsadm", "-ln", *ipvs.end(service)[1:]), check=False))
+        return bool(_run(("ipvsadm", *ipvs.listing(service)), check=False))
 
     def outdated(self, service: Service, table: tuple[Real, ...]) -> bool:
         return False  # IPVS reads the neighbours' MAC addresses itself.

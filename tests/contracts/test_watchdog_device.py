@@ -1,13 +1,15 @@
-"""Vigil's assumptions about the kernel's watchdog interface, checked against the kernel's header.
+"""Vigil's assumptions about watchdogs, checked against the kernel's header and two of its drivers in a guest.
 
-Source: linux/watchdog.h, Documentation/watchdog/watchdog-api.rst. A real device is never opened: that would start it.
+Source: linux/watchdog.h, Documentation/watchdog/watchdog-api.rst. No device of this machine is opened.
 """
 
 from __future__ import annotations
 
 import re
 from pathlib import Path
+from typing import Any
 
+import guest
 import pytest
 
 from messaging import watchdog
@@ -18,7 +20,10 @@ READ, WRITE = 2, 1
 DIRECTIONS = {"_IOR": READ, "_IOW": WRITE, "_IOWR": READ | WRITE}
 SIZES = {"int": 4, "struct watchdog_info": 4 + 4 + 32}
 
-pytestmark = pytest.mark.skipif(not HEADER.exists(), reason="the kernel's headers (linux-libc-dev) are not installed")
+pytestmark = [
+    pytest.mark.skipif(not HEADER.exists(), reason="the kernel's headers (linux-libc-dev) are not installed"),
+    pytest.mark.timeout(guest.LIMIT_S + 60),
+]
 
 
 def number_of(name: str) -> int:
@@ -46,3 +51,34 @@ def test_our_flags_of_abilities_are_those_of_the_kernel(name: str, ours: int) ->
     found = re.search(rf"#define\s+WDIOF_{name}\s+(0x\w+)", HEADER.read_text())
     assert found is not None
     assert int(found[1], 16) == ours
+
+
+@pytest.fixture(scope="module")
+def seen(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
+    """Return what happened in a guest with an emulated Intel watchdog, and with softdog loaded with `nowayout`."""
+    script = Path(__file__).with_name("in_guest_watchdog.py")
+    return guest.run(script, tmp_path_factory.mktemp("guest"), devices=["i6300esb"])
+
+
+@pytest.mark.parametrize("driver", ["i6300esb", "softdog"])
+def test_a_watchdog_has_our_timeout_and_counts_on_when_its_daemon_is_killed(seen: dict[str, Any], driver: str) -> None:
+    ours, kernels = seen[driver]["timeout_ms"]
+    assert ours == kernels
+    assert (seen[driver]["open"], seen[driver]["killed"], seen[driver]["outlives_us"]) == ("active", "active", True)
+    assert seen[driver]["next"] == "", "the next daemon takes it over"
+
+
+def test_a_clean_end_stops_a_watchdog_unless_it_has_nowayout(seen: dict[str, Any]) -> None:
+    assert (seen["i6300esb"]["stops"], seen["i6300esb"]["closed"]) == (True, "inactive")
+    assert (seen["softdog"]["stops"], seen["softdog"]["closed"]) == (False, "active")
+
+
+def test_a_device_that_cannot_be_used_is_refused_with_the_reason(seen: dict[str, Any]) -> None:
+    assert "modprobe softdog" in seen["absent"]
+    assert "is no watchdog" in seen["other"]
+    assert "another program uses it" in seen["i6300esb"]["second"]
+
+
+def test_the_machine_is_reset_after_its_daemon_was_killed(seen: dict[str, Any]) -> None:
+    assert "killed_last" in seen
+    assert "survived" not in seen

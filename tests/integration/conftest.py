@@ -40,7 +40,7 @@ TEST_LIMIT_S = 900
 LONGEST = frozenset(
     [
         *("test_exercises", "test_lab_survival", "test_packages", "test_recipes"),
-        *("test_console", "test_operators_live", "test_systemd"),
+        *("test_console", "test_operators_live", "test_systemd", "test_installed", "test_ipvs"),
     ]
 )
 """Files that take minutes. They run first, so that no worker is still busy with one of them at the end."""

@@ -205,10 +205,10 @@ def test_an_invalid_server_is_refused_by_name(text: str) -> None:
 
 def test_ipvs_gets_only_the_changes() -> None:
     assert [" ".join(words) for words in ipvs.begin(WEB)] == ["-D -t 10.9.0.100:80", "-A -t 10.9.0.100:80 -s wrr"]
-    first = [" ".join(words) for words in ipvs.change(WEB, (), (ONE, TWO))]
+    first = [" ".join(words) for words in ipvs.change(WEB, {}, (ONE, TWO))]
     assert first == ["-a -t 10.9.0.100:80 -r 10.9.0.11:80 -m -w 1", "-a -t 10.9.0.100:80 -r 10.9.0.12:80 -m -w 3"]
     other = Real(TWO.address, TWO.port, 5)
-    changed = [" ".join(words) for words in ipvs.change(WEB, (ONE, TWO), (other,))]
+    changed = [" ".join(words) for words in ipvs.change(WEB, {ONE.name: 1, TWO.name: 3}, (other,))]
     assert changed == ["-e -t 10.9.0.100:80 -r 10.9.0.12:80 -m -w 5", "-d -t 10.9.0.100:80 -r 10.9.0.11:80"]
     six = Service("s", "2001:db8::10", 53, (), protocol="udp", scheduler="sh", forward=Forward.DIRECT, persistence_s=60)
     assert " ".join(list(ipvs.begin(six))[1]) == "-A -u [2001:db8::10]:53 -s sh -p 60"
@@ -222,7 +222,7 @@ def test_a_page_of_this_machine_is_reached_by_the_virtual_address() -> None:
     ):
         service = Service("web", virtual, 80, (), sorry=Real(address, 81))
         assert service.sorry is not None
-        ((*_, server, _, _, _),) = ipvs.change(service, (), (service.sorry,))
+        ((*_, server, _, _, _),) = ipvs.change(service, {}, (service.sorry,))
         assert server == shown
         assert f"0 : {virtual} . 81" in nft.rules(service, (service.sorry,))
     direct = Service("web", "10.9.0.100", 80, (), forward=Forward.DIRECT)

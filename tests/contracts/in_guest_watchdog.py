@@ -1,0 +1,83 @@
+"""Uses the kernel's watchdog drivers, and prints what happened as JSON lines. `test_watchdog_device.py` runs this.
+
+Never run this outside a guest: it lets the watchdog reset the machine.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import termios
+import time
+from pathlib import Path
+
+from messaging.errors import SetupError
+from messaging.watchdog import CLASS, Device
+
+LONG_MS = 900_000
+"""A timeout that does not end during the test, however slow the emulator is."""
+
+
+def tell(**facts: object) -> None:
+    sys.stdout.write(json.dumps(facts) + "\n")
+
+
+def kernel_says(name: str, what: str) -> str:
+    return (CLASS / name / what).read_text().strip()
+
+
+def refusal(path: str, timeout_ms: int = LONG_MS) -> str:
+    try:
+        Device(path, timeout_ms).close()
+    except SetupError as error:
+        return str(error)
+    return ""
+
+
+def kill_its_daemon(path: str, timeout_ms: int) -> None:
+    """Open the device in a child, and kill the child."""
+    child = os.fork()
+    if not child:
+        Device(path, timeout_ms).feed()
+        os.kill(os.getpid(), signal.SIGKILL)
+    os.waitpid(child, 0)
+
+
+def observe(driver: str, path: str, name: str) -> None:
+    device = Device(path, LONG_MS)
+    device.feed()
+    facts = {
+        "timeout_ms": [device.timeout_ms, 1000 * int(kernel_says(name, "timeout"))],
+        "outlives_us": device.outlives_us,
+        "stops": device.stops,
+        "open": kernel_says(name, "state"),
+        "second": refusal(path),
+    }
+    device.close()
+    facts["closed"] = kernel_says(name, "state")
+    kill_its_daemon(path, LONG_MS)
+    facts["killed"] = kernel_says(name, "state")
+    facts["next"] = refusal(path)
+    tell(**{driver: facts})
+
+
+def main() -> None:
+    if "vigil-guest" not in Path("/proc/cmdline").read_text().split():
+        raise SystemExit("this script resets its machine, so it runs only in a guest")
+    tell(absent=refusal("/dev/watchdog"), other=refusal("/dev/null"))
+    subprocess.run(["modprobe", "i6300esb"], check=True)
+    subprocess.run(["modprobe", "softdog", "nowayout=1"], check=True)
+    observe("i6300esb", "/dev/watchdog", "watchdog0")
+    observe("softdog", "/dev/watchdog1", "watchdog1")
+    tell(killed_last="i6300esb")
+    termios.tcdrain(sys.stdout)
+    kill_its_daemon("/dev/watchdog", 1000)
+    time.sleep(LONG_MS / 4000)  # The reset ends this wait.
+    tell(survived=True)
+
+
+if __name__ == "__main__":
+    main()
