@@ -26,19 +26,31 @@ settings.load_profile("vigil")
 
 SLOW = frozenset(
     [
+        "test_agent_output",
         "test_agents_shipped",
+        "test_alert_agents",
         "test_arbiter_service",
         "test_arbiter_world",
+        "test_bad_input",
         "test_crm_host",
+        "test_crmsh_habits",
         "test_director",
+        "test_documentation",
         "test_fence_members",
+        "test_foreign_terminals",
+        "test_grammar",
+        "test_hostile_clients",
         "test_interlock_lets_through",
+        "test_keywords",
+        "test_proposals",
         "test_qdisk_edge",
         "test_qdisk_world",
         "test_real_daemons",
         "test_real_security",
         "test_sdk",
         "test_serial_line",
+        "test_shell_live",
+        "test_tools_like_pacemaker",
         "test_workbench",
     ]
 )
