@@ -333,7 +333,7 @@ class Primitive(Resource):
     not_migratable: bool = False  # set by a half-done migration (spec: Success of migrate_to)
     pending_operation: str | None = None  # first pending operation, and where (spec: Pending operation)
     pending_node: Node | None = None
-    changing: tuple[str, Node] | None = None  # a pending stop, demote or promote, and where
+    changing: tuple[str, Node] | None = None  # a pending start, stop, demote or promote, and where
     partial_migration_source: Node | None = None
     partial_migration_target: Node | None = None
     dangling_sources: list[Node] = field(default_factory=list)

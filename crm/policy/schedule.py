@@ -25,7 +25,7 @@ from crm.policy.actions.plan import Plan
 from crm.policy.actions.probes import create_probes
 from crm.policy.actions.remote import order_remote
 from crm.policy.actions.requested import create_lock_deletions, create_requested
-from crm.policy.actions.unfinished import unfinished_operations
+from crm.policy.actions.unfinished import show_running_starts, unfinished_operations
 from crm.policy.assign import assign
 from crm.policy.assign.identity import keep_running_instances
 from crm.policy.constraints.order import declare_constraints
@@ -234,6 +234,7 @@ def _plan(
     order_remote(plan)
     create_fencing(plan)
     apply_orderings(plan)
+    show_running_starts(plan)
     propagation = Propagation(plan, assignment, pointless)
     propagation.block_unrunnable()
     order_probes(plan)

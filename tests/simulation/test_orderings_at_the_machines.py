@@ -107,6 +107,16 @@ def promoted_during_a_demotion(run: course.Course) -> None:
     wait_for_agent(run.world, "start", "address")
 
 
+def new_view_during_a_start(run: course.Course) -> None:
+    set_role(run, "clone", "dbs", "Stopped")
+    wait_for_agent(run.world, "stop", "db")
+    run.world.run_for(15_000)
+    set_role(run, "clone", "dbs", "Started")
+    wait_for_agent(run.world, "start", "db")
+    run.world.kill_crm(IDLE)
+    wait_for_agent(run.world, "start", "address")
+
+
 STORIES = (started_during_a_stop, new_view_during_a_promotion, promoted_during_a_demotion)
 
 
@@ -163,6 +173,12 @@ def test_a_promotion_is_announced_and_confirmed_once_although_the_view_changes(m
     _, begun = agents_of(new_view_during_a_promotion, True, monkeypatch)
     told = [each for each in begun if "promote" in each]
     assert told == ["pre-promote db"] * 2 + ["promote db"] + ["post-promote db"] * 2
+
+
+def test_a_start_is_confirmed_once_although_the_view_changes(monkeypatch: pytest.MonkeyPatch) -> None:
+    failure, begun = agents_of(new_view_during_a_start, True, monkeypatch)
+    assert not failure, f"seed {SEED}: {failure}"
+    assert [each for each in begun if "start db" in each] == ["start db"] * 2 + ["post-start db"] * 2
 
 
 @pytest.mark.parametrize("story", STORIES)

@@ -143,7 +143,10 @@ def _collect(plan: Plan, rsc: Clone) -> tuple[dict[str, str], dict[str, Entries]
             elif role is Role.PROMOTED:
                 states["promoted"].append(entry)
         for action in plan.by_rsc[leaf.index]:
-            if action.task not in acting or action.flags & OPTIONAL or action.node is None:
+            if action.task not in acting or action.node is None:
+                continue
+            # A running start is in the graph although it is optional.
+            if action.flags & OPTIONAL and plan.unfinished.get(leaf) != (action.task, action.node):
                 continue
             if action.flags & RUNNABLE or (action.task == "stop" and plan.unclean[action.node.index]):
                 acting[action.task].append((leaf.id, action.node))

@@ -1,10 +1,11 @@
-"""The DC's graph contains a stop, demotion or promotion that still runs, so that other actions wait for it."""
+"""The DC's graph contains an operation that still runs, so that other actions wait for it."""
 
 from __future__ import annotations
 
+import pytest
 from history_cib import dummy, entry, history, pending, state, text
 from planned import Planned
-from policy_cib import location
+from policy_cib import clone, group, location
 from policy_parts import order
 
 OPTIONS = {"enable-startup-probes": "false"}
@@ -43,3 +44,26 @@ def test_the_stop_after_a_live_migration_does_not_restart_the_resource_on_the_ta
 def test_maintenance_leaves_a_resource_alone_that_is_stopping() -> None:
     cib = text([dummy("A")], [state(history("A", *STOPPING))], options={**OPTIONS, "maintenance-mode": "true"})
     assert Planned(cib, overlapping=True).real == []
+
+
+@pytest.mark.parametrize(
+    "first",
+    [
+        group("C", dummy("A")),
+        clone("C", dummy("A")),
+        clone("C", dummy("A"), {"notify": "true"}),
+        clone("C", dummy("A"), {"clone-min": "1"}),
+        clone("C", group("G", dummy("A"))),
+    ],
+    ids=["group", "clone", "notify", "clone-min", "cloned group"],
+)
+def test_a_resource_waits_for_a_collective_that_is_starting(first: str) -> None:
+    starting = [state(history("A", pending("start")))]
+    plan = Planned(text([first, dummy("B")], starting, options=OPTIONS, constraints=order("C", "B")), overlapping=True)
+    assert plan.before("start A" if first.startswith("<group") else "start A:0", "start B")
+
+
+def test_a_starting_instance_restarts_nothing_that_runs_after_its_clone() -> None:
+    states = [state(history("A", entry("start")), history("B", entry("start"))), state(history("A", pending("start")))]
+    cib = text([clone("C", dummy("A")), dummy("B")], states, options=OPTIONS, constraints=order("C", "B"))
+    assert Planned(cib, overlapping=True).real == ["start A:1 on n2"]
