@@ -15,7 +15,7 @@ LIMIT = 200
 FOUND = {
     "fence-on-request": (2, "active twice"),
     "believe-failed-fencing": (5, "active twice"),
-    "never-fence": (2, "had to refuse an order"),
+    "never-fence": (24, "start before fencing is confirmed"),
     "let-go-of-lost": (71, "active twice"),
     "presume-at-once": (41, "active twice"),
     "acknowledge-before-write": (1, "told before it is on the disk"),

@@ -20,7 +20,7 @@ from crm.controller.effects import Effect
 from crm.controller.graph import Action, ActionKind, Graph, ResourceDefinition, Synapse
 from crm.controller.messages import Changes
 from crm.controller.outbox import Outbox
-from crm.controller.status import NodeState, Update
+from crm.controller.status import EraseNode, NodeState, Update
 from crm.controller.transition import Transition
 from crm.daemon.executing import Executing
 from crm.daemon.fencing.watchdogs import SelfFencing
@@ -66,10 +66,11 @@ def _never_fence() -> tuple[Patch, ...]:
     updates_for = membership.updates_for
 
     def forgiving(document: Any, view: Any, *rest: Any) -> list[Update]:
-        return [
-            replace(update, expected="down") if isinstance(update, NodeState) and not update.in_ccm else update
-            for update in updates_for(document, view, *rest)
-        ]
+        updates = updates_for(document, view, *rest)
+        lost = [update for update in updates if isinstance(update, NodeState) and not update.in_ccm]
+        # With resources in its history, the policy engine would fence the node nevertheless.
+        emptied = [EraseNode(update.node_id, update.uname) for update in lost]
+        return [*updates, *emptied, *(replace(update, expected="down") for update in lost)]
 
     return ((membership, "updates_for", forgiving),)
 
