@@ -18,7 +18,8 @@ finds out: it probes nodes that are present, and fences absent ones.
 
 After an abort, the transition waits for the actions that are in progress, because the next decision should know their
 results. Stops, fencing and connections to remote nodes may take minutes, and fencing may wait for a person. So the DC
-waits for these only `SLOW_STOP_MS`, and then continues with everything that does not depend on them.
+waits for these only `SLOW_STOP_MS`, and then continues with everything that does not depend on them. A new view ends
+a transition at once. In both cases the next graph contains the running operations (`crm.policy.actions.unfinished`).
 """
 
 from __future__ import annotations
