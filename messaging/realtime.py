@@ -17,6 +17,11 @@ PRIORITY = 2
 _SCHED_RESET_ON_FORK = 0x40000000
 
 
+def raise_priority(pid: int) -> None:
+    """Give a process real-time priority, but not its children. Raise OSError if that is not permitted."""
+    os.sched_setscheduler(pid, os.SCHED_RR | _SCHED_RESET_ON_FORK, os.sched_param(PRIORITY))
+
+
 def harden() -> list[str]:
     """Set real-time scheduling and lock the memory, if permitted. Return what is not permitted, for the log."""
     missing = []
@@ -28,7 +33,7 @@ def harden() -> list[str]:
     elif libc.mlockall(_MCL_CURRENT | _MCL_FUTURE | _MCL_ONFAULT) != 0:
         missing.append(f"memory is not locked ({os.strerror(ctypes.get_errno())})")
     try:
-        os.sched_setscheduler(0, os.SCHED_RR | _SCHED_RESET_ON_FORK, os.sched_param(PRIORITY))
+        raise_priority(0)
     except OSError as error:
         missing.append(f"no real-time priority ({error.strerror})")
     return missing

@@ -38,6 +38,7 @@ from typing import Final, NoReturn
 from agents.syscalls import pidfd_open, pidfd_send_signal
 from crm.resolved import Kept, write_file
 from messaging.journalstream import is_journal
+from messaging.realtime import raise_priority
 
 RESTART_LIMIT: Final = 30
 RESTART_WINDOW_S: Final = 60.0
@@ -115,6 +116,10 @@ class Child:
                 self._become_child()
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, before)
+        if self.name == "messaging" and self.fate:
+            # The peers count down the deadtime already. On a busy machine, the start of Python alone can take longer.
+            with contextlib.suppress(OSError):  # messaging logs that it has no real-time priority
+                raise_priority(self.pid)
         self.pidfd = pidfd_open(self.pid)
         self.own, self.start_at, self.status = True, None, None
         self.started_at = time.monotonic()

@@ -1,11 +1,14 @@
-"""A process that vigild starts can always be found by the next vigild."""
+"""A process that vigild starts can always be found by the next vigild, and messaging restarts with priority."""
 
 from __future__ import annotations
 
+import os
+import signal
 from pathlib import Path
 
 import pytest
 
+from crm.daemon import supervisor
 from crm.daemon.supervisor import Child
 
 
@@ -24,3 +27,33 @@ def test_a_program_is_tried_even_if_no_pid_file_can_be_written(tmp_path: Path, p
     child.start()
     assert child.ended() == status
     assert ("cannot be started" in (tmp_path / "log").read_text()) == bool(status)
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="real-time priority needs root")
+@pytest.mark.parametrize(
+    ("name", "fate", "policy"),
+    [("messaging", "killed", os.SCHED_RR), ("messaging", "", os.SCHED_OTHER), ("crm", "killed", os.SCHED_OTHER)],
+)
+def test_only_restarted_messaging_has_real_time_priority_from_its_beginning(
+    tmp_path: Path, name: str, fate: str, policy: int
+) -> None:
+    child = Child(name, ["/bin/sleep", "1000"], str(tmp_path), None)
+    child.fate = fate
+    child.start()
+    found = os.sched_getscheduler(child.pid) & ~os.SCHED_RESET_ON_FORK
+    child.kill(signal.SIGKILL)
+    child.ended()
+    assert found == policy
+
+
+def test_messaging_restarts_where_real_time_priority_is_forbidden(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def forbidden(_: int) -> None:
+        raise PermissionError
+
+    monkeypatch.setattr(supervisor, "raise_priority", forbidden)
+    child = Child("messaging", ["/bin/true"], str(tmp_path), None)
+    child.fate = "killed"
+    child.start()
+    assert child.ended() == 0
