@@ -124,6 +124,7 @@ class Node:
     seen: bool = False
     remote_reset: bool = False  # guest or remote node that must be recovered
     remote_fenced: bool = False  # `node_fenced` of its node_state
+    let_go: bool = False  # remote node whose node_state says that it is no member
     remote_maintenance: bool = False  # `node_in_maintenance` of its node_state
     probes_allowed: bool = True
     is_dc: bool = False

@@ -35,7 +35,7 @@ def create_probes(plan: Plan) -> None:
     for node in plan.state.nodes:
         if not everything and node not in forgotten:
             continue
-        if not plan.online[node.index]:
+        if not plan.online[node.index] and not _runs_unseen(plan, node):
             if node.kind is NodeKind.REMOTE and remote_state(plan, node) is RemoteState.FAILED:
                 plan.fence_node(node, "the connection is unrecoverable")
             continue
@@ -48,6 +48,18 @@ def create_probes(plan: Plan) -> None:
                     plan.children[rsc.index].sort(key=instance_number)
         for _, rsc in sorted(everywhere + only_there[node], key=itemgetter(0)):
             probe(plan, rsc, node)
+
+
+def _runs_unseen(plan: Plan, node: Node) -> bool:
+    """Return whether an unconnected guest may run resources that the cluster does not know.
+
+    Its container runs, but is not managed, as in maintenance. So nobody may connect to the guest or restart it. Its
+    probes cannot run, and they keep inactive resources from starting elsewhere. Pacemaker takes such a guest for empty.
+    """
+    container = plan.container_of(node) if node.kind is NodeKind.GUEST else None
+    if container is None or node.connection is None or node.connection.active_nodes or node.let_go:
+        return False
+    return bool(container.active_nodes) and not plan.managed[container.index]
 
 
 def _places(plan: Plan) -> tuple[list[_Numbered], dict[Node, list[_Numbered]]]:
@@ -159,6 +171,8 @@ def _probe_leaf(plan: Plan, rsc: Primitive, node: Node) -> bool:
         return False
     action = plan.request(rsc, "monitor", node, optional=False)
     action.flags &= ~OPTIONAL  # also of an unmanaged resource
+    if not plan.online[node.index]:
+        action.flags &= ~RUNNABLE
     unfencing.order_probe(plan, rsc, node, action)
     if node not in rsc.active_nodes:
         action.own_meta = _TARGET_7

@@ -160,11 +160,12 @@ def _pending_too_long(state: ClusterState, member: int, process: int) -> bool:
 
 
 def note_fenced(node: Node, element: _Element) -> None:
-    """Read whether a remote node was fenced.
+    """Read whether a remote node was fenced or let go.
 
     The rest of its state is read when the state of its connection is known.
     """
     node.remote_fenced = bool(parse_integer(element.get("node_fenced")))
+    node.let_go = element.get("in_ccm") in ("false", "0")
 
 
 def _role_is(rsc: Resource | None, role: Role) -> bool:

@@ -263,3 +263,40 @@ def test_a_cloned_group_stays_together_on_a_node_without_a_partner() -> None:
     few = clone("C", primitive("z"), {"clone-max": "2"})
     found = placed(cib(few, databases, constraints=(near,), attributes=sites))
     assert sorted(found.nodes("D")) == ["n1", "n1", "n2", "n2", "n3", "n3"]
+
+
+# --- guests that nobody may connect to --------------------------------------------------------------------------------
+
+
+def with_unconnected_guest(*guest: str, meta: dict[str, str], constraints: str = "", maintenance: bool = False) -> str:
+    """Return a cluster in which the guest g runs on n2, and resource A runs on no cluster node."""
+    inactive = [history(name, entry("monitor", 7)) for name in ("A", "g")]
+    host = state(history("vm", entry("monitor")), *inactive, transient={"maintenance": str(maintenance).lower()})
+    states = [state(history("vm", entry("monitor", 7)), *inactive), host, *guest]
+    return text([dummy("vm", meta={"remote-node": "g", **meta}), dummy("A")], states, constraints=constraints)
+
+
+def test_nothing_starts_that_may_run_on_a_guest_whose_host_is_in_maintenance() -> None:
+    assert not any("A on" in each for each in planned(with_unconnected_guest(meta={}, maintenance=True)).real)
+
+
+def test_nothing_starts_that_may_run_on_an_unmanaged_guest() -> None:
+    for guest in ((), (remote_state("g", history("A", *STARTED)),)):
+        assert not any(
+            "A on" in each for each in planned(with_unconnected_guest(*guest, meta={"is-managed": "false"})).real
+        )
+
+
+def test_a_managed_guest_is_probed_before_a_start_elsewhere() -> None:
+    plan = planned(with_unconnected_guest(meta={}, constraints=location("A", "n1", 100)))
+    assert plan.before("monitor A on g", "start A on n1")
+
+
+def test_an_unmanaged_guest_delays_nothing_if_it_was_let_go_or_may_not_run_the_resource() -> None:
+    unmanaged, let_go = {"is-managed": "false"}, state(remote="g", remote_node="true", in_ccm="false")
+    never = '<rsc_location id="never" rsc="A" node="g" score="-INFINITY" resource-discovery="never"/>'
+    for each in (
+        with_unconnected_guest(let_go, meta=unmanaged),
+        with_unconnected_guest(meta=unmanaged, constraints=never),
+    ):
+        assert "start A on n1" in planned(each).real
