@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import json
 import os
 import pwd
+import select
 import tempfile
 from collections.abc import Awaitable, Callable
 from pathlib import Path
@@ -17,6 +19,7 @@ from lxml import etree
 
 from agents.environment import base_environment
 from agents.paths import AgentPaths
+from agents.syscalls import pidfd_open
 from crm.daemon import alertuser
 from crm.daemon.alerting import Alerting
 from crm.daemon.journal import Journal
@@ -143,7 +146,8 @@ def test_an_agent_that_hangs_is_ended_with_its_children_and_holds_up_nothing(tmp
     place = course(f'<alert id="a" path="{agent}">{meta}</alert>', what)
     assert place.told("alert_failed")[0]["text"] == "it did not end within 2000 ms"
     child = int((tmp_path / "child").read_text())
-    assert not Path(f"/proc/{child}").exists() or "Z" in Path(f"/proc/{child}/stat").read_text().split()[2]
+    with contextlib.suppress(ProcessLookupError), os.fdopen(pidfd_open(child), "rb") as ended:
+        assert select.select([ended], [], [], 60)[0], "a killed process needs a moment to end, but it ends"
     assert turns > 5, "the loop went on"
 
 
