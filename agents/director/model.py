@@ -64,8 +64,12 @@ class Service:
 
         A sorry server usually has a loopback address. With `nat`, the kernel drops packets from outside for such an
         address. The virtual address is also on this machine, and works instead.
+
+        The other methods keep the port that the client has asked for, and ipvsadm lists the server with that port.
         """
-        here = self.forward is Forward.NAT and ipaddress.ip_address(real.address).is_loopback
+        if self.forward is not Forward.NAT:
+            return real.address, self.port
+        here = ipaddress.ip_address(real.address).is_loopback
         return (self.address if here else real.address), real.port
 
 

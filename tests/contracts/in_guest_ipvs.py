@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
-from agents.director import kernel
+from agents.director import ipvs, kernel
 from agents.director.model import Forward, Real, Service
 
 NUMBERS = {"client": 10, "r1": 11, "r2": 12}
@@ -36,6 +36,10 @@ def tell(**facts: object) -> None:
 
 def ip(*commands: str) -> None:
     subprocess.run(["ip", "-batch", "-"], input="\n".join(commands) + "\n", text=True, check=True)
+
+
+def ipvsadm(*words: str) -> str:
+    return subprocess.run(["ipvsadm", *words], stdout=subprocess.PIPE, text=True, check=True).stdout
 
 
 @contextmanager
@@ -136,7 +140,7 @@ def changes_of_the_table() -> None:
         IPVS.change(WEB, (sorry,), ())
         tell(empty=ask(WEB, 1))
         # An administrator, or a change that failed in the middle, has left another table than the balancer knows.
-        subprocess.run(["ipvsadm", "-a", "-t", "10.9.0.100:80", "-r", TWO.name, "-m"], check=True)
+        ipvsadm("-a", "-t", "10.9.0.100:80", "-r", TWO.name, "-m")
         IPVS.change(WEB, (ONE,), (TWO,))
         tell(edited=ask(WEB))
     tell(there_after_the_end=IPVS.there(WEB))
@@ -181,6 +185,10 @@ def methods() -> None:
                 ip("address flush to 10.9.0.100", f"link set {nic} up", f"address add 10.9.0.100/32 dev {nic}")
         with balanced(replace(WEB, forward=forward)) as service:
             tell(**{forward.value: ask(service)})
+        # A Director with two virtual ports has the same servers for both, with the first port.
+        with balanced(replace(WEB, forward=forward, port=443)) as second:
+            IPVS.change(second, second.reals, (TWO,))
+            tell(**{f"second_port_{forward.value}": ipvs.weights(ipvsadm(*ipvs.listing(second)))})
 
 
 if __name__ == "__main__":

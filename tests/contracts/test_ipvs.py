@@ -47,3 +47,8 @@ def test_a_change_succeeds_after_somebody_else_has_edited_the_table(seen: dict[s
 
 def test_the_kernel_tells_whether_it_has_the_service(seen: dict[str, Any]) -> None:
     assert (seen["there"], seen["there_after_the_end"]) == (True, False)
+
+
+@pytest.mark.parametrize("method", ["dr", "tun"])
+def test_servers_change_behind_a_second_virtual_port(seen: dict[str, Any], method: str) -> None:
+    assert seen[f"second_port_{method}"] == {"10.9.0.12:443": 3}
