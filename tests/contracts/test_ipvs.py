@@ -1,4 +1,4 @@
-"""Vigil's assumptions about IPVS and ipvsadm, checked with real packets in a guest with Debian's kernel.
+"""Vigil's assumptions about IPVS and ipvsadm, checked with real packets in an emulator with Debian's kernel.
 
 Source: ipvsadm(8), Documentation/networking/ipvs-sysctl.rst. Server r1 has weight 1, and r2 has weight 3.
 """
@@ -8,15 +8,15 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-import guest
+import emulator
 import pytest
 
-pytestmark = pytest.mark.timeout(guest.LIMIT_S + 60)
+pytestmark = pytest.mark.timeout(emulator.LIMIT_S + 60)
 
 
 @pytest.fixture(scope="module")
 def seen(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
-    return guest.run(Path(__file__).with_name("in_guest_ipvs.py"), tmp_path_factory.mktemp("guest"))
+    return emulator.run(Path(__file__).with_name("in_emulator_ipvs.py"), tmp_path_factory.mktemp("emulator"))
 
 
 def test_ipvs_is_chosen_although_its_module_is_not_loaded_yet(seen: dict[str, Any]) -> None:

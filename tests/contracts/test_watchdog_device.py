@@ -1,4 +1,4 @@
-"""Vigil's assumptions about watchdogs, checked against the kernel's header and two of its drivers in a guest.
+"""Vigil's assumptions about watchdogs, checked against the kernel's header and two of its drivers in an emulator.
 
 Source: linux/watchdog.h, Documentation/watchdog/watchdog-api.rst. No device of this machine is opened.
 """
@@ -9,7 +9,7 @@ import re
 from pathlib import Path
 from typing import Any
 
-import guest
+import emulator
 import pytest
 
 from messaging import watchdog
@@ -22,7 +22,7 @@ SIZES = {"int": 4, "struct watchdog_info": 4 + 4 + 32}
 
 pytestmark = [
     pytest.mark.skipif(not HEADER.exists(), reason="the kernel's headers (linux-libc-dev) are not installed"),
-    pytest.mark.timeout(guest.LIMIT_S + 60),
+    pytest.mark.timeout(emulator.LIMIT_S + 60),
 ]
 
 
@@ -55,9 +55,9 @@ def test_our_flags_of_abilities_are_those_of_the_kernel(name: str, ours: int) ->
 
 @pytest.fixture(scope="module")
 def seen(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
-    """Return what happened in a guest with an emulated Intel watchdog, and with softdog loaded with `nowayout`."""
-    script = Path(__file__).with_name("in_guest_watchdog.py")
-    return guest.run(script, tmp_path_factory.mktemp("guest"), devices=["i6300esb"])
+    """Return what happened in an emulator with an emulated Intel watchdog, and with softdog loaded with `nowayout`."""
+    script = Path(__file__).with_name("in_emulator_watchdog.py")
+    return emulator.run(script, tmp_path_factory.mktemp("emulator"), devices=["i6300esb"])
 
 
 @pytest.mark.parametrize("driver", ["i6300esb", "softdog"])

@@ -1,6 +1,6 @@
-"""Sends real packets through IPVS, and prints what happened as JSON lines. `test_ipvs.py` runs this in a guest.
+"""Sends real packets through IPVS, and prints what happened as JSON lines. `test_ipvs.py` runs this in an emulator.
 
-The guest is the director. A client and two real servers are network namespaces on its bridge. For `nat`, the client
+The emulator is the director. A client and two real servers are network namespaces on its bridge. For `nat`, the client
 has an address in another network, so that the answers return through the director.
 """
 

@@ -1,6 +1,6 @@
 """Uses the kernel's watchdog drivers, and prints what happened as JSON lines. `test_watchdog_device.py` runs this.
 
-Never run this outside a guest: it lets the watchdog reset the machine.
+Never run this outside an emulator: it lets the watchdog reset the machine.
 """
 
 from __future__ import annotations
@@ -65,8 +65,8 @@ def observe(driver: str, path: str, name: str) -> None:
 
 
 def main() -> None:
-    if "vigil-guest" not in Path("/proc/cmdline").read_text().split():
-        raise SystemExit("this script resets its machine, so it runs only in a guest")
+    if "vigil-emulator" not in Path("/proc/cmdline").read_text().split():
+        raise SystemExit("this script resets its machine, so it runs only in an emulator")
     tell(absent=refusal("/dev/watchdog"), other=refusal("/dev/null"))
     subprocess.run(["modprobe", "i6300esb"], check=True)
     subprocess.run(["modprobe", "softdog", "nowayout=1"], check=True)

@@ -1,7 +1,7 @@
 """Runs a Python script in an emulated machine with Debian's kernel.
 
-A container has no watchdog and often no IPVS. The guest has both. It has no network card, and its root is this
-machine's root, read-only. `.ci/guest-kernel` fetches the kernel; VIGIL_GUEST_KERNEL names another folder.
+A container has no watchdog and often no IPVS. The emulator has both. It has no network card, and its root is this
+machine's root, read-only. `.ci/emulator-kernel` fetches the kernel; VIGIL_EMULATOR_KERNEL names another folder.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from typing import Any
 
 import pytest
 
-KERNEL = Path(os.environ.get("VIGIL_GUEST_KERNEL", "/var/cache/vigil/kernel"))
+KERNEL = Path(os.environ.get("VIGIL_EMULATOR_KERNEL", "/var/cache/vigil/kernel"))
 PROJECT = Path(__file__).resolve().parents[2]
 PROGRAMS = ("qemu-system-x86_64", "busybox", "modprobe", "ipvsadm")
 PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
@@ -39,25 +39,25 @@ exec /busybox switch_root /host /bin/sh /run/script
 
 
 def run(script: Path, folder: Path, devices: Sequence[str] = ()) -> dict[str, Any]:
-    """Run the script as root in a new guest, until it ends or the guest is reset.
+    """Run the script as root in a new emulator, until it ends or the emulator is reset.
 
     Return the facts that it has printed as lines of JSON objects. The script must not fail.
     """
     missing = [name for name in PROGRAMS if shutil.which(name, path=PATH) is None]
     if missing or platform.machine() != "x86_64" or not KERNEL.is_dir():
-        pytest.skip(f"a guest needs x86_64, the kernel from .ci/guest-kernel, and {', '.join(PROGRAMS)}")
+        pytest.skip(f"an emulator needs x86_64, the kernel from .ci/emulator-kernel, and {', '.join(PROGRAMS)}")
     (image,) = KERNEL.glob("boot/vmlinuz-*")
     told, console = folder / "told", folder / "console"
     command = [
         *("qemu-system-x86_64", "-nodefaults", "-nic", "none", "-display", "none", "-no-reboot", "-m", "512"),
         *("-kernel", str(image), "-initrd", str(_first_files(script, image.name.removeprefix("vmlinuz-"), folder))),
         # The checks of the kernel's timer and ciphers take long in an emulator, and the first fails on a busy machine.
-        *("-append", "vigil-guest console=ttyS0 quiet panic=-1 mitigations=off no_timer_check cryptomgr.notests"),
+        *("-append", "vigil-emulator console=ttyS0 quiet panic=-1 mitigations=off no_timer_check cryptomgr.notests"),
         *("-serial", f"file:{console}", "-serial", f"file:{told}"),
         *("-virtfs", "local,path=/,mount_tag=root,security_model=none,readonly=on,multidevs=remap"),
         *(word for device in devices for word in ("-device", device)),
     ]
-    # Linux shares the processors among sessions. In that of pytest, the guest would get too little beside the labs.
+    # Linux shares the processors among sessions. In that of pytest, the emulator would get too little beside the labs.
     subprocess.run(command, check=True, timeout=LIMIT_S, stdin=subprocess.DEVNULL, start_new_session=True)
     said = console.read_text(errors="replace")
     assert FAILED not in said and "Kernel panic" not in said, said
