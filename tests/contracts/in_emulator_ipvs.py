@@ -68,13 +68,13 @@ def build() -> None:
                     else ("route add default via 10.9.0.9", "route add default via fd09::9")
                 ),
             )
+            # The machines share one bridge, so the director's redirects would lead the answers around it.
+            for switch in Path("/proc/sys/net").glob("ipv?/conf/*/accept_redirects"):
+                switch.write_text("0")
             if name != "client":
                 for protocol in KINDS:
                     serve(name, protocol, 80)
     serve("sorry", "tcp", 81)
-    # The machines share one bridge, so the director would tell them to leave it out.
-    for switch in Path("/proc/sys/net/ipv4/conf").glob("*/send_redirects"):
-        switch.write_text("0")
 
 
 def serve(name: str, protocol: str, port: int) -> None:
