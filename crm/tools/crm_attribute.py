@@ -12,7 +12,7 @@ from __future__ import annotations
 import os
 import sys
 
-from crm.tools import exits
+from crm.tools import asking, exits
 from crm.tools.cluster import connect, local_node
 from crm.tools.command import Failure, Given, only_command, run, usage
 from crm.verbs import attributes
@@ -58,6 +58,7 @@ TABLE: Final[Table] = (
     ("W", "wait", "UNTIL", "Accepted (no, local, cluster): every member has the value when the command ends"),
     ("", "list-options", "TYPE", "List all options of this kind (cluster) with their defaults"),
     ("", "all", "", "With --list-options: also those that are rarely needed"),
+    asking.FORCE,
 )
 _ALIASES: Final = {
     "get-value": "query",
@@ -115,9 +116,10 @@ def work(given: Given) -> int:
     if not place.name and not place.pair_id:
         usage("-n/--name is missing")
     if command == "update":
-        attributes.put(cluster, place, given.text("update"))
+        asking.change(given, cluster, lambda target: attributes.put(target, place, given.text("update")))
     else:
-        deleted(attributes.delete(cluster, place), place, given.has("quiet"))
+        gone = asking.change(given, cluster, lambda target: attributes.delete(target, place))
+        deleted(gone, place, given.has("quiet"))
     if place.scope == "crm_config" and place.name in FENCING:
         warn_without_device(cluster)
     return exits.OK

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from crm.tools import crm_attribute
+from crm.tools import asking, crm_attribute
 from crm.tools.command import Given, run
 
 TYPE_CHECKING = False
@@ -30,6 +30,7 @@ TABLE: Final[Table] = (
     ("", "attr-value", "VALUE", ""),
     ("", "delete-attr", "", ""),
     ("", "uname", "NODE", ""),
+    asking.FORCE,
 )
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from crm.tools import crm_attribute, exits
+from crm.tools import asking, crm_attribute, exits
 from crm.tools.cluster import connect, local_node
 from crm.tools.command import Given, only_command, run, usage
 from crm.verbs import attributes
@@ -30,7 +30,7 @@ TABLE: Final[Table] = (
     ("l", "lifetime", "LIFETIME", "Until when: reboot, forever (the default)"),
     ("i", "id", "XML_ID", "(Advanced) XML ID of the standby attribute"),
     ("qQ", "quiet", "", "Print only the value"),
-    ("f", "force", "", "With -v: also if a database moves to a node that lacks some of its data"),
+    ("f", "force", "", "With -v: also if a service stops, or a database moves to a node that lacks some data"),
 )
 
 
@@ -51,11 +51,11 @@ def work(given: Given) -> int:
             # Queries need no policy engine, and agents make many of them.
             from crm.verbs import data_loss
 
-            data_loss.careful(
-                cluster,
-                lambda target: attributes.put(target, places[0], given.text("update")),
-                force=given.has("force"),
-            )
+            def verb(target: Cluster) -> object:
+                return attributes.put(target, places[0], given.text("update"))
+
+            asking.before_change(given, cluster, verb)
+            data_loss.careful(cluster, verb, force=given.has("force"))
         case _:
             for place in places:
                 crm_attribute.deleted(attributes.delete(cluster, place), place, given.has("quiet"))

@@ -51,7 +51,8 @@ def work(given: Given) -> int:
         from crm.verbs import attributes
 
         cluster = connect()
-        attributes.put(cluster, attributes.permanent(local_node(cluster), "standby"), "on")
+        place = attributes.permanent(local_node(cluster), "standby")
+        asking.change(given, cluster, lambda target: attributes.put(target, place, "on"))
         return exits.OK
     raise Failure("the daemon of this cluster is vigild (systemctl start vigild)", exits.UNIMPLEMENTED)
 

@@ -195,7 +195,16 @@ def test_what_the_running_cluster_would_do_can_be_simulated(cluster: Cluster) ->
 
 
 @pytest.mark.parametrize(
-    ("node", "line"), [("n1", "stonith_admin -B n2"), ("n1", "stonith_admin -F n2"), ("n2", "pacemakerd -S")]
+    ("node", "line"),
+    [
+        ("n1", "stonith_admin -B n2"),
+        ("n1", "stonith_admin -F n2"),
+        ("n2", "pacemakerd -S"),
+        ("n2", "pacemakerd -s"),
+        ("n1", "crm_standby -N n2 -v on"),
+        ("n1", "crm_attribute -N n2 -l reboot -n standby -v true"),
+        ("n1", "crm_resource --ban -r web"),
+    ],
 )
 def test_a_person_is_asked_before_the_only_node_of_a_service_goes(cluster: Cluster, node: str, line: str) -> None:
     say(cluster, "n1", "crm_resource --ban -r web -N n1")
@@ -212,7 +221,7 @@ def test_a_person_is_asked_before_the_only_node_of_a_service_goes(cluster: Clust
         os.close(person)
         os.close(terminal)
         say(cluster, "n1", "crm_resource --clear -r web")
-    assert b"No other node can run web: it stops." in shown
+    assert b"node can run web: it stops." in shown
     assert cluster.running("web") == ["n2"]
 
 

@@ -10,7 +10,7 @@ dies with the node's power, and starts nowhere else.
 from __future__ import annotations
 
 import time
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from copy import deepcopy
 from typing import TYPE_CHECKING, Final
 
@@ -84,11 +84,25 @@ def lost_services(cib: etree._Element, leaving: Collection[str], *, standby: boo
     found = plan.of(cib, left, limit=None) if others else None
     if found is None:
         return ""
-    lost = [data_loss.of(cib, found.steps)]
-    if ending := list(dict.fromkeys(each.name for each in found.disturbed if each.ends)):
-        lost.insert(0, f"No other node can run {_named(ending)}: {'it stops' if len(ending) == 1 else 'they stop'}.")
-    return " ".join(filter(None, lost))
+    ending = [each.name for each in found.disturbed if each.ends]
+    return " ".join(filter(None, (_stopping("No other node", ending), data_loss.of(cib, found.steps))))
 
 
-def _named(services: list[str]) -> str:
-    return ", ".join(services) if len(services) <= MAX_NAMED else listed(services, MAX_NAMED)
+def ended_by(cib: etree._Element, verb: Callable[[DocumentTarget], object]) -> str:
+    """Return a sentence about running services that no node could run after a change. Empty if there are none.
+
+    `verb` makes the change on a document. Services that the change itself stops or deletes do not count.
+    """
+    changed = deepcopy(cib)
+    verb(DocumentTarget(changed, check=False))
+    found = plan.of(cib, changed, limit=None)
+    disturbed = found.disturbed if found else ()
+    return _stopping("After this change no node", [each.name for each in disturbed if each.ends and not each.meant])
+
+
+def _stopping(subject: str, names: list[str]) -> str:
+    services = list(dict.fromkeys(names))
+    if not services:
+        return ""
+    named = ", ".join(services) if len(services) <= MAX_NAMED else listed(services, MAX_NAMED)
+    return f"{subject} can run {named}: {'it stops' if len(services) == 1 else 'they stop'}."

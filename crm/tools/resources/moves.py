@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from agents.durations import iso_seconds
 from crm.api import errors
 from crm.policy.reasons.facts import BAN
-from crm.tools import exits
+from crm.tools import asking, exits
 from crm.tools.command import Failure, usage
 from crm.verbs import data_loss, moves
 from crm.verbs.problems import NOT_SO, SEVERAL, VerbError
@@ -26,6 +26,7 @@ def move(cluster: Cluster, given: Given) -> int:
         return moves.move(target, resource, given.get("node"), until=until, promoted=promoted, force=force)
 
     try:
+        asking.before_change(given, cluster, verb)
         made = data_loss.careful(cluster, verb, force=force)
     except VerbError as error:
         raise _failure(error) from None
@@ -41,6 +42,7 @@ def ban(cluster: Cluster, given: Given) -> int:
         return moves.ban(target, resource, given.get("node"), until=until, promoted=given.has("promoted"))
 
     try:
+        asking.before_change(given, cluster, verb)
         made = data_loss.careful(cluster, verb, force=given.has("force"))
     except VerbError as error:
         raise _failure(error) from None
