@@ -7,7 +7,8 @@ with the name of the source. After the migration has ended, earlier reports of t
 removed when the target reports a new result, or when the target is known to be off. It stays after a clean-up of the
 history, and if the target only repeats earlier results.
 
-While the source still sends the resource, the resource counts as active at the source, and the mark has no effect.
+While the source still sends the resource, the resource counts as active at the source, and the mark has no effect. If
+the source is lost meanwhile, the target is probed. The mark stays until the resource is found or the source is off.
 """
 
 from __future__ import annotations

@@ -87,7 +87,7 @@ def follow_migration(document: etree._Element, resource: etree._Element, update:
     if entry.get("operation") == "migrate_to":
         return _expect_arrival(document, update)
     answered = entry.get("op-status") not in SILENT
-    if resource.get(live_migrations.SOURCE) is None or not answered or _is_on_its_way(document, resource):
+    if resource.get(live_migrations.SOURCE) is None or not answered or _may_still_arrive(document, resource):
         return False
     del resource.attrib[live_migrations.SOURCE]
     return True
@@ -129,6 +129,16 @@ def with_arrivals(
         if not _is_on_its_way(document, told):
             live_migrations.without_results(told)
     return new
+
+
+def _may_still_arrive(document: etree._Element, resource: etree._Element) -> bool:
+    """Return whether the newest result of a target may be from before the arrival of its resource.
+
+    A lost source never reports the end of its migration. So a target that has found the resource ends the wait itself.
+    """
+    source = node_state_by_name(document, resource.get(live_migrations.SOURCE, ""))
+    lost = source is not None and source.get("crmd") == "offline"
+    return _is_on_its_way(document, resource) and (not lost or found_inactive(resource))
 
 
 def _is_on_its_way(document: etree._Element, resource: etree._Element) -> bool:

@@ -89,6 +89,27 @@ def test_the_target_frees_itself_by_a_new_result(answer: dict[str, str]) -> None
     assert known_at_target(root)[0] is None
 
 
+@pytest.mark.parametrize(
+    ("answer", "mark"),
+    [
+        ({**ABSENT, "rc-code": "0"}, None),
+        ({**ABSENT, "rc-code": "1"}, None),
+        (STARTED, None),
+        (CAME, None),
+        (ABSENT, "n1"),
+        (STOPPED, "n1"),
+    ],
+)
+def test_without_its_source_a_migration_ends_when_the_target_has_the_resource(
+    answer: dict[str, str], mark: str | None
+) -> None:
+    """With the mark, the policy engine ignores the result. It would probe forever, and never stop the resource."""
+    root = under_way()
+    root.find("status/node_state[@uname='n1']").set("crmd", "offline")
+    report(root, "2", answer)
+    assert known_at_target(root)[0] == mark
+
+
 def test_a_target_that_is_off_is_free() -> None:
     root = under_way()
     status.apply(root, [EraseNode("2", "n2")])
