@@ -22,7 +22,8 @@ def create_requested(plan: Plan) -> None:
             if not request.node.is_guest:
                 fence(plan, request)
         elif isinstance(request, ClearFailCount):
-            clear_failcount(plan, request.resource, request.node, request.reason, request.after_fencing)
+            instance = _unblocked(plan, request.resource, request.node)
+            clear_failcount(plan, instance, request.node, request.reason, request.after_fencing)
         elif isinstance(request, KnownRecurring):
             plan.request(
                 request.resource, request.entry.operation, request.node, True, interval_ms=request.entry.interval_ms
@@ -44,6 +45,17 @@ def fence(plan: Plan, request: FenceNode) -> Action:
     if request.priority_delay:
         plan.add_fencing_delay(action)
     return action
+
+
+def _unblocked(plan: Plan, rsc: Primitive, node: Node) -> Primitive:
+    """Return the instance that clears the failures of a node on which the resource is inactive.
+
+    Any anonymous instance may get such a history, also one that is blocked on another node and so has no actions.
+    """
+    if rsc.unique or not rsc.blocked or node in rsc.active_nodes:
+        return rsc
+    instances = (each for each in rsc.top.leaves() if each.config_id == rsc.config_id)
+    return next((each for each in instances if plan.managed[each.index]), rsc)
 
 
 def clear_failcount(plan: Plan, rsc: Primitive, node: Node, reason: str, after_fencing: bool = False) -> Action:

@@ -51,7 +51,9 @@ def on_fail(state: ClusterState, rsc: Primitive, node: Node, entry: HistoryEntry
     if rsc.launcher is not None:
         return OnFail.RESTART_CONTAINER
     if entry.operation == "stop":
-        untried = entry.status == NOT_INSTALLED and node.online
+        # A node may leave with resources that the cluster leaves alone. It is not fenced for them.
+        spared = node.online or node.maintenance or not rsc.managed
+        untried = entry.status == NOT_INSTALLED and spared
         reaction = _after_untried_stop(node, entry) if untried else OnFail.FENCE
         return reaction if reaction is not OnFail.FENCE or state.options.fencing_enabled else OnFail.BLOCK
     return OnFail.RESTART
@@ -67,7 +69,7 @@ def _after_untried_stop(node: Node, entry: HistoryEntry) -> OnFail:
     Nothing may run on a node that has shut down. So the stop is tried again after the node has asked to shut down: the
     agent may be back, for example after an upgrade of its package. If it is still missing then, the node is fenced.
     """
-    if not node.shutdown:
+    if not node.shutdown or not node.online:
         return OnFail.BLOCK
     asked_s = parse_integer(node.attributes.get("shutdown"))
     tried_since = asked_s is None or entry.last_rc_change > asked_s

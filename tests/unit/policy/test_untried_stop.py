@@ -14,8 +14,8 @@ AGENT = 'class="ocf" provider="vigil" type="Dummy"'
 STOPPED_S = 100
 
 
-def planned(status: int, asked_s: int | None = None, fencing: bool = True) -> list[str]:
-    """Return the plan after web's stop on n1 ended with this `op-status`.
+def failed_stop(status: int, asked_s: int | None = None, fencing: bool = True) -> etree._Element:
+    """Return the CIB after web's stop on n1 ended with this `op-status`.
 
     `asked_s`: when n1 asked to shut down.
     """
@@ -32,7 +32,7 @@ def planned(status: int, asked_s: int | None = None, fencing: bool = True) -> li
         )
     )
     member = 'in_ccm="true" crmd="online" join="member" expected="member"'
-    document = xml.parse(
+    return xml.parse(
         f"""<cib validate-with="pacemaker-3.9" have-quorum="1"><configuration><crm_config><cluster_property_set id="o">
         <nvpair id="f" name="stonith-enabled" value="{str(fencing).lower()}"/></cluster_property_set></crm_config><nodes>{nodes}</nodes>
         <resources><primitive id="web" {AGENT}/>{device}</resources><constraints/></configuration><status>
@@ -40,6 +40,13 @@ def planned(status: int, asked_s: int | None = None, fencing: bool = True) -> li
         </transient_attributes><lrm id="1"><lrm_resources><lrm_resource id="web" {AGENT}>{entries}</lrm_resource></lrm_resources></lrm>
         </node_state><node_state id="2" uname="n2" {member}/></status></cib>"""
     )
+
+
+def planned(status: int, asked_s: int | None = None, fencing: bool = True) -> list[str]:
+    return plan_of(failed_stop(status, asked_s, fencing))
+
+
+def plan_of(document: etree._Element) -> list[str]:
     graph = etree.fromstring(schedule(document, 200).to_xml())
     actions = [*graph.iter("rsc_op"), *graph.iter("crm_event")]
     kept = (each for each in actions if each.get("operation") in ("stop", "start", "stonith"))
@@ -97,3 +104,43 @@ def test_a_node_with_something_active_does_not_leave_without_fencing(fencing: bo
     plan = planned(status=7, asked_s=STOPPED_S - 5, fencing=fencing)
     assert ("stonith-n1-reboot n1" in plan) is fencing
     assert fencing or plan == []
+
+
+@pytest.mark.parametrize(
+    ("holder", "tag", "name", "value", "fenced"),
+    [
+        ("nodes/node", "instance_attributes", "maintenance", "true", False),
+        ("crm_config", "cluster_property_set", "maintenance-mode", "true", False),
+        ("resources/primitive", "meta_attributes", "is-managed", "false", False),
+        ("resources/primitive", "meta_attributes", "is-managed", "true", True),
+    ],
+)
+def test_a_node_may_leave_with_a_blocked_resource_that_the_cluster_leaves_alone(
+    holder: str, tag: str, name: str, value: str, fenced: bool
+) -> None:
+    document = failed_stop(status=7)
+    pairs = etree.SubElement(document.find(f"configuration/{holder}"), tag, id="pairs")
+    etree.SubElement(pairs, "nvpair", id="pair", name=name, value=value)
+    document.find("status/node_state").attrib.update(
+        {"in_ccm": "false", "crmd": "offline", "join": "down", "expected": "down"}
+    )
+    assert set(plan_of(document)) == ({"stonith-n1-reboot n1", "web_start_0 n2"} if fenced else set())
+
+
+def test_a_blocked_instance_does_not_keep_the_expired_failures_of_other_nodes() -> None:
+    document = failed_stop(status=7)
+    web = document.find(".//primitive[@id='web']")
+    etree.SubElement(web.getparent(), "clone", id="webs").append(web)
+    meta = etree.SubElement(web, "meta_attributes", id="meta")
+    etree.SubElement(meta, "nvpair", id="timeout", name="failure-timeout", value="30s")
+    blocked, other = document.iter("node_state")
+    blocked.addprevious(other)  # Its history is read first, and is given to the first instance.
+    for part in etree.fromstring(
+        f"""<x><transient_attributes id="2"><instance_attributes id="t2"><nvpair id="c" name="fail-count-web#start_0" value="1"/>
+        <nvpair id="l" name="last-failure-web#start_0" value="60"/></instance_attributes></transient_attributes>
+        <lrm id="2"><lrm_resources><lrm_resource id="web" {AGENT}><lrm_rsc_op id="web_last_0" operation="stop" interval="0" call-id="4"
+        rc-code="0" op-status="0" last-rc-change="60" transition-key="4:1:0:u"/></lrm_resource></lrm_resources></lrm></x>"""
+    ):
+        other.append(part)
+    cleared = [each.node.name for each in schedule(document, 200).synapses if each.task == "clear_failcount"]
+    assert cleared == ["n2"]
