@@ -26,20 +26,16 @@ import json
 import logging
 import os
 import secrets
-import signal
-import time
-from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from agents.process import KILL_PATIENCE_MS, TERM_GRACE_MS, signal_group
+from agents.process import end_group, processes
 from agents.types import Operation, Standard
 
 _log = logging.getLogger(__name__)
 TOKEN: Final = "VIGIL_OPERATION"
 """Environment variable that marks the processes of one run."""
-_LOOK_MS: Final = 10
 _ACTIVATING: Final = frozenset(("start", "promote", "migrate_to", "migrate_from"))
 """Actions that make a resource active somewhere."""
 
@@ -177,55 +173,15 @@ async def _end(record: _Record, by_token: dict[str, list[int]]) -> Orphan:
     found = [pid for pid in candidates if _token_of(pid) == record.token and _runs(pid, record.program)]
     pid, alive = (found[0], True) if found else (record.pid, False)
     if alive:
-        await _end_group(pid)
+        await end_group(pid)
     record.path.unlink(missing_ok=True)
     return Orphan(record.resource, record.action, record.interval_ms, pid, alive)
-
-
-async def _end_group(pgid: int) -> None:
-    if not signal_group(pgid, signal.SIGTERM):
-        return
-    if not await _group_gone(pgid, TERM_GRACE_MS):
-        signal_group(pgid, signal.SIGKILL)
-        await _group_gone(pgid, KILL_PATIENCE_MS)
-
-
-async def _group_gone(pgid: int, patience_ms: int) -> bool:
-    deadline = time.monotonic() + patience_ms / 1000
-    while _group_alive(pgid):
-        if time.monotonic() >= deadline:
-            return False
-        await asyncio.sleep(_LOOK_MS / 1000)
-    return True
-
-
-def _group_alive(pgid: int) -> bool:
-    """Return whether the process group has a running member. Zombies do not count."""
-    try:
-        os.killpg(pgid, 0)
-    except OSError:
-        return False
-    return any(_group_of(pid) == pgid for pid in _processes())
-
-
-def _group_of(pid: int) -> int | None:
-    try:
-        fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    except OSError:
-        return None
-    return None if fields[0] in "ZX" else int(fields[2])
-
-
-def _processes() -> Iterator[int]:
-    for name in os.listdir("/proc"):  # noqa: PTH208 - pathlib costs ten times as much here
-        if name.isdigit():
-            yield int(name)
 
 
 def _pids_by_token() -> dict[str, list[int]]:
     """Return the ids of running agents by their token. Only processes that lead a session count."""
     found: dict[str, list[int]] = {}
-    for pid in _processes():
+    for pid in processes():
         token = _token_of(pid)
         if token is not None:
             found.setdefault(token, []).append(pid)

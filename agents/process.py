@@ -20,6 +20,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import os
+import resource
 import signal
 import subprocess
 import time
@@ -51,6 +52,7 @@ _STARTED: Final = 19
 """Index of the start time in /proc/PID/stat, if the state has index 0."""
 OOM_SCORE_ADJ: Final = Path("/proc/self/oom_score_adj")
 _SCORE_BYTES: Final = 16
+_RLIMIT_LOCKS: Final = 10
 _RESULT_BY_POLL_MS: Final = 10
 
 
@@ -128,7 +130,9 @@ class _Output:
 class Child:
     """Running child process. `pid` is also the id of its process group and session."""
 
-    def __init__(self, argv: Sequence[str], environment: Mapping[str, str], stdin: bytes | None, cwd: str) -> None:
+    def __init__(
+        self, argv: Sequence[str], environment: Mapping[str, str], stdin: bytes | None, cwd: str, mark: int = 0
+    ) -> None:
         """Start the program. Raise OSError if it cannot be executed."""
         self._began = time.monotonic()
         with contextlib.ExitStack() as of_the_child, contextlib.ExitStack() as after_error:
@@ -140,7 +144,7 @@ class Child:
                 of_the_child.callback(os.close, output.write_end)
                 after_error.callback(output.close)
             self._out, self._err = outputs
-            with unprotected():
+            with unprotected(), marked(mark):
                 self._process = subprocess.Popen(
                     argv,
                     stdin=source,
@@ -213,9 +217,10 @@ async def run_process(
     stdin: bytes | None = None,
     cwd: str = "/",
     started: Callable[[int], None] | None = None,
+    mark: int = 0,
 ) -> Ended:
     """Run a program until it ends. Raise OSError if it cannot be executed. `started` gets the process id."""
-    child = Child(argv, environment, stdin, cwd)
+    child = Child(argv, environment, stdin, cwd, mark)
     if started is not None:
         started(child.pid)
     return await child.wait(timeout_ms)
@@ -247,6 +252,32 @@ def unprotected() -> Iterator[None]:
                 OOM_SCORE_ADJ.write_text(protection, encoding="ascii")
 
 
+@contextlib.contextmanager
+def marked(mark: int) -> Iterator[None]:
+    """Give a mark to the children that start meanwhile, and to all their descendants. 0 is no mark.
+
+    The mark is the value of RLIMIT_LOCKS, which has had no effect since Linux 2.4.25 (getrlimit(2)). A variable would
+    not do: nginx and PostgreSQL overwrite their environment with the text that `ps` shows.
+    """
+    with contextlib.ExitStack() as restore:
+        if mark:
+            with contextlib.suppress(OSError, ValueError):  # The administrator has set a hard limit.
+                before = resource.getrlimit(_RLIMIT_LOCKS)
+                resource.setrlimit(_RLIMIT_LOCKS, (mark, before[1]))
+                restore.callback(resource.setrlimit, _RLIMIT_LOCKS, before)
+        yield
+
+
+def mark_of(pid: int) -> int:
+    """Return the mark of a process. It is 0 if the process has none, or has ended."""
+    try:
+        limits = Path(f"/proc/{pid}/limits").read_text(encoding="ascii")
+    except OSError:
+        return 0
+    value = limits.partition("Max file locks")[2].split()[:1]
+    return int(value[0]) if value and value[0].isdecimal() else 0
+
+
 def signal_group(pgid: int, number: signal.Signals) -> bool:
     """Send a signal to a process group. Return False if the group has ended, or belongs to another user."""
     try:
@@ -254,6 +285,48 @@ def signal_group(pgid: int, number: signal.Signals) -> bool:
     except (ProcessLookupError, PermissionError):
         return False
     return True
+
+
+async def end_group(pgid: int) -> None:
+    """End a process group that is not a child of this process, and wait until it has ended."""
+    if not signal_group(pgid, signal.SIGTERM):
+        return
+    if not await _group_gone(pgid, TERM_GRACE_MS):
+        signal_group(pgid, signal.SIGKILL)
+        await _group_gone(pgid, KILL_PATIENCE_MS)
+
+
+async def _group_gone(pgid: int, patience_ms: int) -> bool:
+    deadline = time.monotonic() + patience_ms / 1000
+    while _group_alive(pgid):
+        if time.monotonic() >= deadline:
+            return False
+        await asyncio.sleep(_RESULT_BY_POLL_MS / 1000)
+    return True
+
+
+def _group_alive(pgid: int) -> bool:
+    """Return whether the process group has a running member. Zombies do not count."""
+    try:
+        os.killpg(pgid, 0)
+    except OSError:
+        return False
+    return any(group_of(pid) == pgid for pid in processes())
+
+
+def group_of(pid: int) -> int | None:
+    """Return the group of a process, or None if the process has ended."""
+    try:
+        fields = Path(f"/proc/{pid}/stat").read_text(errors="replace").rpartition(")")[2].split()
+    except OSError:
+        return None
+    return None if fields[0] in "ZX" else int(fields[2])
+
+
+def processes() -> Iterator[int]:
+    for name in os.listdir("/proc"):  # noqa: PTH208 - pathlib costs ten times as much here
+        if name.isdigit():
+            yield int(name)
 
 
 _HELPERS: Final = frozenset(("sleep", "date", "logger", "ha_logger"))

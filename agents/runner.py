@@ -18,6 +18,7 @@ import errno
 import os
 import time
 from dataclasses import replace
+from functools import partial
 from typing import Final
 
 from agents import agent_output, command, published
@@ -31,6 +32,7 @@ from agents.lsb import LsbConvention
 from agents.ocf import OcfConvention
 from agents.paths import DEFAULT_RUN_DIR, AgentPaths, first_existing
 from agents.process import Ended, run_process
+from agents.remains import Remains, mark_for
 from agents.stonith import StonithConvention
 from agents.systemd import SystemdConvention
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
@@ -64,11 +66,15 @@ class Runner:
     """Runs the agents in `paths`.
 
     `ledger` records which agents are running. So the next daemon can end those that this process leaves running.
+    `remains` ends the processes that a crashed service has left.
     """
 
-    def __init__(self, paths: AgentPaths | None = None, ledger: Ledger | None = None) -> None:
+    def __init__(
+        self, paths: AgentPaths | None = None, ledger: Ledger | None = None, remains: Remains | None = None
+    ) -> None:
         self.paths = paths or AgentPaths.from_environment()
         self._ledger = ledger
+        self._remains = remains
         # A daemon has a ledger. Other callers run agents by hand, and use the daemon's environment.
         known = published.environment(self.paths.run_dir or DEFAULT_RUN_DIR) if ledger is None else None
         base = base_environment(self.paths, known)
@@ -117,7 +123,8 @@ class Runner:
             return await self._until_settled(convention, operation, prepared)
         # A dead disk can block all monitors at once. The stops that follow must not wait for them.
         async with self._slots[operation.interval_ms > 0]:
-            return await self._until_settled(convention, operation, prepared)
+            run = partial(self._until_settled, convention, operation, prepared)
+            return await (run() if self._remains is None else self._remains.around(operation, run))
 
     async def _is_known(self, operation: Operation) -> bool:
         """Return whether the init script or the unit of a service is installed.
@@ -181,10 +188,11 @@ class Runner:
         if entry is None:
             return await run_process(prepared.argv, prepared.environment, timeout_ms, stdin=prepared.stdin)
         environment = {**prepared.environment, TOKEN: entry.token}
+        mark = 0 if self._remains is None else mark_for(operation)
         undead = False
         try:
             ended = await run_process(
-                prepared.argv, environment, timeout_ms, stdin=prepared.stdin, started=entry.started
+                prepared.argv, environment, timeout_ms, stdin=prepared.stdin, started=entry.started, mark=mark
             )
             undead = ended.undead
         finally:

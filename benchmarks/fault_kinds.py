@@ -106,8 +106,7 @@ PROCESSES: dict[str, Callable[[str, str], bool]] = {
     "crm": lambda own, parent: "-m crm.daemon " in own and "-m crm.daemon " not in parent,
     "policy": lambda own, parent: "-m crm.daemon " in own and "-m crm.daemon " in parent,
     "writer": lambda own, _: "/writer " in own and " -SE " in own,
-    # With the workers. Debian's agent never ends those of a dead master, and they keep the port (docs/reliability.md).
-    "nginx": lambda own, _: own.startswith("nginx: "),
+    "nginx": lambda own, _: own.startswith("nginx: master"),
 }
 SERVICE = frozenset(("writer", "nginx"))
 """Processes of the service. They run on one node only."""

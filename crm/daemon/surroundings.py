@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from agents.ledger import Ledger
 from agents.paths import AgentPaths
+from agents.remains import Remains
 from agents.runner import Runner
 from crm.api.server import ApiServer
 from crm.daemon import commands
@@ -39,7 +40,7 @@ def runner_for(run_dir: Path, ocf_root: Path) -> Runner:
     tools = commands.provide(run_dir)
     if tools is not None:
         values.setdefault("HA_SBIN_DIR", str(tools))
-    return Runner(AgentPaths.from_environment(values), Ledger(run_dir / "operations"))
+    return Runner(AgentPaths.from_environment(values), Ledger(run_dir / "operations"), Remains())
 
 
 def speech() -> tuple[Any, Any]:

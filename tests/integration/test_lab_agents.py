@@ -76,6 +76,19 @@ def test_debians_address_and_nginx_serve_from_the_other_node_after_a_crash(make_
     victim = made.server()
     survivor = made.other(victim)
     assert located(made, survivor, "service") == {victim}
+
+    # The agent's stop leaves the workers of a dead master. They keep the port, unless Vigil ends them.
+    def master() -> str:
+        return cluster.run(
+            made.lab, victim, ["pgrep", "-f", "^nginx: master"], text=True, capture_output=True
+        ).stdout.strip()
+
+    first = master()
+    cluster.run(made.lab, victim, ["kill", "-KILL", first])
+    made.wait(lambda: master() not in ("", first), "nginx did not start again on its node")
+    made.wait_idle(survivor)
+    assert located(made, survivor, "service") == {victim}
+
     at = made.ask("crash", node=victim)["at"]
     made.first_answer(at, by=survivor)
     assert victim in made.fenced_since(at)
