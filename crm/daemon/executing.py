@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 import logging
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final, Protocol
@@ -22,7 +22,7 @@ from lxml import etree
 from agents.command import clean_reason, too_slow
 from agents.metadata import Descriptions, advised_ms
 from agents.runner import Runner
-from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult
+from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
 from crm.cib import xml
 from crm.controller import messages
 from crm.controller.graph import ResourceDefinition
@@ -64,6 +64,8 @@ class ExecutorHost:
     """Writes a record to the event log."""
     load_percent: Callable[[], int] = lambda: 0
     connections: Connections | None = None
+    may_start: Callable[[], Awaitable[bool]] | None = None
+    """Returns whether this node still has its storage. It may have to ask the fence devices first."""
 
 
 class Executing:
@@ -179,6 +181,9 @@ class Executing:
         try:
             if self._host.connections is not None and operation.agent == CONNECTION:
                 result = await self._host.connections.run(operation)
+            elif await self._lacks_storage(operation):
+                reason = "this node is cut off from its storage, and has to be unfenced first"
+                result = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.CANCELLED, reason)
             else:
                 result = await prepare_operation.run(self.runner, operation, self._host.certify)
                 result = self._with_advice(operation, result)
@@ -190,6 +195,11 @@ class Executing:
         if result.ok and operation.action in DESCRIBED and not operation.interval_ms:
             await self._learning.known(operation.agent)
         self._perform(self.core.on_result(call_id, result, now_ms(), epoch_s()))
+
+    async def _lacks_storage(self, operation: Operation) -> bool:
+        """Return whether a start must not run. It would fail, and the resource would be banned from this node."""
+        starts = operation.action == "start" and operation.agent.standard != Standard.STONITH
+        return starts and self._host.may_start is not None and not await self._host.may_start()
 
     def _with_advice(self, operation: Operation, result: OperationResult) -> OperationResult:
         """Add the agent's advised timeout to the result of an operation that timed out with a shorter one.

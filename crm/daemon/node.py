@@ -113,6 +113,7 @@ class Node:
             record=self.journal.record,
             load_percent=machine.load_percent,
             connections=self.remotes,
+            may_start=self._has_storage,
         )
         node_id = str(settings.node_id)
         return Executing(settings.node_name, node_id, settings.run_dir, machine.runner(), machine.boot(), host)
@@ -241,6 +242,9 @@ class Node:
         self.controlling.finish_event()
 
     # --- from the other parts ----------------------------------------------------------------------------------------
+
+    async def _has_storage(self) -> bool:
+        return await self.fencing.storage.may_start()
 
     def _on_report(self, report: OperationReport) -> None:
         self._tell_weight()

@@ -78,7 +78,8 @@ def active_after(before: bool, order: Order, result: OperationResult) -> bool:
         return result.ok  # A device that could not be started is not partly started.
     if order.action == "migrate_from":
         return True  # The resource has already arrived, even if its agent is missing here.
-    return before if _absent(result) else True
+    never_ran = order.action == "start" and result.status is ExecStatus.CANCELLED
+    return before if never_ran or _absent(result) else True
 
 
 _SHOWN_ROLES: Final[Mapping[int, int]] = {

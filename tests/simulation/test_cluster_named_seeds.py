@@ -10,6 +10,7 @@ import pytest
 from crm.simulator.cluster.course import run
 
 ONCE_FAILED = {
+    "a-start-that-overtook-the-check-of-the-storage": 2400001655,
     "an-arrival-that-a-cut-off-target-probed-without-end": 2400000147,
     "a-guest-in-maintenance-that-all-restarted-crms-had-forgotten": 2300000348,
     "started-while-a-migration-had-arrived-elsewhere": 700033,

@@ -121,7 +121,7 @@ class Fencing:
         It is 0 (any incarnation) if the target was not in the group when the request began, or if there was no quorum.
         """
         self.news = FenceNews(host, self._evidence, self.core.past, peers, self.members, self._tasks.start)
-        self._storage = Storage(host, self.ask, self.news, peers, self._look)
+        self.storage = Storage(host, self.ask, self.news, peers, self._look)
         self._last_remote = 0
         self._last_question = 0
         self._last_held = 0
@@ -182,8 +182,8 @@ class Fencing:
             self._tasks.start(self._learn(CURIOSITY_S))
         if self.news.meet() and self.registered:
             self._tasks.start(self._tell_newcomers())
-        if keepers := self._storage.keepers(known.devices):
-            self._tasks.start(self._storage.check(keepers))
+        if keepers := self.storage.keepers(known.devices):
+            self._tasks.start(self.storage.check(keepers))
 
     def on_view(self, view: View) -> None:
         """Handle every view, even one that ends before its members have synchronised.
@@ -522,7 +522,7 @@ class Fencing:
             self._host.record("fence_device", fields, self._causes.get(target, ""))
         self._perform(self.core.on_result(call_id, result, now_ms(), epoch_s()))
         if operation.action not in HARMLESS and any(each.id == device and each.unfences for each in self.devices):
-            self._tasks.start(self._storage.acted(target, self.members().get(target)))
+            self._tasks.start(self.storage.acted(target, self.members().get(target)))
 
     def _look(self) -> None:
         """Read the configuration again, after new information about agents or devices."""

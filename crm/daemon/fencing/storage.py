@@ -5,7 +5,7 @@ It asks after each change of the view, and after one of these devices has acted 
 Theory of operation. A device that cuts nodes off from their storage leaves them running. A node that was away for a
 moment may have been cut off by a member that died before it could report this. Then only the device knows. A node that
 finds itself cut off deletes its attribute `#node-unfenced`, and the cluster unfences it before it starts anything
-there.
+there. The DC does not wait for the check, so starts on this node do (`may_start`).
 
 The node that did this may still be running. If it is gone, and was itself only cut off from the storage, it can unfence
 itself, fence this side in turn, and run the same resources. So it no longer counts as off, and is fenced again before
@@ -14,9 +14,10 @@ any of its resources start.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
-from collections.abc import Awaitable, Callable, Collection, Iterable
-from typing import Any
+from collections.abc import Awaitable, Callable, Collection, Coroutine, Iterable
+from typing import Any, Final
 
 from agents.types import OperationResult
 from crm.api.errors import ApiError
@@ -25,6 +26,9 @@ from crm.daemon.fencing.shared_history import FenceNews
 from crm.daemon.peers import Peers
 from fencing.core import STATUS_OFF
 from fencing.devices import Device
+
+HOLD_S: Final = 5.0
+"""Longest time for which a start waits for the check. A device that hangs must not prevent a failover."""
 
 Ask = Callable[[Device, str, str], Awaitable[OperationResult]]
 """Function that asks a device: the action, and the node that it is about."""
@@ -41,6 +45,8 @@ class Storage:
         self._peers = peers
         self._look = look
         self._asked_in: object = None
+        self._checks: set[asyncio.Future[bool]] = set()
+        """Running checks. The result says whether this node is cut off."""
         peers.handler("fence_look", self._look_again)
 
     def keepers(self, devices: Iterable[Device]) -> list[Device]:
@@ -74,12 +80,30 @@ class Storage:
         self._look()
         return {}
 
-    async def check(self, keepers: Collection[Device]) -> None:
-        for device in keepers:
-            result = await self._ask(device, "status", self._host.name)
-            if result.rc == STATUS_OFF and self._host.unfenced:
-                alive = self._news.cut_off_only([each.id for each in keepers])
-                for target in alive:
-                    await self._news.doubt(target)
-                self._host.cut_off(f"{device.id} says that {self._host.name} is cut off", alive)
-                return
+    def check(self, keepers: Collection[Device]) -> Coroutine[Any, Any, None]:
+        """Return the work of a check. Starts wait for it from now on."""
+        answer: asyncio.Future[bool] = asyncio.get_running_loop().create_future()
+        self._checks.add(answer)
+        return self._check(keepers, answer)
+
+    async def may_start(self) -> bool:
+        """Wait for the running checks. Return False if one finds that this node is cut off."""
+        if not self._checks:
+            return True
+        done, _ = await asyncio.wait(set(self._checks), timeout=HOLD_S)
+        return not any(each.result() for each in done)
+
+    async def _check(self, keepers: Collection[Device], answer: asyncio.Future[bool]) -> None:
+        cut_off = False
+        try:
+            for device in keepers:
+                result = await self._ask(device, "status", self._host.name)
+                if cut_off := result.rc == STATUS_OFF and self._host.unfenced:
+                    alive = self._news.cut_off_only([each.id for each in keepers])
+                    for target in alive:
+                        await self._news.doubt(target)
+                    self._host.cut_off(f"{device.id} says that {self._host.name} is cut off", alive)
+                    return
+        finally:
+            self._checks.discard(answer)
+            answer.set_result(cut_off)

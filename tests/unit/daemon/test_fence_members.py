@@ -384,9 +384,11 @@ def test_a_node_notices_an_unreported_storage_fencing_and_needs_unfencing(
     async def scene(cluster: Cluster) -> None:
         for sees in cluster.sees.values():
             sees.unfenced = True
+        await cluster.settle()
         cluster.install(1, 3, sequence=2)
         cluster.cut = {"n2"} if cut else set()
         cluster.install(1, 2, 3, sequence=3)
+        assert await cluster.fencing[2].storage.may_start() is not cut, "a start waits for the answer"
         await cluster.settle()
         assert [sees.unfenced for sees in cluster.sees.values()] == [True, not cut, True]
 
