@@ -143,9 +143,11 @@ class Executing:
         await self._running.cancel()
         await self._learning.close()
 
-    def leave_nothing(self) -> None:
-        """Delete the saved state, so that the next process starts without it. Call this after `close`."""
+    def leave(self) -> None:
+        """Delete the saved state, except for the services that run on. Call this after `close`."""
+        connections = self.core.active_resources(CONNECTION)
         self._files.clear()
+        self._perform([each for each in self.core.left_running() if each.resource not in connections])
 
     def _perform(self, effects: list[Effect]) -> None:
         for effect in effects:

@@ -168,7 +168,7 @@ class Node:
         if self.group.leaving.is_set():
             # The saved state is for a crm that continues after a crash. A node that left on purpose returns as a new
             # node: it does not ask for its shutdown again, and probes what is running by then.
-            self.executing.leave_nothing()
+            self.executing.leave()
             self._saved.delete()
         await self.fencing.close()
         await self.cib.close()

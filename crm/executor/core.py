@@ -259,7 +259,9 @@ class Executor:
             self._last_call = max(self._last_call, saved.last_call)
             resource = Resource(saved.resource, saved.agent)
             self._resources[saved.resource] = resource
-            if saved.in_flight or (saved.active and not saved.entries):
+            if not saved.in_flight:
+                resource.role_rc = saved.role_rc
+            if saved.in_flight or (saved.active and not saved.entries and not saved.left):
                 # The state is unknown, so the resource counts as active until a probe finds otherwise.
                 resource.active = True
                 effects += self._probe(resource, saved.definition, now_ms, epoch_s)
@@ -268,14 +270,38 @@ class Executor:
             resource.entries = {
                 name: dict(entry) for name, entry in saved.entries.items() if not history.pending(entry)
             }
-            resource.active, resource.role_rc, resource.definition = saved.active, saved.role_rc, saved.definition
+            resource.active, resource.definition = saved.active, saved.definition
             for repeat in saved.repeats:
                 order = repeat.order
                 resource.repeats[(order.action, order.interval_ms)] = Repeat(order, repeat.call_id, repeat.last)
                 effects.append(SetTimer(_timer(order), now_ms + _spread(order)))
-            if not saved.repeats:
+            if not saved.repeats and not saved.left:
                 effects += self._look(resource, now_ms, epoch_s)
         return effects
+
+    def left_running(self) -> list[Persist]:
+        """Return the state to keep when the node leaves the cluster: which resources run on, as in maintenance.
+
+        Their agents may be missing when the node is back, for example after an upgrade. A probe would then report that
+        they do not run. The next executor waits for the cluster's probe, because the parameters may have changed.
+        """
+        running = [each for each in self._resources.values() if self._may_run(each)]
+        saved = (
+            state.Saved(
+                resource=each.id,
+                agent=each.agent,
+                entries={},
+                repeats=(),
+                active=True,
+                role_rc=each.role_rc,
+                in_flight=False,
+                last_call=self._last_call,
+                definition=each.definition,
+                left=True,
+            )
+            for each in running
+        )
+        return [Persist(each.resource, state.dump(each)) for each in saved]
 
     def _look(self, resource: Resource, now_ms: int, epoch_s: int) -> list[Effect]:
         """Check whether a resource that should be active still is."""

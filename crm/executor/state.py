@@ -32,7 +32,7 @@ class Saved:
     """Saved state of a resource.
 
     `definition`: an order with the parameters for checking the resource. `role_rc`: the exit code that a monitor should
-    return.
+    return. `left`: the node has left the cluster while the resource was active.
     """
 
     resource: str
@@ -44,6 +44,7 @@ class Saved:
     in_flight: bool
     last_call: int
     definition: Order | None
+    left: bool = False
 
 
 def dump(saved: Saved) -> str:
@@ -58,6 +59,7 @@ def dump(saved: Saved) -> str:
         "in_flight": saved.in_flight,
         "last_call": saved.last_call,
         "definition": None if saved.definition is None else _order(saved.definition),
+        **({"left": True} if saved.left else {}),
     }
     return json.dumps(data, separators=(",", ":"))
 
@@ -81,6 +83,7 @@ def load(text: str) -> Saved | None:
             in_flight=bool(data["in_flight"]),
             last_call=int(data["last_call"]),
             definition=None if data["definition"] is None else _read_order(data["definition"]),
+            left=bool(data.get("left")),
         )
     except (ValueError, KeyError, TypeError, AttributeError, AgentError):
         return None

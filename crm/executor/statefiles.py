@@ -25,6 +25,7 @@ from agents.syscalls import exchange
 _log = logging.getLogger(__name__)
 _SAFE = re.compile(r"[A-Za-z0-9_.-]{1,100}\Z")
 _SUFFIX: Final = ".json"
+_BOOT: Final = "boot"
 
 
 def boot_identity() -> str:
@@ -67,7 +68,7 @@ class StateFiles:
         self._folder = folder
         folder.mkdir(parents=True, exist_ok=True, mode=0o700)
         identity = boot_identity() if boot is None else boot
-        mark = folder / "boot"
+        mark = folder / _BOOT
         if not mark.exists() or mark.read_text() != identity:
             self.clear()
             mark.write_text(identity)
@@ -98,7 +99,8 @@ class StateFiles:
 
     def clear(self) -> None:
         for path in self._folder.iterdir():
-            path.unlink()
+            if path.name != _BOOT:
+                path.unlink()
 
 
 def _file_name(resource: str) -> str:

@@ -431,18 +431,16 @@ def _left_alone(box: Box) -> set[str]:
     """Return the resources that a node may leave running, because the cluster does not manage them there.
 
     In maintenance, these are all that run, even if their history was deleted a moment ago. Others were deleted from the
-    configuration, and a refresh or a restart has deleted their history on this node. So the cluster does not know
-    them.
+    configuration, and a refresh has deleted their history. So the cluster does not know them.
     """
     assert box.node is not None
     state = unpack(box.node.cib.document, daemon_clock.epoch_s())
     if any(each.maintenance for each in state.nodes if each.name == box.name):
         return set(box.running)
     leaves = [each for each in state.all_resources if isinstance(each, Primitive)]
-    unmanaged = {leaf.config_id for leaf in leaves if not leaf.managed and box.name in _places(leaf)}
-    known = {leaf.config_id for leaf in leaves if not leaf.removed or box.name in _places(leaf)}
-    return unmanaged | (set(box.running) - known)
-
-
-def _places(leaf: Primitive) -> set[str]:
-    return {place.name for place in leaf.active_nodes}
+    unmanaged = {
+        leaf.config_id
+        for leaf in leaves
+        if not leaf.managed and box.name in {place.name for place in leaf.active_nodes}
+    }
+    return unmanaged | (set(box.running) - {leaf.config_id for leaf in leaves})

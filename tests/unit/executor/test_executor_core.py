@@ -473,6 +473,31 @@ def test_a_forgotten_active_resource_is_probed_after_a_restart(world: World) -> 
     assert world.entries()["web_last_0"]["rc-code"] == "0"
 
 
+@pytest.mark.parametrize(("actions", "rc"), [("start", 1), ("start promote", 9), ("start stop", 5)])
+def test_a_missing_agent_does_not_hide_what_ran_on_when_the_node_left(world: World, actions: str, rc: int) -> None:
+    """An administrator stops the cluster in maintenance, and an upgrade removes the agent."""
+    for action in actions.split():
+        world.order(action)
+        world.done()
+    world.kept.clear()
+    world.take(world.executor.left_running())
+    after = world.restarted()
+    assert (after.actions(), after.timers) == ([], {}), "the cluster probes it, with the parameters of today"
+    after.order("monitor")
+    after.done(OperationResult(OcfCode.NOT_INSTALLED, ExecStatus.NOT_INSTALLED))
+    assert after.reports[-1].rc == rc
+
+
+def test_a_promoted_resource_stays_promoted_through_a_cleanup_and_a_restart(world: World) -> None:
+    for action in ("start", "promote"):
+        world.order(action)
+        world.done()
+    world.take(world.executor.forget("web"))
+    after = world.restarted()
+    after.done(OperationResult(OcfCode.NOT_INSTALLED, ExecStatus.NOT_INSTALLED))
+    assert after.reports[-1].rc == OcfCode.FAILED_PROMOTED
+
+
 def test_a_stopped_resource_is_still_known_as_stopped_after_a_restart(world: World) -> None:
     world.order("start")
     world.done()
