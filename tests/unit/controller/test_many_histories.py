@@ -6,6 +6,7 @@ The result is the same as applying the updates one by one.
 from __future__ import annotations
 
 import random
+import statistics
 import sys
 from copy import deepcopy
 
@@ -94,7 +95,8 @@ def test_the_first_result_of_a_resource_does_not_scan_the_other_resources() -> N
             applier(cib, update)
         finally:
             sys.setprofile(None)
-    assert max(calls[1:]) <= 2 * min(calls[1:])
+    # The garbage collector may run the finalizers of other tests during a call.
+    assert statistics.median(calls[-100:]) <= 2 * min(calls[1:])
 
 
 @pytest.mark.parametrize("what", ["forget", "join"])
