@@ -149,7 +149,7 @@ class Outbox:
             first = self._waiting.pop(0)
             updates, results, causes = list(first.updates), list(first.results), first.causes
             words, load_percent, reason = list(first.words), first.load_percent, first.reason
-            promises, refused = list(first.promises), list(first.refused)
+            promises, refused, withdrawn = list(first.promises), list(first.refused), list(first.withdrawn)
             while (
                 self._waiting
                 and self._waiting[0].expected == first.expected
@@ -165,6 +165,7 @@ class Outbox:
                 words += following.words
                 promises += following.promises
                 refused += following.refused
+                withdrawn += following.withdrawn
                 if following.reason != first.reason:
                     reason = f"{first.reason}, and others"
                 load_percent = following.load_percent or load_percent
@@ -179,6 +180,7 @@ class Outbox:
                 load_percent=load_percent,
                 promises=tuple(promises),
                 refused=tuple(refused),
+                withdrawn=tuple(withdrawn),
             )
             effects.append(self.multicast(message))
         return effects

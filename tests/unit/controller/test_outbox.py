@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import fields, replace
+
+import pytest
+
 from crm.attributes.messages import Release, Told, Wish
 from crm.controller.effects import Multicast
 from crm.controller.messages import Changes, Result, decode, encode
@@ -86,3 +90,12 @@ def test_unsent_updates_of_an_earlier_dc_are_dropped_in_the_next_view() -> None:
     for tag in range(1, MAX_IN_AIR + 1):
         outbox.landed(tag)
     assert {(each.updates, each.expected, each.opens) for each in _sent(outbox)} == {((), False, False)}
+
+
+@pytest.mark.parametrize("name", [each.name for each in fields(Changes) if each.default == ()])
+def test_a_message_has_the_entries_of_all_its_changes(name: str) -> None:
+    outbox = Outbox("1")
+    for entry in ("first", "second"):
+        outbox.add(replace(Changes(), **{name: (entry,)}))
+    (sent,) = outbox.flush()
+    assert getattr(sent.message, name) == ("first", "second")
