@@ -130,7 +130,8 @@ class Guard:
     def on_synchronised(self, facts: Mapping[int, Facts], source: int) -> None:
         """Agree on where each resource may be active. All members come to the same result.
 
-        The data of each member come from itself. Those of absent members come from `source`.
+        The data of each member come from itself. Those of absent members come from `source`. A live migration
+        to a member counts if any member knows of it.
         """
         # Two parts of a cluster may have reached the same epoch with different configurations.
         self._remotes, self._early = (None, frozenset()), (None, False)
@@ -145,6 +146,10 @@ class Guard:
             own = (self._interlock.rows if each.places is None else each.places).get(each.name) or {}
             theirs = {} if each.node_id == source else remembered.get(each.name) or {}
             arrived = _unheard(theirs, own, each.name, each.cold)
+            # The source, too, may have been cut off when a live migration began.
+            for other in sorted(facts.keys() - {source, each.node_id}):
+                seen = (facts[other].places or {}).get(each.name) or {}
+                arrived = {**_unheard(seen, own, each.name, cold=False), **arrived}
             rows[each.name] = {**own, **arrived}
         self._interlock.agree(rows)
 

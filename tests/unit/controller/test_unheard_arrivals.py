@@ -30,24 +30,27 @@ def facts(number: int, places: Places) -> Facts:
 
 
 def row_of_the_third(
-    remembered: dict[str, list[str] | None], own: dict[str, list[str] | None], cold: bool = False
+    remembered: dict[str, list[str] | None], own: dict[str, list[str] | None], cold: bool = False, source: int = 1
 ) -> object:
     """Return the places of n3 after it returns, when n1 has `remembered` them and n3 reports its `own`."""
     guard = Guard("n2")
     said = {1: {"n1": {}, "n2": {}, "n3": remembered}, 2: {"n2": {}}, 3: {"n3": own}}
     told = {number: facts(number, places) for number, places in said.items()}  # type: ignore[arg-type]
     told[3] = replace(told[3], peers_before=0 if cold else 2)
-    guard.on_synchronised(told, 1)
+    guard.on_synchronised(told, source)
     return guard.facts(VIEW, ())["n3"]
 
 
-def test_a_migrated_resource_keeps_its_place_until_the_target_is_probed() -> None:
+@pytest.mark.parametrize("source", [1, 2, 3])
+def test_a_migrated_resource_keeps_its_place_until_the_target_is_probed(source: int) -> None:
+    """It does not matter whose CIB the cluster takes."""
     arrived: dict[str, list[str] | None] = {"web": [], "web arriving": []}
-    assert row_of_the_third(arrived, {}) == arrived
+    assert row_of_the_third(arrived, {}, source=source) == arrived
 
 
-def test_a_resource_stopped_during_a_partition_takes_no_place() -> None:
-    assert row_of_the_third({"web": []}, {}) == {}
+@pytest.mark.parametrize("source", [1, 2, 3])
+def test_a_resource_stopped_during_a_partition_takes_no_place(source: int) -> None:
+    assert row_of_the_third({"web": []}, {}, source=source) == {}
 
 
 def test_a_crm_that_has_lost_its_files_does_not_free_places_that_others_remember() -> None:
