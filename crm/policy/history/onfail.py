@@ -51,9 +51,7 @@ def on_fail(state: ClusterState, rsc: Primitive, node: Node, entry: HistoryEntry
     if rsc.launcher is not None:
         return OnFail.RESTART_CONTAINER
     if entry.operation == "stop":
-        # A node may leave with resources that the cluster leaves alone. It is not fenced for them.
-        spared = node.online or node.maintenance or not rsc.managed
-        untried = entry.status == NOT_INSTALLED and spared
+        untried = entry.status == NOT_INSTALLED
         reaction = _after_untried_stop(node, entry) if untried else OnFail.FENCE
         return reaction if reaction is not OnFail.FENCE or state.options.fencing_enabled else OnFail.BLOCK
     return OnFail.RESTART
@@ -68,6 +66,7 @@ def _after_untried_stop(node: Node, entry: HistoryEntry) -> OnFail:
 
     Nothing may run on a node that has shut down. So the stop is tried again after the node has asked to shut down: the
     agent may be back, for example after an upgrade of its package. If it is still missing then, the node is fenced.
+    An absent node is fenced only if the resource is still active there, as for any other resource.
     """
     if not node.shutdown or not node.online:
         return OnFail.BLOCK

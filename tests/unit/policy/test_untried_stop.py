@@ -127,6 +127,17 @@ def test_a_node_may_leave_with_a_blocked_resource_that_the_cluster_leaves_alone(
     assert set(plan_of(document)) == ({"stonith-n1-reboot n1", "web_start_0 n2"} if fenced else set())
 
 
+def test_a_node_that_has_stopped_the_resource_at_the_second_attempt_leaves_without_fencing() -> None:
+    document = failed_stop(status=7)
+    document.find(".//lrm_rsc_op[@id='web_last_0']").attrib.update(
+        {"call-id": "5", "rc-code": "0", "op-status": "0", "last-rc-change": "150", "transition-magic": "0:0;5:1:0:u"}
+    )
+    document.find("status/node_state").attrib.update(
+        {"in_ccm": "false", "crmd": "offline", "join": "down", "expected": "down"}
+    )
+    assert plan_of(document) == ["web_start_0 n2"]
+
+
 def test_a_blocked_instance_does_not_keep_the_expired_failures_of_other_nodes() -> None:
     document = failed_stop(status=7)
     web = document.find(".//primitive[@id='web']")
