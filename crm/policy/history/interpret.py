@@ -44,6 +44,8 @@ NOT_CONNECTED: Final = 8
 NOT_SUPPORTED: Final = 3
 _NO_DEVICE: Final = (10, 11)
 _CLEARED: Final = frozenset((OnFail.BLOCK, OnFail.IGNORE, OnFail.DEMOTE, OnFail.RESTART, OnFail.RESTART_CONTAINER))
+_CHANGING: Final = ("start", "promote", "demote", "stop")
+"""Operations that change a role. If several are pending on a node, they run in this order, and the last one counts."""
 _STATUS_NAMES: Final = {2: "timed out", 3: "not supported", 7: "not installed", 8: "not connected", 9: "invalid"}
 
 
@@ -337,8 +339,10 @@ class Interpreter:
             rsc.role = Role.PROMOTED
         elif entry.operation == "migrate_to" and node.unclean:
             self._stop_at_target(entry)
-        if entry.operation in ("start", "stop", "demote", "promote"):
-            rsc.changing = entry.operation, node
+        if entry.operation in _CHANGING:
+            before = rsc.changing
+            if before is None or before[1] is not node or _CHANGING.index(before[0]) < _CHANGING.index(entry.operation):
+                rsc.changing = entry.operation, node
         if rsc.pending_operation is None and not entry.is_probe and not entry.is_postponed:
             rsc.pending_operation = "monitor" if entry.interval_ms else entry.operation
             rsc.pending_node = node
