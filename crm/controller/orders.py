@@ -143,9 +143,10 @@ class LocalOrders:
             if report.forget_resource:
                 updates.append(ForgetResource(identity, report.resource.id))
             target = (report.entry or report.failure_entry or {}).get("migrate_target", "")
-            if report.task == "migrate_to" and target:
+            connection = (report.resource.provider, report.resource.type) == ("pacemaker", "remote")
+            if report.task == "migrate_to" and target and not connection:
                 # The resource may have arrived, and the source's next operation erases the record of that. So the
-                # earlier results of the target are outdated.
+                # earlier results of the target are outdated. A connection does not arrive: the target opens its own.
                 there = membership.id_of(self._cib.document, view, target)
                 updates.append(ForgetResource(there or target, report.resource.id))
             if failures.counts_as_failure(

@@ -22,7 +22,7 @@ import asyncio
 import contextlib
 import logging
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -424,6 +424,9 @@ class Remotes:
             sent=sent,
             unheard=sent and action.task in ACTIVATING,
         )
+        if action.task == "notify":
+            # Nothing may depend on a notification. It is not ordered with a move of the connection, so it may miss it.
+            report = replace(report, rc=action.target_rc, op_status=int(ExecStatus.DONE))
         self._publish(action.node or "", report)
 
     def _publish(self, name: str, report: OperationReport) -> None:

@@ -10,6 +10,8 @@ import pytest
 from crm.simulator.cluster.course import run
 
 ONCE_FAILED = {
+    "a-notification-that-missed-a-moving-connection": 2500001676,
+    "a-stop-that-waited-behind-a-start": 2500001746,
     "a-start-that-overtook-the-check-of-the-storage": 2400001655,
     "an-arrival-that-a-cut-off-target-probed-without-end": 2400000147,
     "a-guest-in-maintenance-that-all-restarted-crms-had-forgotten": 2300000348,
