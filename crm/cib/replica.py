@@ -79,6 +79,11 @@ __all__ = (
 
 MAX_WAITING: Final = 50_000
 """Maximum number of delivered changes that wait until the view is synchronised. With more, the member leaves."""
+MAX_EARLIER: Final = 16
+"""Number of earlier configurations that a member can recognize in the copy of another one."""
+_EARLIER: Final = b"<?earlier "
+"""Begins the list of these configurations at the end of a copy. Older versions ignore it."""
+_END: Final = b"<status/></cib>"
 _LINEAGE = "lineage "
 
 
@@ -123,6 +128,8 @@ class CibReplica:
         self._synchronised = False
         self._waiting: deque[tuple[Mark, int, Change]] = deque()
         self._lineage = Lineage() if lineage is None else lineage
+        self._earlier: deque[bytes] = deque(maxlen=MAX_EARLIER)
+        """Fingerprints of the last configurations that have led to this one."""
         self._dirty = False
         self._mark: Mark | None = None
         self._askers: set[int] = set()
@@ -303,7 +310,8 @@ class CibReplica:
 
     def copy(self) -> bytes:
         """Return this copy, for `adopt` of another member."""
-        return f"{_LINEAGE}{self._lineage}\n".encode() + xml.to_bytes(self._document)
+        earlier = _EARLIER + b" ".join(self._earlier) + b"?>"
+        return f"{_LINEAGE}{self._lineage}\n".encode() + xml.to_bytes(self._document) + earlier
 
     def adopt(self, copy: bytes) -> list[Effect]:
         """Replace this copy by the agreed one.
@@ -314,9 +322,13 @@ class CibReplica:
         lineage, document = _open_copy(copy)
         new = xml.parse(document)
         mine, theirs = configuration_bytes(self._document), configuration_bytes(new)
+        _, found, tail = document.rpartition(b"</cib>" + _EARLIER)
+        earlier = tail.removesuffix(b"?>").split() if found else []
         effects: list[Effect] = []
         if mine != theirs:
-            if reason := self._why_keep(new, lineage):
+            # A change that reached only this member is sent again in the next view. Then the lineages differ.
+            passed = _fingerprint(self.version, mine) in earlier
+            if not passed and (reason := self._why_keep(new, lineage)):
                 short = xml.digest(mine)[:8]
                 effects.append(KeepAside(f"cib-{self.version}-{short}.xml", durable_bytes(self._document), reason))
             text = f"not applied: the cluster has taken another configuration, version {xml.version(new)}, meanwhile"
@@ -325,6 +337,7 @@ class CibReplica:
             self._taken = True
         if lineage is not None:
             self._lineage = lineage
+        self._earlier = deque(earlier, maxlen=MAX_EARLIER)
         self._document = new
         self._ids = IdIndex(new)
         self._digest = None
@@ -344,6 +357,7 @@ class CibReplica:
         document = durable_bytes(self._document)
         digest = xml.digest(document)
         version = self.version
+        self._earlier.append(_fingerprint(version, document.partition(b">")[2].removesuffix(_END)))
         self._writing = _Writing(self._tickets, self._mark, version, digest, frozenset(self._askers), self._taken)
         self._askers.clear()
         self._dirty = self._taken = False
@@ -471,6 +485,11 @@ def _same_view(one: Mark, other: Mark) -> bool:
     return (one.view_sequence, one.view_leader) == (other.view_sequence, other.view_leader)
 
 
+def _fingerprint(version: Version, configuration: bytes) -> bytes:
+    """Return a short name for a configuration. It has the version, so that a return to an old state is a new one."""
+    return f"{version.admin_epoch}.{version.epoch}.{xml.digest(configuration)[:16]}".encode()
+
+
 def _open_copy(copy: bytes) -> tuple[Lineage | None, bytes]:
     if not copy.startswith(_LINEAGE.encode()):
         return None, copy
@@ -484,4 +503,4 @@ def durable_bytes(document: etree._Element) -> bytes:
     for key, value in document.attrib.items():
         root.set(str(key), str(value))
     head = xml.to_bytes(root)
-    return head[:-2] + b">" + configuration_bytes(document) + b"<status/></cib>"
+    return head[:-2] + b">" + configuration_bytes(document) + _END

@@ -355,6 +355,20 @@ def test_a_client_is_warned_that_a_change_without_quorum_may_be_lost(quorate: bo
     assert [item.code for item in reply.items] == ([] if quorate else ["no-quorum"])
 
 
+@pytest.mark.parametrize(("theirs", "kept"), [("web", False), ("web db", False), ("db", True), ("db web", True)])
+def test_a_change_that_the_others_have_made_again_in_a_later_view_is_not_lost(theirs: str, kept: bool) -> None:
+    """The change reached this member just before it was cut off. Its sender never saw it arrive."""
+    one, two = _replica(1, 1), _replica(2, 2)
+    one.on_delivered(1, 1, _payload(one.request(1, _create("web"))))
+    two.on_view(GroupView(2, 2, frozenset({2}), True))
+    two.synchronised()
+    for number, name in enumerate(theirs.split(), 1):
+        two.on_delivered(number, 2, _payload(two.request(number, _create(name))))
+        _persist(two)
+    assert bool(_only(one.adopt(two.copy()), KeepAside)) is kept
+    assert one.digest() == two.digest()
+
+
 def test_an_older_or_equal_copy_is_not_kept_aside() -> None:
     one = _replica(1, 1)
     same = xml.parse(xml.to_bytes(one.document))
