@@ -51,8 +51,8 @@ def work(given: Given) -> int:
             # Queries need no policy engine, and agents make many of them.
             from crm.verbs import data_loss
 
-            def verb(target: Cluster) -> object:
-                return attributes.put(target, places[0], given.text("update"))
+            def verb(target: Cluster) -> None:
+                attributes.put(target, places[0], given.text("update"))
 
             asking.before_change(given, cluster, verb)
             data_loss.careful(cluster, verb, force=given.has("force"))
