@@ -26,7 +26,7 @@ from crm.cib import xml
 from crm.cib.connections import containers, remote_nodes
 from crm.controller import clearing, membership, properties, remote, status
 from crm.controller.election import Facts
-from crm.controller.graph import Action, ActionKind
+from crm.controller.graph import CONNECTION, Action, ActionKind
 from crm.controller.messages import Changes, Order, Orders, Refusal
 from crm.controller.status import (
     PENDING_STATUS,
@@ -336,7 +336,7 @@ def _steps(order: Order) -> Iterator[Step]:
     action, resource = order.action, order.action.resource
     if action.kind is not ActionKind.RESOURCE or resource is None or action.node is None:
         return
-    if resource.standard == "stonith" or (resource.provider, resource.type) == ("pacemaker", "remote"):
+    if resource.standard == "stonith" or (resource.provider, resource.type) == CONNECTION:
         # A fence device runs on no particular node. A connection to a remote node may be taken over before its last
         # holder is fenced.
         return

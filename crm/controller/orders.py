@@ -18,6 +18,7 @@ from typing import Final
 from crm.cib import live_migrations, slow_stops
 from crm.controller import failures, membership, properties, status
 from crm.controller.effects import CibPort, Effect, Execute, Forget, Record
+from crm.controller.graph import CONNECTION
 from crm.controller.guard import Guard
 from crm.controller.memory import Memory
 from crm.controller.messages import Changes, Order, Refusal, Result
@@ -143,7 +144,7 @@ class LocalOrders:
             if report.forget_resource:
                 updates.append(ForgetResource(identity, report.resource.id))
             target = (report.entry or report.failure_entry or {}).get("migrate_target", "")
-            connection = (report.resource.provider, report.resource.type) == ("pacemaker", "remote")
+            connection = (report.resource.provider, report.resource.type) == CONNECTION
             if report.task == "migrate_to" and target and not connection:
                 # The resource may have arrived, and the source's next operation erases the record of that. So the
                 # earlier results of the target are outdated. A connection does not arrive: the target opens its own.

@@ -13,7 +13,7 @@ from typing import Final
 from lxml import etree
 
 from crm.cib import live_migrations, xml
-from crm.controller.graph import Action
+from crm.controller.graph import CONNECTION, Action
 from crm.controller.status.elements import ensure_histories, set_values
 from crm.controller.status.reading import child_with_id, found_inactive, history_of, lrm_resource, node_state_by_name
 from crm.controller.status.updates import PENDING_STATUS, ForgetResource, Operation
@@ -95,7 +95,7 @@ def follow_migration(document: etree._Element, resource: etree._Element, update:
 
 def _expect_arrival(document: etree._Element, update: Operation) -> bool:
     definition, target = update.resource, node_state_by_name(document, update.entry.get("migrate_target", ""))
-    if target is None or (definition.provider, definition.type) == ("pacemaker", "remote"):
+    if target is None or (definition.provider, definition.type) == CONNECTION:
         return False  # nothing is sent when a connection moves: the target opens one of its own
     resources = ensure_histories(target, target.get("id", ""))
     known = child_with_id(resources, definition.id)
