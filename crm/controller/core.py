@@ -290,7 +290,7 @@ class Controller:
             case Orders():
                 effects = self._on_orders(message, now_ms)
         if isinstance(own, Changes) and own.promises:
-            effects += self._promises.answers(self._promises.delivered(own.number, own.promises), self.view)
+            effects += self._answers(self._promises.delivered(own.number, own.promises))
         return effects + self._order_next(own, now_ms) + self._flush()
 
     def _order_next(self, delivered: Message | None, now_ms: int) -> list[Effect]:
@@ -528,8 +528,7 @@ class Controller:
                 effects += [record, *self.publish(changes)]
                 continue
             if order.action.kind is ActionKind.CLUSTER and order.action.task == "do_shutdown":
-                self._shutdown.leaving = True
-                effects.append(Leave("the cluster has moved everything off this node"))
+                effects += self._say_last_words(now_ms)
             else:
                 effects += self._orders.begin(order, message.transition)
         return effects
@@ -595,7 +594,10 @@ class Controller:
 
     def on_acknowledged(self, member: int, number: int) -> list[Effect]:
         """Answer the clients whose changes have reached all members. `member` has our messages up to `number`."""
-        return [*self._promises.answers(self._promises.acknowledged(member, number), self.view)]
+        return self._answers(self._promises.acknowledged(member, number))
+
+    def _answers(self, tickets: list[int]) -> list[Effect]:
+        return [*self._promises.answers(tickets, self.view), *self._shutdown.on_confirmed(tickets)]
 
     def _resume_promises(self, agreement: Agreement) -> list[Effect]:
         renewed = frozenset(self._renewed | agreement.histories)
@@ -721,6 +723,14 @@ class Controller:
         me = str(self.me.node_id)
         return [record, *self.set_attributes(me, self.me.name, values, "a node asks to shut down", (cause,))]
 
+    def _say_last_words(self, now_ms: int) -> list[Effect]:
+        """Ask every member to confirm this node's messages, because the node was ordered to leave."""
+        if self.leaving:
+            return []
+        ticket, effects = self.promise(Changes(reason=f"{self.me.name} leaves", expected=True))
+        self._shutdown.on_order(ticket, now_ms)
+        return effects
+
     def _repeat_shutdown(self) -> list[Effect]:
         """Request the shutdown again if the request was lost, with its view or with this node's status."""
         values = self._shutdown.repeated(self.own_attributes())
@@ -731,8 +741,7 @@ class Controller:
     def on_tick(self, now_ms: int) -> list[Effect]:
         effects: list[Effect] = []
         self._outbox.on_tick(now_ms)
-        if self._shutdown.escalates(now_ms):
-            effects.append(Leave("shutdown-escalation is over"))
+        effects += self._shutdown.on_tick(now_ms)
         if self.coordinator is not None:
             effects += self.coordinator.on_tick(now_ms)
             for release in self.attributes.due(now_ms):

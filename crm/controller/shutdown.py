@@ -3,14 +3,21 @@
 Theory of operation. To shut down, a node sets its transient attribute `shutdown`. The cluster moves all resources away,
 and then orders the node to leave. The request may get lost when the view changes, so it is repeated. The time limit is
 `shutdown-escalation`.
+
+After the order, the node waits until every member has its last messages. Its goodbye could overtake them. The others
+would then miss its last stops and the order itself, and would fence it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+
+from crm.controller.effects import Leave
 
 SHUTDOWN = "shutdown"
 """Name of the transient attribute with the time of the shutdown request, in epoch seconds."""
+LAST_WORDS_MS = 5000
+"""Longest wait of a leaving node until every member has confirmed its last messages."""
 
 
 class Shutdown:
@@ -23,6 +30,8 @@ class Shutdown:
         self.until_ms: int | None = None
         """When this node leaves even without an order of the cluster. None if no shutdown was requested."""
         self._asked_s = ""
+        self._last_words: int | None = None
+        """The ticket of this node's last message, while a member has not confirmed it."""
 
     @property
     def requested(self) -> bool:
@@ -41,9 +50,22 @@ class Shutdown:
             return {}
         return {SHUTDOWN: self._asked_s}
 
-    def escalates(self, now_ms: int) -> bool:
-        """Return whether the time limit for a clean shutdown is over. If so, the node counts as leaving from now on."""
-        if self.until_ms is None or self.until_ms > now_ms or self.leaving:
-            return False
-        self.leaving, self.until_ms = True, None
-        return True
+    def on_order(self, ticket: int, now_ms: int) -> None:
+        """Note the order to leave. The node leaves when every member has the message with this ticket."""
+        self.leaving, self._last_words, self.until_ms = True, ticket, now_ms + LAST_WORDS_MS
+
+    def on_confirmed(self, tickets: Collection[int]) -> list[Leave]:
+        """Leave if every member has this node's last message. `tickets`: the messages that all have confirmed."""
+        if self._last_words not in tickets:
+            return []
+        self._last_words = self.until_ms = None
+        return [Leave("the cluster has moved everything off this node")]
+
+    def on_tick(self, now_ms: int) -> list[Leave]:
+        """Leave if the time for a clean shutdown, or for the last confirmation, is over."""
+        if self.until_ms is None or self.until_ms > now_ms:
+            return []
+        reason = "a member has not confirmed the last messages" if self.leaving else "shutdown-escalation is over"
+        self.leaving = True
+        self._last_words = self.until_ms = None
+        return [Leave(reason)]

@@ -76,6 +76,7 @@ ONCE_FAILED = {
     "a running resource was deleted in maintenance before its node left": 1770000550,
     "the daemons of a sound cluster are back before deadtime": 1900000212,
     "a sound cluster with no-quorum-policy=suicide keeps its majority": 1900000388,
+    "the goodbye of a leaving DC overtakes its last messages": 2700000014,
 }
 
 

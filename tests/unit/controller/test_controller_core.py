@@ -16,6 +16,7 @@ from crm.controller.effects import Decide, Forget, KeepAttributes, Record
 from crm.controller.graph import ResourceDefinition, parse
 from crm.controller.messages import Changes
 from crm.controller.properties import CRM_RESTART_GRACE_MS
+from crm.controller.shutdown import LAST_WORDS_MS
 from crm.controller.types import OperationReport, Settings
 
 LRM_WEB = """<lrm_resource id="web" type="Dummy" class="ocf" provider="vigil"><lrm_rsc_op id="web_last_0" operation_key="web_start_0"
@@ -569,6 +570,38 @@ def shutdown_policy(document: etree._Element) -> str:
         if "shutdown" in attributes and state.get("expected") == "member":
             return graph((crm_event(9, "do_shutdown", int(state.get("id", "0")), op_no_wait="true"), ()))
     return NOTHING
+
+
+def _ordered_to_leave_unconfirmed(leaver: int) -> World:
+    world = two(shutdown_policy)
+    world.silent = {3 - leaver}
+    node = world.nodes[leaver]
+    world.perform(node, node.controller.request_shutdown(world.epoch_s, world.now_ms))
+    assert node.controller.leaving and not node.left
+    return world
+
+
+@pytest.mark.parametrize("leaver", [1, 2])
+def test_a_node_leaves_only_when_every_member_has_its_last_messages(leaver: int) -> None:
+    world = _ordered_to_leave_unconfirmed(leaver)
+    world.silent = set()
+    world.install(1, 2)
+    assert "moved everything" in world.nodes[leaver].left
+    assert status_of(world.nodes[3 - leaver], f"n{leaver}")["expected"] == "down"
+
+
+def test_a_leaving_node_does_not_wait_for_a_member_that_is_gone() -> None:
+    world = _ordered_to_leave_unconfirmed(1)
+    world.install(1)
+    assert "moved everything" in world.nodes[1].left
+
+
+def test_a_leaving_node_waits_a_limited_time_for_a_silent_member() -> None:
+    world = _ordered_to_leave_unconfirmed(1)
+    world.pass_time(LAST_WORDS_MS - 1)
+    assert not world.nodes[1].left
+    world.pass_time(1)
+    assert "not confirmed" in world.nodes[1].left
 
 
 @pytest.mark.parametrize("leaver", [1, 2])
