@@ -6,6 +6,7 @@ or the order of children has changed. Only then the whole element is replaced. S
 what it changes. It does not affect parts that its author cannot see, and stays small in a large configuration.
 
 The steps form one transaction. Deletions come first, so that moved elements can be added again. Additions come last.
+If the steps are too many for one transaction, the changed sections are replaced as a whole.
 """
 
 from __future__ import annotations
@@ -15,9 +16,12 @@ from typing import Any, Final
 from lxml import etree
 
 from crm.cib import xml
+from crm.cib.operation_types import MAX_STEPS
 
 MANY: Final = 200
 """Maximum number of added and deleted children of an element. If there are more, the whole element is replaced."""
+SPARE_STEPS: Final = 10
+"""Number of steps that a caller may add to the transaction, such as one for the schema."""
 
 Step = dict[str, Any]
 """Parameters of an operation, as for `cib.apply`."""
@@ -25,7 +29,13 @@ Step = dict[str, Any]
 
 def steps(base: etree._Element, new: etree._Element) -> list[Step]:
     """Return the steps that turn the configuration of one `<cib>` into that of another. Ignore status and versions."""
-    found = _Steps()
+    fine = _steps(base, new, whole=False)
+    return fine if len(fine) <= MAX_STEPS - SPARE_STEPS else _steps(base, new, whole=True)
+
+
+def _steps(base: etree._Element, new: etree._Element, *, whole: bool) -> list[Step]:
+    """Return the steps for all sections. With `whole`, each section that has changed is replaced."""
+    found = _Steps(whole)
     for name in xml.SECTIONS:
         old, section = xml.section(base, name), xml.section(new, name)
         if old is None and section is not None and (len(section) or section.attrib):
@@ -36,7 +46,8 @@ def steps(base: etree._Element, new: etree._Element) -> list[Step]:
 
 
 class _Steps:
-    def __init__(self) -> None:
+    def __init__(self, whole: bool) -> None:
+        self._whole = whole
         self.deletions: list[Step] = []
         self.changes: list[Step] = []
         self.additions: list[Step] = []
@@ -48,7 +59,7 @@ class _Steps:
         if xml.to_bytes(old) == xml.to_bytes(new):
             return
         path = xml.path_of(old)
-        if not _can_be_merged(old, new):
+        if self._whole or not _can_be_merged(old, new):
             self.changes.append({"operation": "replace", "xpath": path, "xml": xml.to_text(new, pretty=False)})
             return
         values = {str(key): str(value) for key, value in new.attrib.items() if old.get(str(key)) != value}

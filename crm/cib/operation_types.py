@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import Final
 
 from lxml import etree
 
@@ -12,6 +13,8 @@ from crm.cib.editor import Editor
 from crm.cib.report import ReportItem
 from crm.cib.xml import Version
 
+MAX_STEPS: Final = 10_000
+"""Maximum number of operations in one transaction."""
 VERSION_KEYS = ("admin_epoch", "epoch", "num_updates")
 
 

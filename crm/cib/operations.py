@@ -18,14 +18,23 @@ from __future__ import annotations
 
 from copy import deepcopy
 from dataclasses import replace
-from typing import Final
 
 from lxml import etree
 
 from crm.cib import acl, xml
 from crm.cib.editor import Editor, IdIndex
 from crm.cib.edits import ACTIONS
-from crm.cib.operation_types import VERSION_KEYS, Applied, Check, Code, Kind, Operation, Refusal, RefusedError
+from crm.cib.operation_types import (
+    MAX_STEPS,
+    VERSION_KEYS,
+    Applied,
+    Check,
+    Code,
+    Kind,
+    Operation,
+    Refusal,
+    RefusedError,
+)
 from crm.cib.report import ReportItem, Severity
 from crm.cib.report import errors as errors_of
 from crm.cib.targets import (
@@ -37,9 +46,6 @@ from crm.cib.targets import (
 from crm.cib.xml import Version
 
 __all__ = ("Applied", "Check", "Code", "Kind", "Operation", "Refusal", "apply", "query", "query_text")
-
-MAX_STEPS: Final = 10_000
-"""Maximum number of operations in one transaction."""
 
 
 def apply(

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from copy import deepcopy
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from lxml import etree
 
-from crm.cib import xml
+from crm.cib import difference, xml
 from crm.cib.difference import Step, steps
 from crm.cib.operations import Applied, Kind, Operation, apply
 
@@ -155,3 +156,16 @@ def _plain(document: etree._Element) -> bytes:
         for key, value in values:
             element.set(key, value)
     return xml.to_bytes(copy)
+
+
+def test_more_changes_than_a_transaction_may_have_replace_their_section(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(difference, "MAX_STEPS", difference.SPARE_STEPS + 2)
+    base, new = _cib(), _cib()
+    _first(new, "am2").set("value", "2")
+    _first(new, "ao").set("interval", "11s")
+    assert [step["operation"] for step in steps(base, new)] == ["modify", "modify"]
+    _first(new, "l").set("score", "6")
+    found = steps(base, new)
+    assert [step["xpath"] for step in found] == ["/cib/configuration/resources", "/cib/configuration/constraints"]
+    assert isinstance(_carry_out(base, found), Applied)
+    assert xml.configuration_bytes(base) == xml.configuration_bytes(new)
