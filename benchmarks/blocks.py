@@ -5,8 +5,8 @@ Usage: python benchmarks/blocks.py [--groups 2000] [--seconds 60] [--busy 0] [--
 
 Three nodes of machine isolation without fencing. Groups of five `ocf:vigil:Dummy` each are loaded, all stopped by
 `target-role`; every primitive is probed on every node. Then 198 groups are started, a crm is killed and joins again,
-and clients ask for status and the whole CIB. Each callback that takes longer than 40 ms of processor time is listed,
-the longest first. The limit is a tenth of `vouch_ms`: 300 ms.
+and clients ask for status and the whole CIB. At last every primitive is changed twice. Each callback that takes longer
+than 40 ms of processor time is listed, the longest first. The limit is a tenth of `vouch_ms`: 300 ms.
 """
 
 from __future__ import annotations
@@ -52,6 +52,19 @@ def _role(group: int, role: str) -> str:
     )
 
 
+def replace_all(lab: Lab) -> None:
+    """Change every primitive twice, as administrators do: with `cibadmin --replace`, and with `crm configure load`."""
+    for read, write, interval in (
+        (["cibadmin", "-Q", "-o", "resources"], ["cibadmin", "-R", "-o", "resources", "-p"], ('"60s"', '"61s"')),
+        (["crm", "configure", "show"], ["crm", "configure", "load", "update", "-"], ("=61s", "=62s")),
+    ):
+        text = cluster.run(lab, "n1", read, capture_output=True, text=True).stdout
+        assert interval[0] in text
+        began = time.monotonic()
+        cluster.run(lab, "n1", write, input=text.replace(*interval), text=True).check_returncode()
+        print(f"{' '.join(write)}: done after {time.monotonic() - began:.1f} s", flush=True)
+
+
 def drive(lab: Lab, groups: int, seconds: float) -> None:
     cluster.wait_for(lambda: cluster.online(lab) == set(lab.nodes), 60, "the cluster has not formed")
     with cluster.api(lab, "n1", timeout_s=600) as client:
@@ -71,11 +84,14 @@ def drive(lab: Lab, groups: int, seconds: float) -> None:
         )
         modify("resources", f"<resources>{some}</resources>")
         ends = time.monotonic() + seconds
-        killed = False
+        killed = replaced = False
         while time.monotonic() < ends:
             for node in lab.nodes[:2]:
                 for words in (["crm", "status"], ["cibadmin", "--query"]):
                     cluster.run(lab, node, words, capture_output=True)
+            if not replaced and time.monotonic() > ends - seconds / 4:
+                replaced = True
+                replace_all(lab)
             if not killed and time.monotonic() > ends - seconds / 2:
                 killed = True
                 os.kill(labs.processes(lab, lab.nodes)["crm"][2], signal.SIGKILL)

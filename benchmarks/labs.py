@@ -37,7 +37,10 @@ def processes(lab: Lab, nodes: Iterable[str]) -> dict[str, list[int]]:
     found: dict[str, list[int]] = defaultdict(list)
     for node in nodes:
         for pid in ask(lab, "pids", node=node)["pids"]:
-            words = Path(f"/proc/{pid}/cmdline").read_bytes().decode().split("\0")
+            try:
+                words = Path(f"/proc/{pid}/cmdline").read_bytes().decode().split("\0")
+            except OSError:
+                continue  # an agent has ended meanwhile
             kind = KINDS.get(words[words.index("-m") + 1]) if "-m" in words else None
             parent = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1]
             if kind == "crm" and int(parent) in found["crm"]:

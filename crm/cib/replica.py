@@ -43,8 +43,9 @@ from lxml import etree
 from crm.cib import wire, xml
 from crm.cib.editor import IdIndex
 from crm.cib.lineage import Lineage, Standing
-from crm.cib.operations import Check, Operation, Refusal, apply
+from crm.cib.operations import Applied, Check, Operation, Refusal, apply
 from crm.cib.own_requests import MAX_PENDING, OwnRequests
+from crm.cib.prepared import Copy, Outcome, read_copy, write_copy
 from crm.cib.replica_effects import (
     Changed,
     Effect,
@@ -81,10 +82,7 @@ MAX_WAITING: Final = 50_000
 """Maximum number of delivered changes that wait until the view is synchronised. With more, the member leaves."""
 MAX_EARLIER: Final = 16
 """Number of earlier configurations that a member can recognize in the copy of another one."""
-_EARLIER: Final = b"<?earlier "
-"""Begins the list of these configurations at the end of a copy. Older versions ignore it."""
 _END: Final = b"<status/></cib>"
-_LINEAGE = "lineage "
 
 
 ApplyUpdates = Callable[[etree._Element, Iterable[Any]], Sequence[Any]]
@@ -257,19 +255,19 @@ class CibReplica:
         told: list[Effect] = [Send(node, payload) for node in sorted(view.group - {self._me})]
         return told + self._requests.acknowledged(self._me, mark)
 
-    def on_delivered(self, sequence: int, sender: int, payload: bytes) -> list[Effect]:
-        """Handle a multicast of the current view."""
+    def on_delivered(self, sequence: int, sender: int, payload: bytes, outcome: Outcome | None = None) -> list[Effect]:
+        """Handle a multicast of the current view. `outcome`: its result, if the caller has prepared that."""
         if self._view is None:
             return [Notice("cib-without-view", f"a message of node {sender} came before any view")]
         try:
-            message = wire.decode(payload)
+            message = wire.decode(payload) if outcome is None else outcome.change
         except CibMessageError as error:
             return [Notice("cib-message", f"from node {sender}: {error}")]
         if not isinstance(message, Change):
             return [Notice("cib-message", f"from node {sender}: {type(message).__name__} is not for everybody")]
         mark = Mark(self._view.sequence, self._view.leader, sequence)
         if self._synchronised:
-            return self._execute(mark, sender, message)
+            return self._execute(mark, sender, message, outcome)
         if len(self._waiting) >= MAX_WAITING:
             return [Withdraw(f"more than {MAX_WAITING} changes wait for the view to be synchronised")]
         self._waiting.append((mark, sender, message))
@@ -310,24 +308,20 @@ class CibReplica:
 
     def copy(self) -> bytes:
         """Return this copy, for `adopt` of another member."""
-        earlier = _EARLIER + b" ".join(self._earlier) + b"?>"
-        return f"{_LINEAGE}{self._lineage}\n".encode() + xml.to_bytes(self._document) + earlier
+        return write_copy(self._document, self._lineage, tuple(self._earlier))
 
-    def adopt(self, copy: bytes) -> list[Effect]:
+    def adopt(self, copy: bytes | Copy) -> list[Effect]:
         """Replace this copy by the agreed one.
 
         Raise ValueError (CibSyntaxError) if it is invalid; nothing changes then. A document without a lineage is
         accepted, too, but the views of its changes are then unknown.
         """
-        lineage, document = _open_copy(copy)
-        new = xml.parse(document)
-        mine, theirs = configuration_bytes(self._document), configuration_bytes(new)
-        _, found, tail = document.rpartition(b"</cib>" + _EARLIER)
-        earlier = tail.removesuffix(b"?>").split() if found else []
+        agreed = read_copy(copy) if isinstance(copy, bytes) else copy
+        new, lineage, mine = agreed.document, agreed.lineage, configuration_bytes(self._document)
         effects: list[Effect] = []
-        if mine != theirs:
+        if mine != agreed.configuration:
             # A change that reached only this member is sent again in the next view. Then the lineages differ.
-            passed = _fingerprint(self.version, mine) in earlier
+            passed = _fingerprint(self.version, mine) in agreed.earlier
             if not passed and (reason := self._why_keep(new, lineage)):
                 short = xml.digest(mine)[:8]
                 effects.append(KeepAside(f"cib-{self.version}-{short}.xml", durable_bytes(self._document), reason))
@@ -337,9 +331,8 @@ class CibReplica:
             self._taken = True
         if lineage is not None:
             self._lineage = lineage
-        self._earlier = deque(earlier, maxlen=MAX_EARLIER)
-        self._document = new
-        self._ids = IdIndex(new)
+        self._earlier = deque(agreed.earlier, maxlen=MAX_EARLIER)
+        self._document, self._ids = new, agreed.ids
         self._digest = None
         self._dirty = True
         effects.append(Changed(self.version, frozenset(), self._me, automatic=True, everything=True))
@@ -410,9 +403,19 @@ class CibReplica:
     def _in_group(self, node: int) -> bool:
         return self._view is not None and node in self._view.group
 
-    def _execute(self, mark: Mark, sender: int, change: Change) -> list[Effect]:
+    def _apply(self, operation: Operation, outcome: Outcome | None) -> Applied | Refusal:
+        """Apply an operation to the document, or take its prepared outcome."""
+        if outcome is None or outcome.before != self.version:
+            return apply(self._document, operation, ids=self._ids, check=self._check)
+        if isinstance(outcome.result, Applied) and (outcome.result.sections or outcome.result.durable):
+            # The old index goes first. For each of its elements, lxml would search the removed tree for other users.
+            self._ids = outcome.ids
+            outcome.move_into(self._document)
+        return outcome.result
+
+    def _execute(self, mark: Mark, sender: int, change: Change, outcome: Outcome | None = None) -> list[Effect]:
         """Apply a delivered change to the document."""
-        result = apply(self._document, change.operation, ids=self._ids, check=self._check)
+        result = self._apply(change.operation, outcome)
         mine = self._requests.has(sender, change)
         if isinstance(result, Refusal):
             return [self._requests.end(change.number, str(result.code), result.message, result.items)] if mine else []
@@ -488,13 +491,6 @@ def _same_view(one: Mark, other: Mark) -> bool:
 def _fingerprint(version: Version, configuration: bytes) -> bytes:
     """Return a short name for a configuration. It has the version, so that a return to an old state is a new one."""
     return f"{version.admin_epoch}.{version.epoch}.{xml.digest(configuration)[:16]}".encode()
-
-
-def _open_copy(copy: bytes) -> tuple[Lineage | None, bytes]:
-    if not copy.startswith(_LINEAGE.encode()):
-        return None, copy
-    head, _, document = copy.partition(b"\n")
-    return Lineage.parse(head[len(_LINEAGE) :].decode("utf-8", "replace")), document
 
 
 def durable_bytes(document: etree._Element) -> bytes:

@@ -24,7 +24,7 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final, NoReturn
+from typing import Final, NoReturn, cast
 
 from lxml import etree
 
@@ -399,19 +399,17 @@ def _refuse(error: etree.XMLSyntaxError, source: str) -> NoReturn:
     raise CibSyntaxError(message, line, column, source) from None
 
 
-_WITH_BLANK_TEXT = etree.XPath("//*[text()[not(normalize-space())]]")
+_BLANK_TEXT = etree.XPath("descendant::text()[not(normalize-space())]")
 
 
 def _drop_blank_text(root: etree._Element) -> None:
     """Remove white space that the parser leaves in elements without other content, or beside text."""
-    found = _WITH_BLANK_TEXT(root)
-    for element in found if isinstance(found, list) else []:
-        if isinstance(element, etree._Element):
-            if element.text and not element.text.strip():
-                element.text = None
-            for child in element:
-                if child.tail and not child.tail.strip():
-                    child.tail = None
+    for text in cast("list[etree._ElementUnicodeResult]", _BLANK_TEXT(root)):
+        element = text.getparent()
+        if element is not None and text.is_tail:
+            element.tail = None
+        elif element is not None:
+            element.text = None
 
 
 def _check_tree(root: etree._Element, source: str) -> None:

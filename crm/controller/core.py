@@ -215,6 +215,10 @@ class Controller:
         """Return the names of members that have lost their CIB, if no other member can give them one."""
         return self._joining.without_cib(self.view)
 
+    def cib_to_adopt(self, payload: bytes) -> bytes:
+        """Return the CIB in a message, if this member waits for one. Nothing changes."""
+        return self._joining.awaited_cib(payload)
+
     def next_wake_ms(self) -> int | None:
         times = [self._shutdown.until_ms, self._outbox.gathers_until_ms]
         if self.coordinator is not None:

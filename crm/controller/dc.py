@@ -28,7 +28,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from crm.cib import connections, xml
+from crm.cib import xml
 from crm.controller import failures, membership, properties, remote, status, surprises
 from crm.controller.dispatch import FENCING_PATIENCE_MS, FENCING_RETRY_MS, Dispatch, Hands
 from crm.controller.effects import AddNodes, CibPort, Decide, Effect, Record, UseFeatures
@@ -361,7 +361,7 @@ class Coordinator:
         document = self.cib.document
         if properties.node_action_limit(document):
             return Limits(graph.batch_limit, graph.migration_limit)
-        machines = frozenset(connections.remote_nodes(document)).difference(connections.containers(document))
+        machines = self.memory.newcomers.configured
         return Limits(graph.batch_limit, graph.migration_limit, light_factor=LIGHT_FACTOR, remote_machines=machines)
 
     def _node_limits(self) -> dict[str, int]:

@@ -90,7 +90,9 @@ def forgiven(lrm: str | None, attributes: Mapping[str, str]) -> list[tuple[str, 
     The fail count was cleared, but the executor ended before it had stored that.
     """
     found: list[tuple[str, str]] = []
-    for entry in () if lrm is None else etree.fromstring(lrm).iter("lrm_rsc_op"):
+    if lrm is None or "_last_failure_0" not in lrm:  # a large history takes long to parse
+        return found
+    for entry in etree.fromstring(lrm).iter("lrm_rsc_op"):
         owner, identity = entry.getparent(), entry.get("id", "")
         if owner is None or not identity.endswith("_last_failure_0"):
             continue

@@ -15,7 +15,7 @@ from crm.controller.effects import CibPort, Effect, ExecutorPort, Forget, Record
 from crm.controller.election import Facts
 from crm.controller.guard import Guard
 from crm.controller.join_rules import Agreement, Join, Stage
-from crm.controller.messages import Announcement, CibCopy, MyHistory, Order
+from crm.controller.messages import Announcement, CibCopy, MessageError, MyHistory, Order, decode
 from crm.controller.outbox import Outbox
 from crm.controller.status import Attributes, ForgetOperation, History, Update
 from crm.controller.types import Identity, Settings
@@ -80,7 +80,7 @@ class Joining:
             self._guard.resume(self._executor.history(), self._executor.active_resources())
         member, before, settings = view.member(self._me.node_id), self.last_synced, self._settings
         recorded = status.history_of(self._cib.document, str(self._me.node_id))
-        nothing_to_tell = recorded is None and self._executor.history() is None and not has_attributes
+        nothing_to_tell = recorded is None and not has_attributes and self._executor.history() is None
         return Facts(
             node_id=self._me.node_id,
             name=self._me.name,
@@ -111,6 +111,17 @@ class Joining:
             return []
         return [self._outbox.multicast(CibCopy(agreement.digest, self._cib.copy()))]
 
+    def awaited_cib(self, payload: bytes) -> bytes:
+        """Return the CIB in a message if this member still lacks the chosen one, else no bytes."""
+        join = self.join
+        if join is None or join.agreement is None or join.have_cib or self._me.node_id not in join.agreement.lacking:
+            return b""
+        try:
+            message = decode(payload)
+        except MessageError:
+            return b""
+        return message.copy if isinstance(message, CibCopy) else b""
+
     def take_cib(self, sender: int, message: CibCopy, view: View | None) -> list[Effect]:
         """Replace this member's CIB by the chosen one, if it differs."""
         assert self.join is not None and self.join.agreement is not None
@@ -129,13 +140,14 @@ class Joining:
         if self._me.node_id not in agreement.histories:
             return []
         identity, name = str(self._me.node_id), self._me.name
-        updates: list[Update] = [History(identity, name, self._executor.history())]
+        history = self._executor.history()
+        updates: list[Update] = [History(identity, name, history)]
         updates.append(Attributes(identity, name, dict(attributes), replace=True))
         for order in orders:
             pending = status.pending(order.action, order.transition_key)
             updates += [] if pending is None else [pending]
         counted = self._outbox.with_waiting(identity, attributes)
-        forgiven = failures.forgiven(self._executor.history(), counted)
+        forgiven = failures.forgiven(history, counted)
         updates += [ForgetOperation(identity, resource, entry) for resource, entry in forgiven]
         told = self._outbox.multicast(MyHistory(tuple(updates)))
         return [told, *(Forget(resource, entry) for resource, entry in forgiven)]

@@ -78,6 +78,9 @@ class Receiver(Protocol):
 
     def on_observation(self, event: Observation) -> None: ...
 
+    async def prepare(self, topic: Topic, body: bytes) -> None:
+        """Do the slow work for the multicast that is delivered next. No other event is handled meanwhile."""
+
     def on_delivered(self, topic: Topic, sequence: int, sender: int, body: bytes, own: int | None) -> None:
         """Handle a multicast. `own` is the number that this node gave it, or None if another node sent it."""
 
@@ -134,6 +137,8 @@ class Group:
             loop = asyncio.get_running_loop()
             began_s = loop.time()
             async for event in client.events():
+                if isinstance(event, Delivered) and (topic := _TOPICS.get(event.payload[:1])):
+                    await self._receiver.prepare(topic, event.payload[1 + STAMP_BYTES :])
                 self._on_event(event)
                 # Waiting events arrive without a pause. Vouching and clients must get their turn between them.
                 if loop.time() - began_s > TURN_S:

@@ -218,6 +218,12 @@ class Node:
         self.fencing.on_view(view)
         self.controlling.carry_out(self.controller.on_view(view, now_ms()))
 
+    async def prepare(self, topic: Topic, body: bytes) -> None:
+        if topic is Topic.CIB:
+            await self.cib.prepare_change(body)
+        elif topic is Topic.CONTROLLER and (copy := self.controller.cib_to_adopt(body)):
+            await self.cib.prepare_copy(copy)
+
     def on_delivered(self, topic: Topic, sequence: int, sender: int, body: bytes, own: int | None) -> None:
         if topic is Topic.CONTROLLER:
             self.controlling.carry_out(self.controller.on_delivered(sender, body, own, epoch_s(), now_ms()))
@@ -239,6 +245,7 @@ class Node:
             self.controlling.on_acknowledgement(sender, body)
 
     def on_handled(self) -> None:
+        self.cib.forget_prepared()
         self.controlling.finish_event()
 
     # --- from the other parts ----------------------------------------------------------------------------------------

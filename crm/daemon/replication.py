@@ -3,14 +3,19 @@
 Theory of operation. The replica's effects are performed in their order. A thread writes documents, because a slow disk
 must not delay heartbeats, and the replica hears when a document is on the disk. Each client's request is a future,
 which the replica's `Reply` resolves.
+
+A large change, and a large copy of another member, are prepared in a thread (`crm.cib.prepared`). The next event from
+messaging waits for that, so the order stays the same.
 """
 
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -18,7 +23,7 @@ from lxml import etree
 
 from crm.api import errors
 from crm.api.errors import ApiError, ErrorItem
-from crm.cib import schema, xml
+from crm.cib import prepared, schema, xml
 from crm.cib.editor import Editor
 from crm.cib.lineage import Standing
 from crm.cib.operations import Operation
@@ -41,6 +46,7 @@ from crm.cib.verify import check_changes
 from crm.cib.xml import Version
 from crm.controller import status
 from crm.controller.status import Update
+from crm.daemon.own_thread import in_own_thread
 from crm.daemon.tasks import Broken, Tasks
 
 DISK_RETRY_S: Final = 1.0
@@ -132,6 +138,9 @@ class Replication:
         self._writes = Tasks(host.broken)
         self._asides: set[asyncio.Task[bool]] = set()
         self._closing = False
+        self._outcome: prepared.Outcome | None = None
+        self._copy: prepared.Copy | None = None
+        """The prepared forms of the message that is handled next."""
         self.writable = asyncio.Event()
         """Set if the last write succeeded. A node whose disk refuses writes does not join, but a member may stay."""
         self.writable.set()
@@ -166,7 +175,7 @@ class Replication:
         return self.replica.copy()
 
     def adopt(self, copy: bytes) -> None:
-        self.perform(self.replica.adopt(copy))
+        self.perform(self.replica.adopt(self._copy or copy))
 
     def _check(self, editor: Editor) -> Sequence[ReportItem]:
         """Verify a change, as every member does."""
@@ -177,6 +186,22 @@ class Replication:
 
     # --- what happens ------------------------------------------------------------------------------------------------
 
+    async def prepare_change(self, payload: bytes) -> None:
+        """Compute the outcome of the next change, if it is large."""
+        if len(payload) >= prepared.LARGE_BYTES and self.replica.ready:
+            document = xml.to_bytes(self.document)
+            self._outcome = await in_own_thread(partial(prepared.try_change, document, payload, check_changes))
+
+    async def prepare_copy(self, copy: bytes) -> None:
+        """Parse the copy that is adopted next, if it is large. `adopt` reports an invalid one."""
+        if len(copy) >= prepared.LARGE_BYTES:
+            with contextlib.suppress(ValueError):
+                self._copy = await in_own_thread(partial(prepared.read_copy, copy))
+
+    def forget_prepared(self) -> None:
+        """Drop what was prepared, because its message has been handled."""
+        self._outcome = self._copy = None
+
     def on_view(self, view: GroupView) -> None:
         self.perform(self.replica.on_view(view))
 
@@ -186,7 +211,7 @@ class Replication:
 
     def on_delivered(self, sequence: int, sender: int, payload: bytes) -> None:
         self._histories.forget_places()  # a client may change the status section, too
-        self.perform(self.replica.on_delivered(sequence, sender, payload))
+        self.perform(self.replica.on_delivered(sequence, sender, payload, self._outcome))
 
     def on_direct(self, sender: int, payload: bytes) -> None:
         self.perform(self.replica.on_direct(sender, payload))

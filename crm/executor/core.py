@@ -36,8 +36,6 @@ from collections.abc import Container, Iterable
 from dataclasses import replace
 from typing import Final
 
-from lxml import etree
-
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
 from crm.cib.live_migrations import ORDERED
 from crm.executor import history, results, state
@@ -101,13 +99,9 @@ class Executor:
 
     def history(self) -> str | None:
         """Return the `<lrm>` element of this node, or None without any history."""
-        lrm = etree.Element("lrm", {"id": self._node_id})
-        resources = etree.SubElement(lrm, "lrm_resources")
-        for resource in self._resources.values():
-            kept = [*resource.entries.values(), *self._pending(resource)]
-            if kept or resource.active:  # Without results, the cluster probes it.
-                resources.append(history.lrm_resource(resource.id, resource.agent, kept))
-        return etree.tostring(lrm, encoding="unicode") if len(resources) else None
+        known = ((each, [*each.entries.values(), *self._pending(each)]) for each in self._resources.values())
+        # The cluster probes an active resource without results.
+        return history.lrm(self._node_id, ((each.id, each.agent, kept) for each, kept in known if kept or each.active))
 
     def in_flight(self) -> list[tuple[str, Order, int]]:
         """Return (resource, order, start time) of every running agent, for status displays."""

@@ -10,7 +10,8 @@ An entry has digests of the parameters of its run. They show whether the definit
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import re
+from collections.abc import Iterable, Mapping
 from typing import Final
 
 from lxml import etree
@@ -26,6 +27,7 @@ _FOUND: Final = frozenset(
     (OcfCode.OK, OcfCode.NOT_RUNNING, OcfCode.RUNNING_PROMOTED, OcfCode.DEGRADED, OcfCode.DEGRADED_PROMOTED)
 )
 _AS_GOOD_AS: Final = {OcfCode.DEGRADED: OcfCode.OK, OcfCode.DEGRADED_PROMOTED: OcfCode.RUNNING_PROMOTED}
+_NEEDS_ESCAPING: Final = re.compile(r'[^ -~]|[<>&"]')
 
 Entry = Mapping[str, str]
 
@@ -136,14 +138,28 @@ def digests(order: Order) -> dict[str, str]:
     return found
 
 
-def lrm_resource(resource: str, agent: AgentId, kept: list[Entry]) -> etree._Element:
-    """Return the `<lrm_resource>` element with these entries."""
-    element = etree.Element("lrm_resource", {"id": resource, "type": agent.type, "class": agent.standard})
+def lrm(node_id: str, resources: Iterable[tuple[str, AgentId, list[Entry]]]) -> str | None:
+    """Return the text of the `<lrm>` element with these resources and their entries. None without a resource.
+
+    A tree would take three times as long, and the daemon's event loop waits for this when the node joins.
+    """
+    inner = "".join(_lrm_resource(*each) for each in resources)
+    return f"<lrm {_attributes({'id': node_id})}><lrm_resources>{inner}</lrm_resources></lrm>" if inner else None
+
+
+def _lrm_resource(resource: str, agent: AgentId, kept: list[Entry]) -> str:
+    head = {"id": resource, "type": agent.type, "class": agent.standard}
     if agent.provider:
-        element.set("provider", agent.provider)
-    for entry in kept:
-        etree.SubElement(element, "lrm_rsc_op", dict(entry))
-    return element
+        head["provider"] = agent.provider
+    entries = "".join([f"<lrm_rsc_op {_attributes(entry)}/>" for entry in kept])
+    return f"<lrm_resource {_attributes(head)}" + (f">{entries}</lrm_resource>" if entries else "/>")
+
+
+def _attributes(values: Mapping[str, str]) -> str:
+    """Return attributes as they stand in a tag. lxml writes them if a value needs escaping."""
+    if _NEEDS_ESCAPING.search("".join(values.values())):
+        return etree.tostring(etree.Element("a", dict(values)), encoding="unicode")[len("<a ") : -len("/>")]
+    return " ".join([f'{name}="{value}"' for name, value in values.items()])
 
 
 def _recorded_as(order: Order, result: OperationResult, promoted: bool) -> str:

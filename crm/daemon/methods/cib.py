@@ -7,12 +7,16 @@ import time
 from dataclasses import replace
 from typing import Any, Final
 
+from lxml import etree
+
 from crm.api import errors
 from crm.api.errors import ApiError, ErrorItem
 from crm.api.server import Call
-from crm.cib import member_names, operations, unsupported, without_fencing, xml
+from crm.cib import member_names, operations, prepared, unsupported, without_fencing, xml
 from crm.cib.acl import too_costly
+from crm.cib.operation_types import MAX_STEPS
 from crm.cib.operations import Kind, Operation, Refusal
+from crm.cib.replica import durable_bytes
 from crm.cib.report import ReportItem
 from crm.cib.saved_copy import without_status
 from crm.cib.store import StoreError
@@ -20,6 +24,8 @@ from crm.cib.upgrade_for_clients import resolved
 from crm.cib.xml import Version
 from crm.daemon.access import name_of, user_of
 from crm.daemon.methods.base import NodeMethods
+from crm.daemon.own_thread import in_own_thread
+from crm.daemon.settings import DaemonSettings
 
 _KINDS: Final = tuple(str(kind) for kind in Kind)
 
@@ -48,16 +54,7 @@ class CibMethods(NodeMethods):
             ("update-client", call.text("client", "") or str(call.peer)),
             ("update-user", name_of(call.peer)),
         )
-        operation, notes = resolved(self.node.cib.document, without_status(_operation(dict(call.params), stamp)))
-        needed_by = self.node.settings.needs_fencing
-        if needed_by and without_fencing.is_disabled_by(operation):
-            raise ApiError(errors.REFUSED, without_fencing.danger(needed_by))
-        document, members = self.node.cib.document, {str(number): name for number, name in self.node.settings.nodes}
-        if items := unsupported.brought_by(document, operation) or member_names.brought_by(
-            document, operation, members
-        ):
-            message = f"{items[0].element}: {items[0].message}"
-            raise ApiError(errors.INVALID, message, [_told(item) for item in items])
+        operation, notes = await self._admitted(_operation(dict(call.params), stamp))
         user, groups = user_of(call)
         if lost := self.node.controller.without_cib():
             text = (
@@ -70,6 +67,14 @@ class CibMethods(NodeMethods):
             "version": str(done.version),
             "items": [item._asdict() for item in (*map(_told, notes), *done.warnings)],
         }
+
+    async def _admitted(self, operation: Operation) -> tuple[Operation, tuple[ReportItem, ...]]:
+        """Check an operation before it is sent to the members. A large one is checked beside the event loop."""
+        document, settings = self.node.cib.document, self.node.settings
+        if _size(operation) < prepared.LARGE_BYTES:
+            return _admit(document, operation, settings)
+        text = durable_bytes(document)
+        return await in_own_thread(lambda: _admit(xml.parse(text), operation, settings))
 
     async def history(self, call: Call) -> dict[str, Any]:
         """Return the versions on this node's disk, newest first. Each node has its own numbers."""
@@ -107,6 +112,23 @@ def _told(item: ReportItem) -> ErrorItem:
     return ErrorItem(str(item.severity), item.code, item.element, item.message, item.attribute)
 
 
+def _size(operation: Operation) -> int:
+    return len(operation.xml) + len(operation.xpath) + sum(map(_size, operation.steps))
+
+
+def _admit(
+    document: etree._Element, given: Operation, settings: DaemonSettings
+) -> tuple[Operation, tuple[ReportItem, ...]]:
+    """Return the operation that the members apply, and remarks about it. Raise ApiError if this node refuses it."""
+    operation, notes = resolved(document, without_status(given))
+    if settings.needs_fencing and without_fencing.is_disabled_by(operation):
+        raise ApiError(errors.REFUSED, without_fencing.danger(settings.needs_fencing))
+    members = {str(number): name for number, name in settings.nodes}
+    if items := unsupported.brought_by(document, operation) or member_names.brought_by(document, operation, members):
+        raise ApiError(errors.INVALID, f"{items[0].element}: {items[0].message}", [_told(item) for item in items])
+    return operation, notes
+
+
 def _operation(params: dict[str, Any], stamp: tuple[tuple[str, str], ...]) -> Operation:
     """Return the CIB operation that the parameters of a request describe. Raise ApiError for an invalid parameter."""
     kind = params.get("operation")
@@ -123,6 +145,8 @@ def _operation(params: dict[str, Any], stamp: tuple[tuple[str, str], ...]) -> Op
     steps = params.get("steps") or []
     if not isinstance(steps, list) or not all(isinstance(step, dict) for step in steps):
         raise ApiError(errors.BAD_REQUEST, "steps: expected a list of operations")
+    if len(steps) > MAX_STEPS:
+        raise ApiError(errors.BAD_REQUEST, f"a transaction may have {MAX_STEPS} operations, not {len(steps)}")
     return Operation(
         Kind(str(kind)),
         xml=str(params.get("xml") or ""),
@@ -132,6 +156,6 @@ def _operation(params: dict[str, Any], stamp: tuple[tuple[str, str], ...]) -> Op
         if_configuration=str(params.get("if_configuration") or ""),
         allow_create=bool(params.get("allow_create", False)),
         all_matches=bool(params.get("all_matches", False)),
-        steps=tuple(_operation(step, stamp) for step in steps),
+        steps=tuple(_operation(step, ()) for step in steps),
         stamp=stamp,
     )
