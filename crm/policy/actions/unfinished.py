@@ -29,9 +29,9 @@ def unfinished_operations(plan: Plan) -> dict[Resource, tuple[str, Node]]:
 def show_running_starts(plan: Plan) -> None:
     """Put the pseudo-actions into the graph through which other resources wait for a running start.
 
-    These are `start` and `running` of each group, clone and bundle around the primitive, and the counters of
-    `clone-min` and `require-all=false`. They stay optional like the start itself, because required ones would restart
-    what runs already.
+    These are `start` and `running` of each group, clone and bundle around the primitive, the notifications
+    after them, and the counters of `clone-min` and `require-all=false`. They stay optional like the start itself,
+    because required ones would restart what runs already.
     """
     starting: set[Resource] = set()
     for leaf, (operation, _) in plan.unfinished.items():
@@ -40,6 +40,10 @@ def show_running_starts(plan: Plan) -> None:
             starting.add(rsc)
             rsc = rsc.parent
     for rsc in starting:
+        if told := plan.notify_sets.get((rsc, "start")):
+            # They become required only when the graph reaches the clone. Resources before it would not wait for them.
+            told.post.flags |= ALWAYS
+            told.confirmed_post.flags |= ALWAYS
         for action in plan.by_rsc[rsc.index]:
             if action.task not in ("start", "running"):
                 continue

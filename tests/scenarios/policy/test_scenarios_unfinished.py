@@ -57,9 +57,11 @@ def test_maintenance_leaves_a_resource_alone_that_is_stopping() -> None:
     ],
     ids=["group", "clone", "notify", "clone-min", "cloned group"],
 )
-def test_a_resource_waits_for_a_collective_that_is_starting(first: str) -> None:
+@pytest.mark.parametrize("step", [1, -1], ids=["configured first", "configured last"])
+def test_a_resource_waits_for_a_collective_that_is_starting(first: str, step: int) -> None:
     starting = [state(history("A", pending("start")))]
-    plan = Planned(text([first, dummy("B")], starting, options=OPTIONS, constraints=order("C", "B")), overlapping=True)
+    resources = [first, dummy("B")][::step]
+    plan = Planned(text(resources, starting, options=OPTIONS, constraints=order("C", "B")), overlapping=True)
     assert plan.before("start A" if first.startswith("<group") else "start A:0", "start B")
 
 
