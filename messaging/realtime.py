@@ -13,13 +13,22 @@ import resource
 _MCL_CURRENT, _MCL_FUTURE, _MCL_ONFAULT = 1, 2, 4
 PRIORITY = 2
 """A low real-time priority: higher than all normal processes, but lower than kernel threads and watchdogs."""
+RESTART_PRIORITY = 1
+"""The priority of a crm while it restarts. It is lower, so that heartbeats come first."""
 
-_SCHED_RESET_ON_FORK = 0x40000000
+_REAL_TIME = os.SCHED_RR | os.SCHED_RESET_ON_FORK
 
 
-def raise_priority(pid: int) -> None:
+def raise_priority(pid: int, priority: int = PRIORITY) -> None:
     """Give a process real-time priority, but not its children. Raise OSError if that is not permitted."""
-    os.sched_setscheduler(pid, os.SCHED_RR | _SCHED_RESET_ON_FORK, os.sched_param(PRIORITY))
+    os.sched_setscheduler(pid, _REAL_TIME, os.sched_param(priority))
+
+
+def end_restart_priority() -> None:
+    """Return to normal scheduling if this process has the priority of a restart."""
+    if (os.sched_getscheduler(0), os.sched_getparam(0).sched_priority) == (_REAL_TIME, RESTART_PRIORITY):
+        # Only a privileged process may clear the flag: sched(7), "Resetting scheduling policy for child processes".
+        os.sched_setscheduler(0, os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, os.sched_param(0))
 
 
 def harden() -> list[str]:

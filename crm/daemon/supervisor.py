@@ -38,7 +38,7 @@ from typing import Final, NoReturn
 from agents.syscalls import pidfd_open, pidfd_send_signal
 from crm.resolved import Kept, write_file
 from messaging.journalstream import is_journal
-from messaging.realtime import raise_priority
+from messaging.realtime import PRIORITY, RESTART_PRIORITY, raise_priority
 
 RESTART_LIMIT: Final = 30
 RESTART_WINDOW_S: Final = 60.0
@@ -116,10 +116,10 @@ class Child:
                 self._become_child()
         finally:
             signal.pthread_sigmask(signal.SIG_SETMASK, before)
-        if self.name == "messaging" and self.fate:
-            # The peers count down the deadtime already. On a busy machine, the start of Python alone can take longer.
+        if self.fate:
+            # The peers and the watchdog count down already. On a busy machine, the start of Python can take longer.
             with contextlib.suppress(OSError):  # messaging logs that it has no real-time priority
-                raise_priority(self.pid)
+                raise_priority(self.pid, PRIORITY if self.name == "messaging" else RESTART_PRIORITY)
         self.pidfd = pidfd_open(self.pid)
         self.own, self.start_at, self.status = True, None, None
         self.started_at = time.monotonic()

@@ -70,6 +70,8 @@ def test_the_cluster_runs_only_beside_a_watcher_and_survives_its_death(machine: 
     machine.run("kill", "-9", watcher)
     machine.wait(lambda: machine.main_pid("vigil-sbd") not in ("0", watcher), "the watcher is not started again")
     machine.until("vigil-sbd", "active")
+    nice = machine.run("cut", "-d", " ", "-f19", f"/proc/{machine.main_pid('vigil-sbd')}/stat").stdout
+    assert int(nice) == -20, "it would start too slowly on a busy machine"
     machine.run("systemctl", "restart", "vigil-sbd")
     assert (machine.state("vigild"), machine.main_pid("vigild")) == ("active", cluster)
 

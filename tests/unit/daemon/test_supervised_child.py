@@ -1,15 +1,17 @@
-"""A process that vigild starts can always be found by the next vigild, and messaging restarts with priority."""
+"""A process that vigild starts can always be found by the next vigild, and it restarts with priority."""
 
 from __future__ import annotations
 
 import os
 import signal
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
 
 from crm.daemon import supervisor
 from crm.daemon.supervisor import Child
+from messaging.realtime import PRIORITY, RESTART_PRIORITY, end_restart_priority, raise_priority
 
 
 def test_the_pid_file_is_there_before_the_program_runs(tmp_path: Path) -> None:
@@ -31,25 +33,37 @@ def test_a_program_is_tried_even_if_no_pid_file_can_be_written(tmp_path: Path, p
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="real-time priority needs root")
 @pytest.mark.parametrize(
-    ("name", "fate", "policy"),
-    [("messaging", "killed", os.SCHED_RR), ("messaging", "", os.SCHED_OTHER), ("crm", "killed", os.SCHED_OTHER)],
+    ("name", "fate", "priority"),
+    [("messaging", "killed", PRIORITY), ("crm", "killed", RESTART_PRIORITY), ("messaging", "", 0), ("crm", "", 0)],
 )
-def test_only_restarted_messaging_has_real_time_priority_from_its_beginning(
-    tmp_path: Path, name: str, fate: str, policy: int
+def test_only_a_restarted_daemon_has_real_time_priority_from_its_beginning(
+    tmp_path: Path, name: str, fate: str, priority: int
 ) -> None:
     child = Child(name, ["/bin/sleep", "1000"], str(tmp_path), None)
     child.fate = fate
     child.start()
-    found = os.sched_getscheduler(child.pid) & ~os.SCHED_RESET_ON_FORK
+    found = os.sched_getparam(child.pid).sched_priority
     child.kill(signal.SIGKILL)
     child.ended()
-    assert found == policy
+    assert found == priority
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="real-time priority needs root")
+@pytest.mark.parametrize(("given", "left"), [(RESTART_PRIORITY, 0), (5, 5)])
+def test_a_loaded_crm_keeps_only_a_priority_that_somebody_else_has_set(given: int, left: int) -> None:
+    def load() -> int:
+        raise_priority(0, given)
+        end_restart_priority()
+        return os.sched_getparam(0).sched_priority
+
+    with ThreadPoolExecutor(1) as thread:  # the priority belongs to a thread
+        assert thread.submit(load).result() == left
 
 
 def test_messaging_restarts_where_real_time_priority_is_forbidden(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def forbidden(_: int) -> None:
+    def forbidden(*_: int) -> None:
         raise PermissionError
 
     monkeypatch.setattr(supervisor, "raise_priority", forbidden)
