@@ -139,7 +139,8 @@ def wait(condition: Callable[[], bool], what: str) -> None:
 class Vigil:
     name = "Vigil"
 
-    def __init__(self, failover_ms: int) -> None:
+    def __init__(self, failover_ms: int, folder: Path) -> None:
+        self.folder = folder
         self.lab, _ = cluster.plan(
             "failover", nodes=3, tie_breaker=TieBreaker.NONE, isolation_wanted=Isolation.MACHINE, timers=Timers()
         )
@@ -195,6 +196,8 @@ class Vigil:
 
     def close(self) -> None:
         self.client.close()
+        for node in self.lab.nodes:
+            shutil.copy(self.lab.log(node), self.folder / f"{node}.log")
         cluster.down(self.lab.name)
 
 
@@ -309,9 +312,9 @@ def main() -> int:
         ping(options.ping)
     folder = labs.own_home()
     os.environ["VIGIL_LAB_HOME"] = str(folder / "lab")
-    print(load(), flush=True)
+    print(f"{load()}; after an error, the logs stay in {folder}", flush=True)
     with contextlib.ExitStack() as stack:
-        peers: list[Vigil | Keepalived] = [vigil := Vigil(options.failover_ms)]
+        peers: list[Vigil | Keepalived] = [vigil := Vigil(options.failover_ms, folder)]
         stack.callback(vigil.close)
         if options.keepalived:
             peers.append(Keepalived(options.keepalived, options.advert_s, folder))
