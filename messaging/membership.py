@@ -209,9 +209,25 @@ class Membership:
             self._matrix.set_flag(RowFlag.WISH, True)  # the next view can complete the change
 
     def note_row(self, row: Row) -> None:
-        """Remember a node that says goodbye, because it will soon be silent."""
+        """Remember a node that says goodbye, because it will soon be silent. Forget that when it has started again."""
         if row.flags & RowFlag.LEAVING:
             self._goodbyes[row.node_id] = row.incarnation
+        elif self._goodbyes.get(row.node_id, row.incarnation) != row.incarnation and (
+            self.view is None or row.node_id not in self.view.member_ids
+        ):
+            del self._goodbyes[row.node_id]
+
+    def _graceful(self) -> tuple[int, ...]:
+        """Return the members of the installed view that have said goodbye, or whose crm has.
+
+        The goodbye of another incarnation says nothing about the one in the view.
+        """
+        said = set(self._goodbyes.items())
+        for node_id, row in self._matrix.rows().items():
+            if row.flags & RowFlag.GROUP_LEAVING and not row.flags & RowFlag.ATTACHED:
+                said.add((node_id, row.incarnation))
+        members = () if self.view is None else self.view.members
+        return tuple(sorted(each.node_id for each in members if (each.node_id, each.incarnation) in said))
 
     def on_message(self, sender: int, message: Message, now_ms: int) -> None:
         """Handle a message of a peer. Raise Malformed if it does not belong to an agreement."""
@@ -459,17 +475,11 @@ class Membership:
         left = frozenset(self._goodbyes)
         roll = self.voters.next_roll(proposal.accepts, proposal.ballot, flags, self.view, left)
         verdict = self.voters.verdict(flags, roll)
-        rows = self._matrix.rows()
-        silent = {
-            node_id
-            for node_id, row in rows.items()
-            if row.flags & RowFlag.GROUP_LEAVING and not row.flags & RowFlag.ATTACHED
-        }
         install = Install(
             ballot=proposal.ballot,
             members=proposal.members,
             group=tuple(sorted(node_id for node_id, flag in flags.items() if flag & RowFlag.ATTACHED)),
-            graceful=tuple(sorted(silent | self._goodbyes.keys())),
+            graceful=self._graceful(),
             quorate=verdict.quorate,
             satisfied=verdict.satisfied,
             reason=verdict.reason,
@@ -555,6 +565,9 @@ class Membership:
             self.seen_all = self.seen_all or install.satisfied
             self.voters.roll = install.roll
             self._persist()
+        if install.ballot.leader not in flush.members:
+            # The leader comes from another view. It may know other incarnations of the nodes that this one has lost.
+            install = replace(install, graceful=self._graceful())
         view = _relative_view(install, self.view, frozenset(flush.members))
         if self.voters.fences_later(view.member_ids):
             view = replace(view, fences_later=True)

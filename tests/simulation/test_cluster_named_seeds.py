@@ -77,6 +77,7 @@ ONCE_FAILED = {
     "the daemons of a sound cluster are back before deadtime": 1900000212,
     "a sound cluster with no-quorum-policy=suicide keeps its majority": 1900000388,
     "the goodbye of a leaving DC overtakes its last messages": 2700000014,
+    "the leader remembers the goodbye of a node that was back and is lost": 2710000634,
 }
 
 

@@ -76,6 +76,23 @@ def test_a_goodbye_gives_a_new_view_at_once_and_says_that_it_was_one() -> None:
     world.wait(lambda: world.machines[1].core is None, 1000, "the end of the goodbye")
 
 
+@pytest.mark.parametrize("heard", [False, True], ids=["return unheard", "return heard"])
+def test_an_earlier_goodbye_does_not_count_for_a_node_that_came_back_and_was_lost(heard: bool) -> None:
+    world = cluster(3)
+    world.leave(1)
+    world.wait(lambda: world.agree({2, 3}) and world.machines[1].core is None, 1000, "a view without node 1")
+    world.split(*(({1, 2}, {3}) if heard else ({2}, {1, 3})))
+    world.boot(1)
+    world.run_for(10)
+    world.split({2}, {1, 3})
+    world.wait(lambda: world.agree({1, 3}), TIMERS.initdead_ms + 1000, "node 1 beside node 3")
+    world.crash(1)
+    world.heal()
+    world.wait(lambda: world.agree({2, 3}), 3 * TIMERS.deadtime_ms, "a view that node 2 leads")
+    without = [seen for seen in world.machines[3].views if any(each.node_id == 1 for each in seen.left)]
+    assert [sorted(seen.graceful) for seen in without] == [[1], []]
+
+
 def test_a_node_that_restarts_faster_than_deadtime_has_left_and_joined() -> None:
     world = cluster(3)
     before = view(world, 1).member(2)
