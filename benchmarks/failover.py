@@ -2,12 +2,13 @@
 """Measures how long an address is silent after a power cut: with `failover_ms`, and with keepalived in the same run.
 
 Usage: python benchmarks/failover.py [--runs 20] [--failover-ms 400] [--keepalived PATH] [--advert-s 0.1]
-           [--minutes 0] [--busy 2]
+           [--action reboot] [--minutes 0] [--busy 2]
 
 A client sends an ICMP echo every 2 ms. The machine that holds the address loses its power: its processes are killed and
 its cable is gone. The result is the time between the client's last answer before the cut and its first one after it.
 Vigil runs in a lab of three nodes with a power switch that confirms at once; keepalived (Debian's package, VRRP 3) in
-two network namespaces. The cuts take turns.
+two network namespaces. The cuts take turns. After `--action off`, Vigil also asks the switch for the status of the
+node, which is a second run of the fence agent.
 
 With --minutes, both then run beside --busy busy loops without any fault. Each node that counts as dead in this time is
 a false death.
@@ -44,7 +45,7 @@ QUIET_S = 1.0
 """A failover is over when the address has answered again for this time."""
 
 CONFIGURATION = """\
-property stonith-enabled=true stonith-action=off
+property stonith-enabled=true stonith-action=ACTION
 primitive power stonith:fence_vigil_lab params ip={power} ipport={port} pcmk_host_list="{nodes}"
 primitive addr ocf:vigil:IPaddr params ip={address} cidr_netmask={prefix} meta resource-stickiness=100
 """
@@ -139,7 +140,7 @@ def wait(condition: Callable[[], bool], what: str) -> None:
 class Vigil:
     name = "Vigil"
 
-    def __init__(self, failover_ms: int, folder: Path) -> None:
+    def __init__(self, failover_ms: int, action: str, folder: Path) -> None:
         self.folder = folder
         self.lab, _ = cluster.plan(
             "failover", nodes=3, tie_breaker=TieBreaker.NONE, isolation_wanted=Isolation.MACHINE, timers=Timers()
@@ -154,7 +155,7 @@ class Vigil:
             path.write_text(text)
             ask(self.lab, "power-on", node=node)
         self.settle()
-        configure(self.lab, CONFIGURATION)
+        configure(self.lab, CONFIGURATION.replace("ACTION", action))
         self.settle()
         self.client = Client(int(self.lab.keeper_pid.read_text()), self.lab.service_address)
         self.steps: list[str] = []
@@ -301,6 +302,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--runs", type=int, default=20)
     parser.add_argument("--failover-ms", type=int, default=400)
+    parser.add_argument("--action", choices=("reboot", "off"), default="reboot", help="stonith-action")
     parser.add_argument("--keepalived", default=shutil.which("keepalived") or "")
     parser.add_argument("--advert-s", default="0.1", help="advert_int")
     parser.add_argument("--minutes", type=float, default=0.0)
@@ -314,7 +316,7 @@ def main() -> int:
     os.environ["VIGIL_LAB_HOME"] = str(folder / "lab")
     print(f"{load()}; after an error, the logs stay in {folder}", flush=True)
     with contextlib.ExitStack() as stack:
-        peers: list[Vigil | Keepalived] = [vigil := Vigil(options.failover_ms, folder)]
+        peers: list[Vigil | Keepalived] = [vigil := Vigil(options.failover_ms, options.action, folder)]
         stack.callback(vigil.close)
         if options.keepalived:
             peers.append(Keepalived(options.keepalived, options.advert_s, folder))

@@ -17,7 +17,7 @@ orders only from the member that is connected now.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Final
 
 from lxml import etree
@@ -104,17 +104,20 @@ class Guard:
         for node in self._let_go.keys() - _group(view):
             self._interlock.left(node, self._let_go.pop(node))
 
-    def resume(self, history: str | None, active: Collection[str]) -> None:
+    def resume(self, history: Callable[[], str | None], active: Collection[str]) -> None:
         """Free the places of resources that the executor had stopped before this crm restarted.
 
-        The other members may not know of these stops. `history` is an `<lrm>` element. A probe that found nothing does
-        not count, nor does a stop before a live migration to this node: the resource may have arrived since.
+        The other members may not know of these stops. `history` returns an `<lrm>` element. A probe that found nothing
+        does not count, nor does a stop before a live migration to this node: the resource may have arrived since.
         """
-        lrm = () if history is None else etree.fromstring(history).iter("lrm_resource")
-        known = {resource.get("id", "") for resource in lrm if last_operation(resource) == ("stop", "0")}
-        arriving = {what for what in known if self.is_taken(self._me, _arrival(what))}
+        doubtful = {what.partition(" ")[0] for what, may_run in self.own.items() if may_run}.difference(active)
+        text = history() if doubtful else None  # usually there are none, and a large history takes long
+        lrm = () if text is None else etree.fromstring(text).iter("lrm_resource")
+        wanted = (each for each in lrm if each.get("id") in doubtful)
+        known = {resource.get("id", "") for resource in wanted if last_operation(resource) == ("stop", "0")}
+        stopped = {what for what in known if not self.is_taken(self._me, _arrival(what))}
         for what, may_run in self.own.items():
-            if may_run and what.partition(" ")[0] in known - arriving - set(active):
+            if may_run and what.partition(" ")[0] in stopped:
                 self._interlock.found(self._me, what, False)
 
     def facts(self, view: View, active: Iterable[str]) -> Places:

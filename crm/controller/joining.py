@@ -77,7 +77,7 @@ class Joining:
 
     def _facts(self, view: View, was_dc: bool, leaving: bool, has_attributes: bool) -> Facts:
         if self.last_synced is None:
-            self._guard.resume(self._executor.history(), self._executor.active_resources())
+            self._guard.resume(self._executor.history, self._executor.active_resources())
         member, before, settings = view.member(self._me.node_id), self.last_synced, self._settings
         recorded = status.history_of(self._cib.document, str(self._me.node_id))
         nothing_to_tell = recorded is None and not has_attributes and self._executor.history() is None

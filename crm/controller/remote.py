@@ -12,7 +12,7 @@ comparison finds them, whichever member was connected before, and however often 
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -74,13 +74,14 @@ def _was_met(document: etree._Element, name: str) -> bool:
     return state is not None and state.get("in_ccm") is not None
 
 
-def is_configured(document: etree._Element, primitive: str) -> bool:
-    """Return whether a primitive is configured, or belongs to a configured bundle."""
+def not_configured(document: etree._Element, primitives: Iterable[str]) -> set[str]:
+    """Return those primitives that are not configured, and do not belong to a configured bundle."""
     section = xml.section(document, "resources")
-    return section is not None and (
-        any(each.get("id") == primitive for each in section.iter("primitive"))
-        or any(is_of_bundle(each.get("id", ""), primitive) for each in section.iterchildren("bundle"))
-    )
+    if section is None:
+        return set(primitives)
+    bundles = [each.get("id", "") for each in section.iterchildren("bundle")]
+    unknown = set(primitives).difference(each.get("id") for each in section.iter("primitive"))
+    return {name for name in unknown if not any(is_of_bundle(bundle, name) for bundle in bundles)}
 
 
 def known(document: etree._Element) -> frozenset[str]:
@@ -156,8 +157,9 @@ def _without_doubtful(told: Update, document: etree._Element) -> Update:
     if not isinstance(told, History) or told.lrm is None or told.node_id.isdecimal():
         return told
     lrm = etree.fromstring(told.lrm)
+    recorded = status.histories_by_id(document, told.node_id)
     for resource in list(lrm.iter("lrm_resource")):
-        known = status.lrm_resource(document, told.node_id, resource.get("id", ""))
+        known = recorded.get(resource.get("id", ""))
         parent = resource.getparent()
         doubtful = known is None or known.get(live_migrations.SOURCE) is not None
         if doubtful and parent is not None and status.found_inactive(resource):
@@ -207,12 +209,13 @@ def changes_when_off(name: str) -> tuple[Update, ...]:
 
 def _unheard(document: etree._Element, name: str, lrm: str | None) -> Iterator[tuple[str, etree._Element]]:
     """Yield the ended operations of a remote node's history that the CIB does not have, with the resource's id."""
+    known = status.histories_by_id(document, name)
     for resource in () if lrm is None else etree.fromstring(lrm).iter("lrm_resource"):
         identity = resource.get("id", "")
         for entry in resource.iterchildren("lrm_rsc_op"):
             if entry.get("op-status") == str(status.PENDING_STATUS):
                 continue
-            recorded = status.operation_entry(document, name, identity, entry.get("id", ""))
+            recorded = status.entry_of(known.get(identity), entry.get("id", ""))
             if recorded is None or _end(recorded) != _end(entry):
                 yield identity, entry
 

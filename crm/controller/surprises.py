@@ -76,16 +76,17 @@ def left_of_removed(document: etree._Element, transition: Transition) -> str | N
 
     The stop usually deletes the history as well. A resource that counts as failed keeps it until the next decision.
     """
-    for synapse in transition.graph.synapses:
-        action, resource = synapse.action, synapse.action.resource
-        if action.task != "stop" or resource is None:
-            continue
-        failure = f"{resource.id}_last_failure_0"
-        if status.operation_entry(document, action.node_id or "", resource.id, failure) is None:
-            continue
-        if not remote.is_configured(document, failures.base(resource.id)):
-            return f"{resource.id} has stopped and is not configured any more"
-    return None
+    stops = [each.action for each in transition.graph.synapses if each.action.task == "stop"]
+    known = {node: status.histories_by_id(document, node) for node in {action.node_id or "" for action in stops}}
+    failed = [
+        name
+        for action in stops
+        if action.resource is not None and (name := action.resource.id)
+        if status.entry_of(known[action.node_id or ""].get(name), f"{name}_last_failure_0") is not None
+    ]
+    removed = remote.not_configured(document, map(failures.base, failed)) if failed else ()
+    first = next((name for name in failed if failures.base(name) in removed), None)
+    return None if first is None else f"{first} has stopped and is not configured any more"
 
 
 def to_find_out(document: etree._Element, view: View, refusal: Refusal) -> list[Update]:

@@ -10,7 +10,6 @@ An entry has digests of the parameters of its run. They show whether the definit
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping
 from typing import Final
 
@@ -27,7 +26,6 @@ _FOUND: Final = frozenset(
     (OcfCode.OK, OcfCode.NOT_RUNNING, OcfCode.RUNNING_PROMOTED, OcfCode.DEGRADED, OcfCode.DEGRADED_PROMOTED)
 )
 _AS_GOOD_AS: Final = {OcfCode.DEGRADED: OcfCode.OK, OcfCode.DEGRADED_PROMOTED: OcfCode.RUNNING_PROMOTED}
-_NEEDS_ESCAPING: Final = re.compile(r'[^ -~]|[<>&"]')
 
 Entry = Mapping[str, str]
 
@@ -157,9 +155,10 @@ def _lrm_resource(resource: str, agent: AgentId, kept: list[Entry]) -> str:
 
 def _attributes(values: Mapping[str, str]) -> str:
     """Return attributes as they stand in a tag. lxml writes them if a value needs escaping."""
-    if _NEEDS_ESCAPING.search("".join(values.values())):
+    text = "".join(values.values())
+    if not (values and text.isascii() and text.isprintable()) or any(each in text for each in '<>&"'):
         return etree.tostring(etree.Element("a", dict(values)), encoding="unicode")[len("<a ") : -len("/>")]
-    return " ".join([f'{name}="{value}"' for name, value in values.items()])
+    return '" '.join(map('="'.join, values.items())) + '"'
 
 
 def _recorded_as(order: Order, result: OperationResult, promoted: bool) -> str:

@@ -97,6 +97,11 @@ class Applier:
             # It may add a resource to another node.
             self._read.clear()
             self._complete.clear()
+        if isinstance(update, ForgetOperation | Lock):
+            state = node_state(document, update.node_id)
+            holder = None if state is None else state.find("lrm/lrm_resources")
+            found = None if holder is None else self._search(holder, (update.node_id, update.resource_id))
+            return _lock(found, update) if isinstance(update, Lock) else drop_entry(found, update.entry_id)
         if not isinstance(update, Operation):
             return _apply_one(document, update)
         key = (update.node_id, update.resource.id)
@@ -178,15 +183,8 @@ def _apply_one(document: etree._Element, update: Update) -> bool:
             return _erase(document, update)
         case History():
             return replace_history(document, update)
-        case Operation():
-            raise AssertionError("operations are recorded by Applier")
-        case ForgetOperation():
-            found = lrm_resource(document, update.node_id, update.resource_id)
-            return drop_entry(found, update.entry_id)
-        case ForgetResource():
-            raise AssertionError("resources are forgotten by Applier")
-        case Lock():
-            return _lock(document, update)
+        case Operation() | ForgetOperation() | ForgetResource() | Lock():
+            raise AssertionError("the histories of resources are changed by Applier")
         case Attributes():
             return set_attributes(document, update)
         case Quorum():
@@ -259,8 +257,7 @@ def _forget(
     return changed
 
 
-def _lock(document: etree._Element, update: Lock) -> bool:
-    found = lrm_resource(document, update.node_id, update.resource_id)
+def _lock(found: etree._Element | None, update: Lock) -> bool:
     if found is None or found.get(LOCK) == update.since:
         return False
     if update.since is None:

@@ -46,8 +46,9 @@ def _with_locks(old: etree._Element | None, new: etree._Element | None, node_id:
     resources = lrm.find("lrm_resources")
     if resources is None:
         resources = etree.SubElement(lrm, "lrm_resources")
+    told = {each.get("id"): each for each in resources}
     for each in held:
-        known = child_with_id(resources, each.get("id", ""))
+        known = told.get(each.get("id"))
         if known is None:
             known = etree.SubElement(resources, "lrm_resource")
             for name, value in each.items():

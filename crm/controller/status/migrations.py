@@ -15,7 +15,15 @@ from lxml import etree
 from crm.cib import live_migrations, xml
 from crm.controller.graph import CONNECTION, Action
 from crm.controller.status.elements import ensure_histories, set_values
-from crm.controller.status.reading import child_with_id, found_inactive, history_of, lrm_resource, node_state_by_name
+from crm.controller.status.reading import (
+    child_with_id,
+    found_inactive,
+    histories_by_id,
+    history_of,
+    lrm_resource,
+    node_state_by_name,
+    node_states,
+)
 from crm.controller.status.updates import PENDING_STATUS, ForgetResource, Operation
 
 SILENT: Final = ("-1", "1", "8")
@@ -53,15 +61,17 @@ def possible_arrivals(document: etree._Element, lost: str) -> list[ForgetResourc
     inactive are probed again. This matters without fencing, because the resources may still run there.
     """
     old = history_of(document, lost)
-    found: list[ForgetResource] = []
-    for resource in () if old is None or not _any_migrates(document) else old.iter("lrm_resource"):
-        if resource.get("class") == "stonith" or found_inactive(resource):
-            continue
-        for state in xml.elements(xml.section(document, xml.STATUS), "node_state"):
-            there = lrm_resource(document, state.get("id", ""), resource.get("id", ""))
-            if state.get("id") != lost and there is not None and found_inactive(there):
-                found.append(ForgetResource(state.get("id", ""), resource.get("id", "")))
-    return found
+    if old is None or not _any_migrates(document):
+        return []
+    others = (state.get("id", "") for state in node_states(document) if state.get("id") != lost)
+    known = {node: histories_by_id(document, node) for node in others}
+    active = (each for each in old.iter("lrm_resource") if each.get("class") != "stonith" and not found_inactive(each))
+    return [
+        ForgetResource(node, identity)
+        for identity in (each.get("id", "") for each in active)
+        for node, histories in known.items()
+        if identity in histories and found_inactive(histories[identity])
+    ]
 
 
 def _any_migrates(document: etree._Element) -> bool:

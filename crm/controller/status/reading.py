@@ -76,8 +76,10 @@ def lrm_resource(document: etree._Element, node_id: str, resource_id: str) -> et
     return child_with_id(resources, resource_id)
 
 
-def operation_entry(document: etree._Element, node_id: str, resource_id: str, entry_id: str) -> etree._Element | None:
-    return entry_of(lrm_resource(document, node_id, resource_id), entry_id)
+def histories_by_id(document: etree._Element, node_id: str) -> dict[str, etree._Element]:
+    """Return the histories of all resources on a node. Use this in loops: `lrm_resource` reads them all each time."""
+    lrm = history_of(document, node_id)
+    return {} if lrm is None else {each.get("id", ""): each for each in lrm.iterfind("lrm_resources/lrm_resource")}
 
 
 def child_with_id(parent: etree._Element | None, identity: str) -> etree._Element | None:

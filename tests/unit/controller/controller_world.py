@@ -376,6 +376,10 @@ def graph(*steps: tuple[str, tuple[int, ...]], **attributes: str) -> str:
 NOTHING = graph()
 
 
+def operation_entry(document: etree._Element, node_id: str, resource_id: str, entry_id: str) -> etree._Element | None:
+    return status.entry_of(status.lrm_resource(document, node_id, resource_id), entry_id)
+
+
 def status_of(node: Node, name: str) -> dict[str, str]:
     state = status.node_state_by_name(node.replica.document, name)
     return {} if state is None else {str(key): str(value) for key, value in state.attrib.items()}

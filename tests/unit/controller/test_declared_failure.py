@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from controller_world import operation_entry
 from lxml import etree
 
 from crm.cib import xml
@@ -29,7 +30,7 @@ def declared(call_id: int = 4) -> etree._Element:
 
 
 def mark(document: etree._Element) -> etree._Element | None:
-    return status.operation_entry(document, "1", "web", MARK)
+    return operation_entry(document, "1", "web", MARK)
 
 
 def test_a_declared_failure_survives_a_restart_of_the_nodes_crm() -> None:

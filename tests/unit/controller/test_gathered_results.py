@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-from controller_world import NOTHING, Node, World, graph, rsc_op
+from controller_world import NOTHING, Node, World, graph, operation_entry, rsc_op
 
-from crm.controller import status
 from crm.controller.orders import GATHER_MS, LARGE
 
 
@@ -26,7 +25,7 @@ def starting(count: int) -> tuple[World, Node]:
 
 def is_known(world: World, resource: str) -> bool:
     """Return whether the other member has the result of this resource's start."""
-    return status.operation_entry(world.nodes[1].replica.document, "2", resource, f"{resource}_last_0") is not None
+    return operation_entry(world.nodes[1].replica.document, "2", resource, f"{resource}_last_0") is not None
 
 
 def test_the_results_of_a_small_transition_are_sent_at_once() -> None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from controller_world import NOTHING, Node, World, graph, on_remote, rsc_op, two
+from controller_world import NOTHING, Node, World, graph, on_remote, operation_entry, rsc_op, two
 from lxml import etree
 
 from crm.cib import xml
@@ -50,7 +50,7 @@ def test_a_second_start_is_refused_by_the_node_that_receives_it() -> None:
     assert world.nodes[2].orders == []
     assert refusals(world.nodes[2]) == ["the interlock refuses it: db may be active on n1 already"]
     assert world.equal(), "all members have forgotten the order"
-    assert status.operation_entry(world.nodes[1].replica.document, "2", "db", "pending-db_start_0") is None
+    assert operation_entry(world.nodes[1].replica.document, "2", "db", "pending-db_start_0") is None
 
 
 def test_of_two_starts_in_one_message_one_is_refused() -> None:
@@ -363,7 +363,7 @@ def test_a_start_on_a_lost_remote_node_stays_recorded_if_it_may_have_run(unheard
     start = n1.run("db_start_0")
     report = OperationReport("start", start.action.resource, 0, 1, 0, 1, start.transition_key, unheard=unheard)
     world.perform(n1, n1.controller.on_operation(report, world.epoch_s, world.now_ms, "far"))
-    entry = status.operation_entry(world.nodes[2].replica.document, "far", "db", "pending-db_start_0")
+    entry = operation_entry(world.nodes[2].replica.document, "far", "db", "pending-db_start_0")
     assert (entry is not None) is unheard
 
 

@@ -3,7 +3,18 @@
 from __future__ import annotations
 
 import pytest
-from controller_world import NOTHING, World, crm_event, fence_then_start, graph, idle, rsc_op, status_of, two
+from controller_world import (
+    NOTHING,
+    World,
+    crm_event,
+    fence_then_start,
+    graph,
+    idle,
+    operation_entry,
+    rsc_op,
+    status_of,
+    two,
+)
 from lxml import etree
 
 from crm.controller import properties, status
@@ -77,8 +88,8 @@ def test_clearing_the_fail_count_of_an_absent_node_also_clears_its_failure() -> 
     world.install(1, 2, 3)
     document = world.nodes[1].replica.document
     assert status.transient_attributes(document, "3") == {}
-    assert status.operation_entry(document, "3", "web", "web_last_failure_0") is None
-    assert status.operation_entry(document, "3", "web", "web_monitor_1000") is not None
+    assert operation_entry(document, "3", "web", "web_last_failure_0") is None
+    assert operation_entry(document, "3", "web", "web_monitor_1000") is not None
 
 
 def test_a_migration_target_does_not_shut_down_before_the_migration_ends() -> None:
@@ -120,7 +131,7 @@ def test_a_failure_cleared_just_before_the_crm_was_killed_is_not_reported_again(
     world.install(1, 2)
     document = world.nodes[1].replica.document
     assert status.lrm_resource(document, "2", "web") is not None
-    assert (status.operation_entry(document, "2", "web", "web_last_failure_0") is not None) is counted
+    assert (operation_entry(document, "2", "web", "web_last_failure_0") is not None) is counted
     assert (Forget("web", "web_last_failure_0") in node.told) is not counted
 
 
@@ -144,7 +155,7 @@ def test_a_failure_whose_count_is_not_yet_published_is_not_treated_as_cleared() 
     world.install(1, 2)
     document = world.nodes[1].replica.document
     assert Forget("web", "web_last_failure_0") not in node.told
-    assert status.operation_entry(document, "2", "web", "web_last_failure_0") is not None
+    assert operation_entry(document, "2", "web", "web_last_failure_0") is not None
     assert status.transient_attributes(document, "2")["fail-count-web#monitor_1000"] == "1"
 
 
