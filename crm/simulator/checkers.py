@@ -1,7 +1,8 @@
 """The rules that must always hold, checked from outside by the nodes' views and messages.
 
 - Views: each id has one content. A node is a member of the views that it installs. Ids grow at each node, also across
-  its restarts. Every member except the leader has accepted the ballot. No ballot is used twice.
+  its restarts. Every member except the leader has accepted the ballot. No ballot is used twice. A node counts as
+  gone on purpose only if that incarnation, or its crm, has said goodbye.
 - Quorum: the checker computes it independently, as long as the votes that count do not change. There are no two quorate
   views without a common member at the same time, if the mode excludes this. With two_node and ping, both halves may
   have quorum, and fencing decides. There the checker only checks the arithmetic, `wait_for_all` and the evidence.
@@ -71,6 +72,9 @@ class Checkers:
         """Whether a node has shared a view with all others since any node last reached the ping target."""
         self._contents: dict[ViewId, tuple[object, ...]] = {}
         self._last_id: dict[int, ViewId] = {}
+        self._last_members: dict[int, tuple[Member, ...]] = {}
+        self.goodbyes: set[tuple[int, int]] = set()
+        """Each node that was asked to leave, or whose crm has left on purpose, with its incarnation."""
         self._ballots: dict[ViewId, tuple[Member, ...]] = {}
         self._accepted: dict[ViewId, set[int]] = {}
         self.seen_all: set[tuple[int, int]] = set()
@@ -191,11 +195,18 @@ class Checkers:
         absent = view.member_ids - self._accepted.get(view.view_id, set()) - {view.view_id.leader}
         if absent:
             raise Violation(f"view {view.view_id} installed at n{me} without the accept of {_ids(absent)}")
+        self._check_goodbyes(me, view)
         self._check_quorum(machine, view, now)
         self._quorate[me] = view.member_ids if view.quorate else frozenset()
         whole = len(view.members) == self.swarm.size
         if whole or self._target_answers():
             self._together[me] = whole
+
+    def _check_goodbyes(self, me: int, view: View) -> None:
+        for member in self._last_members.get(me, ()):
+            if member.node_id in view.graceful and (member.node_id, member.incarnation) not in self.goodbyes:
+                raise Violation(f"n{me} believes in view {view.view_id} that n{member.node_id} has said goodbye")
+        self._last_members[me] = view.members
 
     def _check_quorum(self, machine: Machine, view: View, now: int) -> None:
         knows = self._learn(machine, view)

@@ -346,6 +346,8 @@ class World:
         core = machine.core
         if core is None or (type(event) in _KNOWN_AT_THE_EDGE and not self._admit(machine, event)):
             return
+        if type(event) is LeaveRequested or (type(event) is CrmDetached and event.graceful):
+            self.checkers.goodbyes.add((machine.node_id, machine.incarnation))
         try:
             effects = core.handle(event, machine.offset_ms + self.clock.now * (PPM + machine.drift_ppm) // PPM)
         except InvariantBroken as error:
