@@ -74,6 +74,8 @@ class Box:
     """Whether the resources can use their storage. A fence device can cut it off, while the machine continues."""
     cut_in: int = 0
     """The incarnation of messaging in which the storage was last cut off."""
+    let_go: set[str] | None = None
+    """Resources that were not managed when crm got the order to leave. Maintenance may end before it has left."""
     left_running: frozenset[str] = frozenset()
     """Resources that ran on when crm left the cluster last."""
     left: bool = False

@@ -24,6 +24,8 @@ from typing import Any, Final, cast
 
 from crm.simulator.clock import Clock, Violation
 
+COMPUTING_S: Final = 0.02
+"""Time that a computation beside the event loop takes."""
 _EXACT = 1e-6
 MAX_CALLS: Final = 20_000
 """Maximum number of callbacks in one virtual millisecond. More of them mean an endless loop."""
@@ -116,7 +118,10 @@ class VirtualLoop(asyncio.AbstractEventLoop):
 
     def run_in_executor(self, executor: Any, func: Any, *args: Any) -> Any:  # type: ignore[override]
         future = self.create_future()
-        self._execute(CURRENT.get(), partial(func, *args), future)
+        if executor is None:
+            self._execute(CURRENT.get(), partial(func, *args), future)
+        else:  # a computation in a thread of its own, which no disk delays
+            self.call_later(COMPUTING_S, _compute, partial(func, *args), future)
         return future
 
     def call_exception_handler(self, context: dict[str, Any]) -> None:
@@ -181,3 +186,12 @@ def _take_apart(coro: Any) -> None:
             return
         with contextlib.suppress(Exception, GeneratorExit):
             coro.close()
+
+
+def _compute(work: Callable[[], Any], future: asyncio.Future[Any]) -> None:
+    if future.done():
+        return
+    try:
+        future.set_result(work())
+    except Exception as error:
+        future.set_exception(error)

@@ -270,7 +270,7 @@ class ClusterWorld(World):
             # A node that leaves does not stop unmanaged resources, as with Pacemaker. They continue to run. If it
             # returns and leaves again before it has joined, only these may run.
             joined = box.node.controller.has_joined
-            may_run = _left_alone(box) if joined else box.left_running
+            may_run = _left_alone(box) | (box.let_go or set()) if joined else box.left_running
             if managed := set(box.running) - may_run:
                 self.fail(f"{box.name} has left while it runs {', '.join(sorted(managed))}")
         box.left_running = frozenset(box.running)
@@ -297,6 +297,11 @@ class ClusterWorld(World):
         node_id = next((n for n, box in self.boxes.items() if box.link is link), 0)
         if not node_id:
             return
+        box = self.boxes[node_id]
+        if box.node is None or not box.node.controller.leaving:
+            box.let_go = None
+        elif box.let_go is None:
+            box.let_go = _left_alone(box)
         match kind:
             case Kind.VOUCH:
                 self.give(node_id, CrmVouched())
@@ -355,7 +360,8 @@ class ClusterWorld(World):
         if isinstance(effect, Finished):
             self.watchdogs.leave(self.boxes[machine.node_id])
         super()._perform(machine, effect)
-        if isinstance(effect, DropCrm):
+        # A newer connection may wait for a paused daemon. The daemon drops only the one that it knows.
+        if isinstance(effect, DropCrm) and not any(isinstance(each, CrmAttached) for each in machine.inbox):
             box = self.boxes[machine.node_id]
             link, box.link = box.link, None
             self.note(f"{box.name} messaging drops crm: {effect.reason}")
