@@ -1,12 +1,14 @@
 #!/usr/bin/env python3
 """Measures the longest blocks of a crm daemon's event loop, with a configuration of many resources.
 
-Usage: python benchmarks/blocks.py [--groups 2000] [--seconds 60] [--busy 0] [--most 10]
+Usage: python benchmarks/blocks.py [--groups 2000] [--seconds 60] [--settled] [--busy 0] [--most 10]
 
 Three nodes of machine isolation without fencing. Groups of five `ocf:vigil:Dummy` each are loaded, all stopped by
 `target-role`; every primitive is probed on every node. Then 198 groups are started, a crm is killed and joins again,
 and clients ask for status and the whole CIB. At last every primitive is changed twice. Each callback that takes longer
 than 40 ms of processor time is listed, the longest first. The limit is a tenth of `vouch_ms`: 300 ms.
+
+With --settled, the crm is killed only after all probes. The CIB then has its full size.
 """
 
 from __future__ import annotations
@@ -65,7 +67,7 @@ def replace_all(lab: Lab) -> None:
         print(f"{' '.join(write)}: done after {time.monotonic() - began:.1f} s", flush=True)
 
 
-def drive(lab: Lab, groups: int, seconds: float) -> None:
+def drive(lab: Lab, groups: int, seconds: float, settled: bool) -> None:
     cluster.wait_for(lambda: cluster.online(lab) == set(lab.nodes), 60, "the cluster has not formed")
     with cluster.api(lab, "n1", timeout_s=600) as client:
 
@@ -83,6 +85,8 @@ def drive(lab: Lab, groups: int, seconds: float) -> None:
             f'<group id="g{group}">{_role(group, "Started")}</group>' for group in range(min(groups, STARTED))
         )
         modify("resources", f"<resources>{some}</resources>")
+        if settled:
+            cluster.run(lab, "n1", ["crm_resource", "--wait", "--timeout", "30min"]).check_returncode()
         ends = time.monotonic() + seconds
         killed = replaced = False
         while time.monotonic() < ends:
@@ -102,6 +106,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--groups", type=int, default=2000)
     parser.add_argument("--seconds", type=float, default=60)
+    parser.add_argument("--settled", action="store_true", help="first wait for all probes")
     parser.add_argument("--busy", type=int, default=0, help="processes that keep a core busy meanwhile")
     parser.add_argument("--most", type=int, default=10, help="blocks to list")
     options = parser.parse_args()
@@ -113,7 +118,7 @@ def main() -> int:
     lab, _ = cluster.plan("blocks", nodes=3, tie_breaker=TieBreaker.NONE, isolation_wanted=Isolation.MACHINE)
     cluster.up(lab)
     try:
-        drive(lab, options.groups, options.seconds)
+        drive(lab, options.groups, options.seconds, options.settled)
         events = "".join(path.read_text() for path in Path(folder).glob("blocks/*/state/events/events.jsonl"))
         lost = events.count('"event":"messaging_lost"')
         results = events.count('"event":"action_result"')

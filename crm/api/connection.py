@@ -320,8 +320,9 @@ class Connection:
             while True:
                 while self._outgoing:
                     frame, feed = self._outgoing.popleft()
-                    self._writer.write(_encode(frame))
-                    await self._writer.drain()
+                    for piece in await _encode(frame):
+                        self._writer.write(piece)
+                        await self._writer.drain()
                     if feed is not None:
                         feed._sent()
                 if self._ending:
@@ -351,10 +352,16 @@ class Connection:
         self._done.set()
 
 
-def _encode(frame: dict[str, Any]) -> bytes:
+async def _encode(frame: dict[str, Any]) -> list[bytes]:
+    """Return a frame in pieces. The event loop runs between the pieces of a large one."""
+    pieces: list[bytes] = []
     try:
-        return wire.encode(frame)
+        for piece in wire.encode_in_pieces(frame):
+            if pieces:
+                await asyncio.sleep(0)
+            pieces.append(piece)
+        return [wire.head(pieces) + pieces[0], *pieces[1:]]
     except (TypeError, ValueError) as error:
         _log.error("an answer is not JSON: %s", error)
         fault = ApiError(errors.INTERNAL, "the answer could not be written as JSON; the daemon's log has the details")
-        return wire.encode({"id": frame.get("id"), "error": fault.to_json()})
+        return [wire.encode({"id": frame.get("id"), "error": fault.to_json()})]

@@ -17,12 +17,15 @@ import struct
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from collections.abc import Iterator
     from typing import Any, Final
 
 MAX_REQUEST_BYTES: Final = 64 * 1024 * 1024
 """Size of the largest request that a server accepts: a whole CIB to replace."""
 MAX_ANSWER_BYTES: Final = 256 * 1024 * 1024
 """Size of the largest answer that a client accepts: a whole CIB with status."""
+PIECE_CHARACTERS: Final = 1 << 20
+"""Length of the pieces in which a long text is encoded. One takes about 20 ms."""
 SOCKET_NAME: Final = "crm.sock"
 
 _LENGTH = struct.Struct(">I")
@@ -35,8 +38,37 @@ class WireError(Exception):
 
 def encode(message: dict[str, Any]) -> bytes:
     """Return a message as one frame. Raise ValueError or TypeError if it is not JSON, which is an internal error."""
-    body = _encoder.encode(message).encode("utf-8", "surrogatepass")
+    body = _json(message)
     return _LENGTH.pack(len(body)) + body
+
+
+def encode_in_pieces(message: dict[str, Any]) -> Iterator[bytes]:
+    """Yield the JSON of a message in pieces, so that the caller can do other work in between. `head` precedes them.
+
+    Only a long text in the result, such as a CIB, is divided.
+    """
+    result = message.get("result")
+    items = result.items() if isinstance(result, dict) else ()
+    name, text = next(((n, t) for n, t in items if isinstance(t, str) and len(t) > PIECE_CHARACTERS), ("", ""))
+    if not text or not isinstance(result, dict):
+        yield _json(message)
+        return
+    others = {key: value for key, value in message.items() if key != "result"}
+    rest = {key: value for key, value in result.items() if key != name}
+    end = b'"}}'
+    yield _json({**others, "result": {**rest, name: ""}}).removesuffix(end)
+    for start in range(0, len(text), PIECE_CHARACTERS):
+        yield _json(text[start : start + PIECE_CHARACTERS])[1:-1]
+    yield end
+
+
+def head(pieces: list[bytes]) -> bytes:
+    """Return the beginning of the frame with these pieces."""
+    return _LENGTH.pack(sum(map(len, pieces)))
+
+
+def _json(value: object) -> bytes:
+    return _encoder.encode(value).encode("utf-8", "surrogatepass")
 
 
 class Decoder:

@@ -60,9 +60,9 @@ class Outcome:
         document.replace(document[0], self.document[0])
 
 
-def write_copy(document: etree._Element, lineage: Lineage, earlier: tuple[bytes, ...]) -> bytes:
+def write_copy(document: bytes, lineage: Lineage, earlier: tuple[bytes, ...]) -> bytes:
     """Return a CIB as it is sent to members that lack it."""
-    return _LINEAGE + f"{lineage}\n".encode() + xml.to_bytes(document) + _EARLIER + b" ".join(earlier) + b"?>"
+    return b"".join((_LINEAGE, f"{lineage}\n".encode(), document, _EARLIER, b" ".join(earlier), b"?>"))
 
 
 def read_copy(copy: bytes) -> Copy:

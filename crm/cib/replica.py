@@ -139,6 +139,8 @@ class CibReplica:
         self._taken = False
         """True while the disk lacks a configuration that this member took over from another one."""
         self._digest: str | None = None
+        self._text: bytes | None = None
+        """The text of the document from the beginning of a view, until the view is synchronised or the text changes."""
 
     # State
 
@@ -191,6 +193,10 @@ class CibReplica:
             self._digest = xml.digest(self._document)
         return self._digest
 
+    def keep_text(self, text: bytes, digest: str) -> None:
+        """Take the present text of the document and its digest, so that joining a view need not write them."""
+        self._text, self._digest = text, digest
+
     # Requests of this member's clients
 
     def request(self, request: int, operation: Operation, *, automatic: bool = False) -> list[Effect]:
@@ -226,7 +232,7 @@ class CibReplica:
         """
         if self._view is None:
             raise ValueError("synchronised without a view")
-        self._synchronised = True
+        self._synchronised, self._text = True, None
         self._requests.group = self._view.group
         if self._view.quorate and self._lineage.provisional:
             self._lineage = self._lineage.confirmed((self._view.sequence, self._view.leader))
@@ -303,12 +309,12 @@ class CibReplica:
         if effective:
             version = self.version
             self._document.set("num_updates", str(version.num_updates + 1))
-            self._digest = None
+            self._digest = self._text = None
         return effective
 
     def copy(self) -> bytes:
         """Return this copy, for `adopt` of another member."""
-        return write_copy(self._document, self._lineage, tuple(self._earlier))
+        return write_copy(self._text or xml.to_bytes(self._document), self._lineage, tuple(self._earlier))
 
     def adopt(self, copy: bytes | Copy) -> list[Effect]:
         """Replace this copy by the agreed one.
@@ -333,7 +339,7 @@ class CibReplica:
             self._lineage = lineage
         self._earlier = deque(agreed.earlier, maxlen=MAX_EARLIER)
         self._document, self._ids = new, agreed.ids
-        self._digest = None
+        self._digest = self._text = None
         self._dirty = True
         effects.append(Changed(self.version, frozenset(), self._me, automatic=True, everything=True))
         return effects
@@ -421,7 +427,7 @@ class CibReplica:
             return [self._requests.end(change.number, str(result.code), result.message, result.items)] if mine else []
         effects: list[Effect] = []
         if result.sections or result.durable:
-            self._digest = None
+            self._digest = self._text = None
             effects.append(Changed(result.version, result.sections, sender, change.automatic))
         if result.durable:
             self._note_durable(mark, sender, change.automatic)

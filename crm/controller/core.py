@@ -215,7 +215,7 @@ class Controller:
         """Return the names of members that have lost their CIB, if no other member can give them one."""
         return self._joining.without_cib(self.view)
 
-    def cib_to_adopt(self, payload: bytes) -> bytes:
+    def cib_to_adopt(self, payload: bytes) -> CibCopy | None:
         """Return the CIB in a message, if this member waits for one. Nothing changes."""
         return self._joining.awaited_cib(payload)
 

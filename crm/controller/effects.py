@@ -4,7 +4,7 @@ in order.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Protocol
 
@@ -216,8 +216,8 @@ class CibPort(Protocol):
         """Return this replica's data. Another member passes them to its `adopt`."""
         ...
 
-    def adopt(self, copy: bytes) -> None:
-        """Replace this replica's data with those of another member's `copy`."""
+    def adopt(self, copy: Callable[[], bytes]) -> None:
+        """Replace this replica's data with those of another member, which `copy()` returns."""
         ...
 
 

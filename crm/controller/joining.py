@@ -109,18 +109,18 @@ class Joining:
         """Send the CIB to the members that lack it, if this member's copy was chosen."""
         if agreement.source != self._me.node_id:
             return []
-        return [self._outbox.multicast(CibCopy(agreement.digest, self._cib.copy()))]
+        return [self._outbox.multicast(CibCopy.of(agreement.digest, self._cib.copy()))]
 
-    def awaited_cib(self, payload: bytes) -> bytes:
-        """Return the CIB in a message if this member still lacks the chosen one, else no bytes."""
+    def awaited_cib(self, payload: bytes) -> CibCopy | None:
+        """Return the CIB in a message if this member still lacks the chosen one."""
         join = self.join
         if join is None or join.agreement is None or join.have_cib or self._me.node_id not in join.agreement.lacking:
-            return b""
+            return None
         try:
             message = decode(payload)
         except MessageError:
-            return b""
-        return message.copy if isinstance(message, CibCopy) else b""
+            return None
+        return message if isinstance(message, CibCopy) else None
 
     def take_cib(self, sender: int, message: CibCopy, view: View | None) -> list[Effect]:
         """Replace this member's CIB by the chosen one, if it differs."""

@@ -50,10 +50,25 @@ class Announcement:
 
 @dataclass(frozen=True, slots=True)
 class CibCopy:
-    """The CIB for members that lack it. `copy` is the data from the source's replica."""
+    """The agreed CIB. It stays compressed, because only the members that lack it read it."""
 
     digest: str
-    copy: bytes
+    packed: bytes
+
+    @classmethod
+    def of(cls, digest: str, copy: bytes) -> CibCopy:
+        return cls(digest, zlib.compress(copy, 1))
+
+    def copy(self) -> bytes:
+        """Return the CIB. Raise MessageError if it is damaged or too large."""
+        machine = zlib.decompressobj()
+        try:
+            document = machine.decompress(self.packed, MAX_CIB_BYTES)
+        except zlib.error as error:
+            raise MessageError(f"a copy of the CIB is damaged: {error}") from None
+        if machine.unconsumed_tail or not machine.eof:
+            raise MessageError("a copy of the CIB is cut short or larger than allowed")
+        return document
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,8 +151,8 @@ def encode(message: Message) -> bytes:
     match message:
         case Announcement(facts):
             return _dump({"t": "facts", **_facts(facts)})
-        case CibCopy(digest, copy):
-            return _dump({"t": "cib", "digest": digest}) + b"\n" + zlib.compress(copy, 1)
+        case CibCopy(digest, packed):
+            return _dump({"t": "cib", "digest": digest}) + b"\n" + packed
         case MyHistory(updates):
             return _dump({"t": "history", "u": [status.encode(update) for update in updates]})
         case Changes():
@@ -178,7 +193,7 @@ def decode(payload: bytes) -> Message:
             case "facts":
                 return Announcement(_read_facts(data))
             case "cib":
-                return CibCopy(data["digest"], _inflate(body))
+                return CibCopy(data["digest"], body)
             case "history":
                 return MyHistory(tuple(status.decode(item) for item in data["u"]))
             case "changes":
@@ -206,7 +221,7 @@ def decode(payload: bytes) -> Message:
                 )
             case other:
                 raise MessageError(f"unknown kind of controller message: {other!r}")
-    except (ValueError, KeyError, TypeError, zlib.error) as error:
+    except (ValueError, KeyError, TypeError) as error:
         raise MessageError(f"not a controller message: {error}") from None
 
 
@@ -248,14 +263,6 @@ def decode_action(data: list[Any]) -> Action:
 
 def _dump(data: Mapping[str, Any]) -> bytes:
     return json.dumps(data, separators=(",", ":"), ensure_ascii=False).encode()
-
-
-def _inflate(body: bytes) -> bytes:
-    machine = zlib.decompressobj()
-    document = machine.decompress(body, MAX_CIB_BYTES)
-    if machine.unconsumed_tail or not machine.eof:
-        raise MessageError("a copy of the CIB is cut short or larger than allowed")
-    return document
 
 
 def _facts(facts: Facts) -> dict[str, Any]:

@@ -9,7 +9,6 @@ from typing import Final
 
 from lxml import etree
 
-from crm.cib import xml
 from crm.controller import properties
 from crm.controller.effects import Decide, Effect, Record
 from crm.controller.graph import Graph
@@ -47,9 +46,8 @@ class Deciding:
         self._policy = policy
         self._journal = journal
 
-    def ask(self, wanted: Decide, document: etree._Element, spared: Iterable[str]) -> None:
+    def ask(self, wanted: Decide, text: bytes, spared: Iterable[str]) -> None:
         """Send the CIB to the policy worker. `spared`: the nodes that the fencing budget protects."""
-        text = xml.to_bytes(document)
         if wanted.panics:
             text = _with_attribute(text, PANIC, "1")
         if names := " ".join(spared):

@@ -42,6 +42,8 @@ RECONNECT_LIMIT_S: Final = 1.0
 GOODBYE_S: Final = 2.0
 """Time limit for leaving the group."""
 VOUCHES_PER_INTERVAL: Final = 3
+BUSY_VOUCHES_PER_INTERVAL: Final = 10
+"""How often a busy crm vouches. Then almost the whole interval is left for its next step."""
 TURN_S: Final = 0.02
 """Time for which events from messaging may be handled before other tasks get their turn."""
 
@@ -81,6 +83,9 @@ class Receiver(Protocol):
     async def prepare(self, topic: Topic, body: bytes) -> None:
         """Do the slow work for the multicast that is delivered next. No other event is handled meanwhile."""
 
+    async def before_event(self, event: MessagingEvent) -> None:
+        """Return when this event can be handled."""
+
     def on_delivered(self, topic: Topic, sequence: int, sender: int, body: bytes, own: int | None) -> None:
         """Handle a multicast. `own` is the number that this node gave it, or None if another node sent it."""
 
@@ -106,6 +111,8 @@ class Group:
         self._on_their_way: dict[int, tuple[Topic, int]] = {}
         """By messaging's token: the topic and the number of each multicast whose fate is unknown."""
         self._vouched_ms = 0
+        self._view_waits = False
+        """True while messaging is in a view that the receiver has not got yet."""
         self._welcome = asyncio.Event()
         self._welcome.set()
 
@@ -139,6 +146,9 @@ class Group:
             async for event in client.events():
                 if isinstance(event, Delivered) and (topic := _TOPICS.get(event.payload[:1])):
                     await self._receiver.prepare(topic, event.payload[1 + STAMP_BYTES :])
+                self._view_waits = isinstance(event, View)
+                await self._receiver.before_event(event)
+                self._view_waits = False
                 self._on_event(event)
                 # Waiting events arrive without a pause. Vouching and clients must get their turn between them.
                 if loop.time() - began_s > TURN_S:
@@ -184,7 +194,7 @@ class Group:
         healthy. One that hangs in a step never calls this.
         """
         client, now = self.client, now_ms()
-        if client is not None and now - self._vouched_ms >= client.vouch_interval_ms // (VOUCHES_PER_INTERVAL + 1):
+        if client is not None and now - self._vouched_ms >= client.vouch_interval_ms // BUSY_VOUCHES_PER_INTERVAL:
             self._vouched_ms = now
             client.vouch()
 
@@ -220,9 +230,14 @@ class Group:
 
     # --- sending -----------------------------------------------------------------------------------------------------
 
+    @property
+    def _in_view(self) -> bool:
+        """Whether a multicast would be delivered in the view that the receiver knows."""
+        return self.client is not None and self.client.in_view and not self._view_waits
+
     def multicast(self, topic: Topic, body: bytes, number: int) -> None:
         """Send a message to the whole group. The receiver gets `number` back with the message's fate."""
-        if self.client is None or not self.client.in_view:
+        if self.client is None or not self._in_view:
             asyncio.get_running_loop().call_soon(self._never_sent, topic, number)
         else:
             self._on_their_way[self.client.multicast(topic + self._journal.stamp() + body)] = (topic, number)
@@ -230,7 +245,7 @@ class Group:
     def _never_sent(self, topic: Topic, number: int) -> None:
         # The CIB's replica resends its message as soon as it learns of the failure. So report the failure only within a
         # view.
-        if topic is Topic.CIB and (self.client is None or not self.client.in_view):
+        if topic is Topic.CIB and not self._in_view:
             asyncio.get_running_loop().call_later(RECONNECT_S, self._never_sent, topic, number)
         else:
             self._receiver.on_undelivered(topic, number)

@@ -56,7 +56,6 @@ def main(argv: list[str] | None = None) -> int:
         from crm.daemon.observing import Observers
         from crm.daemon.policy_client import PolicyClient
         from crm.daemon.warm import serve as serve_commands
-        from messaging.realtime import end_restart_priority
 
     async def serve() -> int:
         loop = asyncio.get_running_loop()
@@ -72,7 +71,6 @@ def main(argv: list[str] | None = None) -> int:
         gc.collect()
         gc.freeze()
         gc.set_threshold(_GC_THRESHOLD, 20, 20)
-        end_restart_priority()
         try:
             return await node.run()
         finally:

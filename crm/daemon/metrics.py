@@ -81,7 +81,8 @@ class Description:
         text = None
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(DESCRIBE_LIMIT_S):
-                text = await self._node.policy.describe(xml.to_bytes(self._node.cib.document), epoch_s())
+                document = await self._node.cib.reader.read(xml.to_bytes)
+                text = await self._node.policy.describe(document, epoch_s())
         if text is not None:
             self._version, self._text, self._made_s = version, text, began
         ended = self._now_s()

@@ -61,7 +61,7 @@ from crm.daemon.surroundings import Surroundings
 from crm.daemon.tasks import Tasks
 from crm.daemon.tiebreak_facts import TiebreakFacts, addresses, weight
 from messaging.client import MessagingClient
-from messaging.types import READ_ONLY, PeerBack, PeerDeaf, PeerLate, RisksChanged, View
+from messaging.types import READ_ONLY, MessagingEvent, PeerBack, PeerDeaf, PeerLate, RisksChanged, View
 
 _log = logging.getLogger("vigil")
 
@@ -221,8 +221,13 @@ class Node:
     async def prepare(self, topic: Topic, body: bytes) -> None:
         if topic is Topic.CIB:
             await self.cib.prepare_change(body)
-        elif topic is Topic.CONTROLLER and (copy := self.controller.cib_to_adopt(body)):
-            await self.cib.prepare_copy(copy)
+        elif topic is Topic.CONTROLLER and (message := self.controller.cib_to_adopt(body)):
+            await self.cib.prepare_copy(message)
+
+    async def before_event(self, event: MessagingEvent) -> None:
+        if isinstance(event, View) and self.settings.node_id in event.group:
+            await self.cib.prepare_view()
+        await self.cib.reader.until_free()
 
     def on_delivered(self, topic: Topic, sequence: int, sender: int, body: bytes, own: int | None) -> None:
         if topic is Topic.CONTROLLER:
@@ -324,8 +329,10 @@ class Node:
                 (self.executing if order.action.router is None else self.remotes).order(order)
             case Fence():
                 self.fencing.request(effect)
+            case Decide() if self.cib.reader.is_slow:
+                self._tasks.start(self._decide_later(effect))
             case Decide():
-                self.deciding.ask(effect, self.cib.document, self.fencing.refused)
+                self.deciding.ask(effect, xml.to_bytes(self.cib.document), self.fencing.refused)
             case AddNodes(nodes):
                 for node_id, name in nodes:
                     self._tasks.start(automatic_changes.add_node(self.cib, node_id, name))
@@ -340,6 +347,9 @@ class Node:
             case Leave(reason):
                 self.journal.record("leaving", {"reason": reason})
                 self.group.leaving.set()
+
+    async def _decide_later(self, wanted: Decide) -> None:
+        self.deciding.ask(wanted, await self.cib.reader.read(xml.to_bytes), self.fencing.refused)
 
     def _on_synchronised(self) -> None:
         self.cib.synchronised()

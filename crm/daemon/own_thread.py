@@ -11,7 +11,7 @@ _Result = TypeVar("_Result")
 
 
 async def in_own_thread(work: Callable[[], _Result]) -> _Result:
-    """Call a function in a new thread, and return its result. The function must not use trees of the event loop.
+    """Call a function in a new thread, and return its result. It must not change trees of the event loop.
 
     All trees that lxml parses in one thread share a table of names, which has no lock. A thread of a pool would use its
     table again, while the event loop changes the tree that it has got earlier.

@@ -45,10 +45,14 @@ from crm.cib.store import CibStore
 from crm.cib.verify import check_changes
 from crm.cib.xml import Version
 from crm.controller import status
+from crm.controller.messages import CibCopy
 from crm.controller.status import Update
 from crm.daemon.own_thread import in_own_thread
+from crm.daemon.reading_beside import Reader
 from crm.daemon.tasks import Broken, Tasks
 
+PACKED_RATIO: Final = 20
+"""A CIB is about this much larger than its compressed form."""
 DISK_RETRY_S: Final = 1.0
 """Pause after a failed write, before the next attempt."""
 
@@ -130,6 +134,7 @@ class Replication:
         self.replica = CibReplica(
             me, session, document, lineage=loaded.lineage, check=self._check, apply_updates=self._histories
         )
+        self.reader = Reader(lambda: self.document)
         self.listeners: list[Callable[[Sequence[Update]], None]] = []
         """Callbacks after changes of the status section, such as the result of an operation on any node."""
         self._requests: dict[int, asyncio.Future[Done]] = {}
@@ -174,8 +179,8 @@ class Replication:
     def copy(self) -> bytes:
         return self.replica.copy()
 
-    def adopt(self, copy: bytes) -> None:
-        self.perform(self.replica.adopt(self._copy or copy))
+    def adopt(self, copy: Callable[[], bytes]) -> None:
+        self.perform(self.replica.adopt(self._copy or copy()))
 
     def _check(self, editor: Editor) -> Sequence[ReportItem]:
         """Verify a change, as every member does."""
@@ -186,17 +191,21 @@ class Replication:
 
     # --- what happens ------------------------------------------------------------------------------------------------
 
+    async def prepare_view(self) -> None:
+        """Write the text of the document, which the next view needs."""
+        self.replica.keep_text(*await self.reader.read(_with_digest))
+
     async def prepare_change(self, payload: bytes) -> None:
         """Compute the outcome of the next change, if it is large."""
         if len(payload) >= prepared.LARGE_BYTES and self.replica.ready:
-            document = xml.to_bytes(self.document)
+            document = await self.reader.read(xml.to_bytes)
             self._outcome = await in_own_thread(partial(prepared.try_change, document, payload, check_changes))
 
-    async def prepare_copy(self, copy: bytes) -> None:
+    async def prepare_copy(self, message: CibCopy) -> None:
         """Parse the copy that is adopted next, if it is large. `adopt` reports an invalid one."""
-        if len(copy) >= prepared.LARGE_BYTES:
+        if len(message.packed) * PACKED_RATIO >= prepared.LARGE_BYTES:
             with contextlib.suppress(ValueError):
-                self._copy = await in_own_thread(partial(prepared.read_copy, copy))
+                self._copy = await in_own_thread(lambda: prepared.read_copy(message.copy()))
 
     def forget_prepared(self) -> None:
         """Drop what was prepared, because its message has been handled."""
@@ -337,6 +346,11 @@ class Replication:
             future.set_result(Done(reply.version, tuple(items)))
             return
         future.set_exception(ApiError(_CODES.get(reply.error, errors.FAILED), reply.message, items))
+
+
+def _with_digest(document: etree._Element) -> tuple[bytes, str]:
+    text = xml.to_bytes(document)
+    return text, xml.digest(text)
 
 
 def forget_status(document: etree._Element) -> None:

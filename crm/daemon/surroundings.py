@@ -25,6 +25,7 @@ from crm.daemon import commands
 from crm.daemon.settings import DaemonSettings
 from crm.executor.statefiles import boot_identity
 from messaging.client import MessagingClient
+from messaging.realtime import end_restart_priority
 
 if TYPE_CHECKING:
     from crm.certificates import Credentials
@@ -117,6 +118,7 @@ class Surroundings:
         return round(100 * os.getloadavg()[0] / self.cores())
 
     async def serve(self, api: ApiServer) -> None:
+        end_restart_priority()  # everything is loaded now
         await api.start()
 
     def new_id(self) -> str:

@@ -1,4 +1,4 @@
-"""Simulated clusters in which every change and every copy of the CIB takes the way of large ones."""
+"""Simulated clusters that treat every change, history and CIB like a large one."""
 
 from __future__ import annotations
 
@@ -7,6 +7,8 @@ from unittest.mock import Mock
 import pytest
 
 from crm.cib import prepared
+from crm.controller.status import histories
+from crm.daemon import reading_beside
 from crm.simulator.cluster.course import run
 
 
@@ -16,6 +18,8 @@ def test_a_cluster_that_prepares_everything_beside_its_event_loop_is_correct(
 ) -> None:
     changes, copies = Mock(wraps=prepared.try_change), Mock(wraps=prepared.read_copy)
     monkeypatch.setattr(prepared, "LARGE_BYTES", 0)
+    monkeypatch.setattr(histories, "LONG_HISTORY", 0)
+    monkeypatch.setattr(reading_beside, "MANY_HISTORIES", 0)
     monkeypatch.setattr(prepared, "try_change", changes)
     monkeypatch.setattr(prepared, "read_copy", copies)
     assert run(seed).failure == "", f"seed {seed}"

@@ -6,6 +6,7 @@ that an administrator has recorded, and resources that may have arrived by live 
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from copy import copy
 from typing import Final, cast
 
@@ -17,15 +18,21 @@ from crm.controller.status.migrations import with_arrivals
 from crm.controller.status.reading import child_with_id
 from crm.controller.status.updates import DECLARED, LOCK, History
 
+LONG_HISTORY: Final = 256 * 1024
+"""Number of characters from which only the differences of a history are applied. This is about 400 resources."""
+_RESOURCE: Final = "<lrm_resource "
+_END: Final = "</lrm_resources></lrm>"
 _WITH_DECLARED: Final = etree.XPath(f"lrm_resources/lrm_resource[lrm_rsc_op/@operation='{DECLARED}']")
 
 
 def replace_history(document: etree._Element, update: History) -> bool:
     state, created = ensure_state(document, update.node_id, update.uname)
     old = state.find("lrm")
-    new = None if update.lrm is None else xml.parse_fragment(update.lrm, comments=False)
-    new = _with_locks(old, _with_declared(old, new), update.node_id)
-    new = with_arrivals(document, old, new, update.node_id)
+    if old is not None and update.lrm is not None and len(update.lrm) >= LONG_HISTORY:
+        changed = _replace_differences(document, old, update.lrm, update.node_id)
+        if changed is not None:
+            return created or changed
+    new = _completed(document, old, update.lrm, update.node_id)
     if old is None and new is None:
         return created
     if old is not None and new is not None and xml.to_bytes(old) == xml.to_bytes(new):
@@ -35,6 +42,46 @@ def replace_history(document: etree._Element, update: History) -> bool:
     if new is not None:
         state.insert(0, new)
     return True
+
+
+def _completed(
+    document: etree._Element, old: etree._Element | None, told: str | None, node_id: str
+) -> etree._Element | None:
+    """Return the history that a node has told, with everything from the old one that the node cannot know."""
+    new = None if told is None else xml.parse_fragment(told, comments=False)
+    return with_arrivals(document, old, _with_locks(old, _with_declared(old, new), node_id), node_id)
+
+
+def _replace_differences(document: etree._Element, old: etree._Element, told: str, node_id: str) -> bool | None:
+    """Replace only the resources whose text differs. Return whether there were any; None if a text has another form.
+
+    A crm that has restarted tells almost the same as before. Parsing all of that would block the event loop.
+    """
+    head = f'<lrm id="{node_id}"><lrm_resources>'
+    before, after = (_pieces(text, head) for text in (xml.to_text(old, pretty=False), told))
+    if before is None or after is None or len(before) != len(old[0]):
+        return None
+    same = set(before).intersection(after)
+    outdated = [element for element, text in zip(old[0], before, strict=True) if text not in same]
+    old_part = xml.parse_fragment(_whole(head, (text for text in before if text not in same)))
+    new_part = _completed(document, old_part, _whole(head, (text for text in after if text not in same)), node_id)
+    assert new_part is not None
+    if sorted(map(xml.to_bytes, old_part[0])) == sorted(map(xml.to_bytes, new_part[0])):
+        return False
+    for element in outdated:
+        old[0].remove(element)
+    old[0].extend(list(new_part[0]))
+    return True
+
+
+def _pieces(lrm: str, head: str) -> list[str] | None:
+    """Return the text of each resource, without `_RESOURCE`. That cannot occur in a value, because `<` is escaped."""
+    first, *pieces = lrm.removesuffix(_END).split(_RESOURCE)
+    return pieces if first == head and lrm.endswith(_END) else None
+
+
+def _whole(head: str, pieces: Iterable[str]) -> str:
+    return head + "".join(_RESOURCE + piece for piece in pieces) + _END
 
 
 def _with_locks(old: etree._Element | None, new: etree._Element | None, node_id: str) -> etree._Element | None:

@@ -37,11 +37,10 @@ class CibMethods(NodeMethods):
         if visitor.restricted and (reason := too_costly(xpath)):
             text = f"in an XPath of a user with access control lists: {reason}"
             raise ApiError(errors.PERMISSION_DENIED, text)
-        found = operations.query_text(visitor.readable(), call.text("scope", "") or "", xpath)
-        if isinstance(found, Refusal):
-            code = errors.NOT_FOUND if found.code == operations.Code.NOT_FOUND else errors.BAD_REQUEST
-            raise ApiError(code, found.message)
-        return {"xml": found, "version": str(self.node.cib.version)}
+        scope = call.text("scope", "") or ""
+        if xpath or visitor.restricted or scope not in ("", "cib", xml.STATUS):
+            return _answer(visitor.readable(), scope, xpath)
+        return await self.node.cib.reader.read(lambda document: _answer(document, scope, ""))
 
     async def apply(self, call: Call) -> dict[str, Any]:
         call.only(
@@ -110,6 +109,15 @@ class CibMethods(NodeMethods):
 
 def _told(item: ReportItem) -> ErrorItem:
     return ErrorItem(str(item.severity), item.code, item.element, item.message, item.attribute)
+
+
+def _answer(document: etree._Element, scope: str, xpath: str) -> dict[str, Any]:
+    """Return the answer to a query. Raise ApiError if it selects nothing."""
+    found = operations.query_text(document, scope, xpath)
+    if isinstance(found, Refusal):
+        code = errors.NOT_FOUND if found.code == operations.Code.NOT_FOUND else errors.BAD_REQUEST
+        raise ApiError(code, found.message)
+    return {"xml": found, "version": str(xml.version(document))}
 
 
 def _size(operation: Operation) -> int:

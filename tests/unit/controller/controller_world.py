@@ -72,8 +72,8 @@ class Replica:
     def copy(self) -> bytes:
         return xml.to_bytes(self.document)
 
-    def adopt(self, copy: bytes) -> None:
-        self.document = xml.parse(copy)
+    def adopt(self, copy: Callable[[], bytes]) -> None:
+        self.document = xml.parse(copy())
 
 
 @dataclass

@@ -13,8 +13,9 @@ from copy import deepcopy
 
 import pytest
 from controller_world import graph, rsc_op
+from lxml import etree
 
-from crm.cib import xml
+from crm.cib import live_migrations, xml
 from crm.controller.graph import ResourceDefinition, parse
 from crm.controller.status import (
     Applier,
@@ -24,10 +25,12 @@ from crm.controller.status import (
     Lock,
     Operation,
     Update,
+    histories,
     lrm_resource,
     possible_arrivals,
     reading,
 )
+from crm.controller.status.updates import DECLARED, LOCK
 from crm.controller.surprises import left_of_removed
 from crm.controller.transition import Transition
 
@@ -153,3 +156,27 @@ def test_no_loop_over_resources_searches_a_history_for_each_of_them() -> None:
         assert left_of_removed(cib, Transition(parse(stops), 1, "uuid")) is None
         assert len(Applier()(cib, [*updates, History("1", "n1", history(1, 50))])) == 101
     assert reading.child_with_id.__code__ not in [each.code for each in profile.getstats()]
+
+
+@pytest.mark.parametrize("seed", range(60))
+def test_applying_only_the_differences_gives_the_same_histories(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    dice = random.Random(seed)
+    whole = document(6)
+    for known in dice.sample(whole.findall("status/node_state[@id='1']//lrm_resource"), dice.randint(0, 3)):
+        if mark := dice.choice([LOCK, live_migrations.SOURCE, ""]):
+            known.set(mark, "n2")
+        else:
+            etree.SubElement(known, "lrm_rsc_op", {"id": "by-hand", "operation": DECLARED, "call-id": "1"})
+    told = [ENTRY.format(f"r{each}") for each in dice.sample(range(7), dice.choice([1, 6, 7]))]
+    told = [text.replace('rc-code="7"', 'rc-code="0"') if dice.random() < 0.2 else text for text in told]
+    update = History("1", "n1", f'<lrm id="1"><lrm_resources>{"".join(told)}</lrm_resources></lrm>')
+
+    def result(cib: etree._Element) -> list[bytes]:
+        return sorted(map(xml.to_bytes, cib.iterfind("status/node_state[@id='1']//lrm_resource")))
+
+    partly, before = deepcopy(whole), result(whole)
+    Applier()(whole, [update])
+    monkeypatch.setattr(histories, "LONG_HISTORY", 0)
+    changed = Applier()(partly, [update])
+    assert result(partly) == result(whole), f"seed {seed}"
+    assert bool(changed) == (result(partly) != before), f"seed {seed}"
