@@ -377,7 +377,11 @@ class Controller:
         join = self._joining.join
         if join is None or join.agreement is None or not join.on_cib(sender):
             return []
-        effects = self._joining.take_cib(sender, message, self.view)
+        try:
+            effects = self._joining.take_cib(sender, message, self.view)
+        except MessageError as error:
+            join.have_cib = False
+            return [Record("bad_message", {"sender": sender, "error": str(error)})]
         return effects + self._tell_history(join.agreement) + self._check_synced(now_ms)
 
     def _tell_history(self, agreement: Agreement) -> list[Effect]:

@@ -14,7 +14,7 @@ from crm.controller import status
 from crm.controller.dc import RECHECK_LEAST_MS, RECHECK_MARGIN_MS, SLOW_STOP_MS
 from crm.controller.effects import Decide, Forget, KeepAttributes, Record
 from crm.controller.graph import ResourceDefinition, parse
-from crm.controller.messages import Changes
+from crm.controller.messages import Changes, CibCopy
 from crm.controller.properties import CRM_RESTART_GRACE_MS
 from crm.controller.shutdown import LAST_WORDS_MS
 from crm.controller.types import OperationReport, Settings
@@ -762,9 +762,19 @@ def test_clearing_a_fail_count_removes_the_counts_of_that_resource_only() -> Non
 
 def test_an_invalid_message_is_recorded_and_dropped() -> None:
     world = two()
-    for payload in (b"", b"{}", b"garbage", b'{"t":"changes"}', b'{"t":"cib","digest":""}\nxxx'):
+    for payload in (b"", b"{}", b"garbage", b'{"t":"changes"}', b'{"t":"cib"}\nxxx'):
         effects = world.nodes[1].controller.on_delivered(2, payload, None, 0, world.now_ms)
         assert [getattr(effect, "name", "") for effect in effects] == ["bad_message"]
+
+
+@pytest.mark.parametrize("packed", [b"xxx", CibCopy.of("", b"<cib/>" * 99).packed[:-6]], ids=["damaged", "cut short"])
+def test_a_damaged_copy_of_the_cib_is_recorded_and_not_taken(packed: bytes, monkeypatch: pytest.MonkeyPatch) -> None:
+    world = two()
+    monkeypatch.setattr(CibCopy, "of", lambda digest, _: CibCopy(digest, packed))
+    newcomer = world.add(3)
+    world.install(1, 2, 3)
+    assert "bad_message" in [record.name for record in newcomer.records]
+    assert not newcomer.controller.synced
 
 
 def test_a_clean_up_reaches_the_executor_of_the_node_and_asks_for_a_decision() -> None:

@@ -12,6 +12,7 @@ from lxml import etree
 from crm.daemon import metrics
 from crm.daemon.metrics import Description
 from crm.daemon.node import Node
+from crm.daemon.reading_beside import Reader
 from crm.metrics import exposition
 
 
@@ -24,7 +25,7 @@ class Cluster:
         self.now_s = 1000.0
         self.asked = 0
         self.busy = False
-        self.cib = SimpleNamespace(version="0.1.0", document=etree.Element("cib"))
+        self.cib = SimpleNamespace(version="0.1.0", reader=Reader(lambda: etree.Element("cib")))
         self._takes_s = takes_s
         node = SimpleNamespace(cib=self.cib, policy=self)
         self._description = Description(cast(Node, node), lambda: self.now_s)
