@@ -331,9 +331,11 @@ class Coordinator:
             return [Record("transition_held", fields, causal.name_of(causes)), *self.pump(now_ms)]
         limits = self._limits(graph)
         absent = frozenset(self._expected.restarting_names(self.cib.document))
-        targets = status.migration_targets(self.cib.document)
+        staying = status.migration_targets(self.cib.document)
+        if absent and self.view.group == {self.me}:
+            staying |= {self.facts[self.me].name}  # nobody else would know that it has left cleanly
         self.transition = Transition(
-            graph, number, self.memory.uuid, limits, causes, absent, self._node_limits(), targets
+            graph, number, self.memory.uuid, limits, causes, absent, self._node_limits(), staying
         )
         fields = {"number": number, "actions": len(graph.synapses), "plan": plan(graph), "after": list(causes[1:])}
         record = Record("transition", fields, causal.name_of(causes))

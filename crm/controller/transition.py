@@ -78,7 +78,8 @@ class Run:
 class Transition:
     """The execution of one graph. `uuid` identifies the controller that decided, `number` its decision.
 
-    `causes`: the events that led to the decision, for the event log.
+    `causes`: the events that led to the decision, for the event log. `absent`: nodes that get no orders. `staying`:
+    nodes that must not leave yet.
     """
 
     def __init__(
@@ -90,7 +91,7 @@ class Transition:
         causes: Causes = (),
         absent: frozenset[str] = frozenset(),
         node_limits: Mapping[str, int] | None = None,
-        targets: frozenset[str] = frozenset(),
+        staying: frozenset[str] = frozenset(),
     ) -> None:
         self.graph = graph
         self.causes = causes
@@ -100,7 +101,7 @@ class Transition:
         self.aborted: Abort | None = None
         self.pools = Pools(self.limits, node_limits or {})
         self._absent = absent
-        self._targets = targets
+        self._staying = staying
         synapses = graph.synapses
         self._state = [State.WAITING] * len(synapses)
         self._index = {synapse.action.id: i for i, synapse in enumerate(synapses)}
@@ -268,7 +269,7 @@ class Transition:
         node = action.executed_on or ""
         if node in self._absent and (action.kind is ActionKind.RESOURCE or action.task in ("do_shutdown", "stonith")):
             return True
-        return node in self._targets and action.task == "do_shutdown"
+        return node in self._staying and action.task == "do_shutdown"
 
     def _wake(self, woken: list[Waiting]) -> None:
         for waiting in woken:

@@ -596,6 +596,20 @@ def test_a_leaving_node_does_not_wait_for_a_member_that_is_gone() -> None:
     assert "moved everything" in world.nodes[1].left
 
 
+@pytest.mark.parametrize("returns", [True, False])
+def test_the_last_crm_leaves_only_after_a_restarting_one_is_back_or_given_up(returns: bool) -> None:
+    world = two(shutdown_policy)
+    world.install(1, 2, group=[1])
+    world.perform(world.nodes[1], world.nodes[1].controller.request_shutdown(world.epoch_s, world.now_ms))
+    assert not world.nodes[1].controller.leaving
+    if returns:
+        world.install(1, 2)
+        assert status_of(world.nodes[2], "n1")["expected"] == "down"
+    else:
+        world.pass_time(60_000)
+    assert "moved everything" in world.nodes[1].left
+
+
 def test_a_leaving_node_waits_a_limited_time_for_a_silent_member() -> None:
     world = _ordered_to_leave_unconfirmed(1)
     world.pass_time(LAST_WORDS_MS - 1)
