@@ -40,6 +40,7 @@ from crm.controller.memory import Memory
 from crm.controller.messages import Changes, Orders, Refusal
 from crm.controller.pace import FREE, Plan, plan_of
 from crm.controller.plan import plan
+from crm.controller.shutdown import SHUTDOWN
 from crm.controller.status import Attributes, Quorum, Update
 from crm.controller.transition import Outcome, Run, State, Transition
 from crm.events import causes as causal
@@ -332,8 +333,9 @@ class Coordinator:
         limits = self._limits(graph)
         absent = frozenset(self._expected.restarting_names(self.cib.document))
         staying = status.migration_targets(self.cib.document)
-        if absent and self.view.group == {self.me}:
-            staying |= {self.facts[self.me].name}  # nobody else would know that it has left cleanly
+        own = (status.transient_attributes(self.cib.document, str(member)) for member in self.view.group)
+        if absent and all(SHUTDOWN in attributes for attributes in own):
+            staying |= {self.facts[self.me].name}  # nobody else would know who has left cleanly
         self.transition = Transition(
             graph, number, self.memory.uuid, limits, causes, absent, self._node_limits(), staying
         )
