@@ -46,6 +46,7 @@ from crm.controller.graph import Action, ActionKind, Graph
 from crm.controller.guard import Guard
 from crm.controller.join_rules import Agreement
 from crm.controller.joining import Joining
+from crm.controller.last_member import LastMember
 from crm.controller.memory import Memory
 from crm.controller.messages import (
     Announcement,
@@ -68,6 +69,7 @@ from crm.controller.status import (
     Attributes,
     EraseNode,
     ForgetResource,
+    NodeState,
     Update,
 )
 from crm.controller.types import Identity, OperationReport, Settings
@@ -100,6 +102,7 @@ class Controller:
         self._orders = LocalOrders(me, cib, self._outbox, self._guard, self._memory)
         self._attributes = NodeAttributes(me, cib, self.settings)
         self._shutdown = Shutdown()
+        self._last_member = LastMember(self.settings.off)
         self._renewed: set[int] = set()
         """Ids of nodes that have left the group since the last synchronised view, even if they are back."""
         self.open = False
@@ -258,6 +261,9 @@ class Controller:
             "stayed": [member.name for member in view.left if member in view.joined],
         }
         effects: list[Effect] = [Record("view", fields, causal.of_view(view.view_id)), Synchronised(False)]
+        if off := self._last_member.restored(view):
+            self._cib.apply_status(off)
+        effects += self._last_member.keep(self._cib.document, view)
         if self.me.node_id not in view.group:
             self._joining.join = None
             self._memory.ordered.clear()  # Other members receive the results meanwhile.
@@ -488,6 +494,8 @@ class Controller:
         if sender in self.facts():
             self._guard.on_changes(self.facts()[sender].name, message, self._cib.document)
         effects: list[Effect] = self._keep_places()
+        if any(isinstance(update, NodeState | EraseNode) for update in effective):
+            effects += self._last_member.keep(self._cib.document, self.view)
         effects += self._attributes.keep() if message.words else []
         for result in message.results:
             self._orders.forget(result.transition_key)

@@ -112,6 +112,13 @@ class KeepTable:
 
 
 @dataclass(frozen=True, slots=True)
+class KeepOff:
+    """Store which absent nodes are off, for a restarted crm (`crm.controller.last_member`). `data` has JSON values."""
+
+    data: Mapping[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
 class KeepPlaces:
     """Store which resources were last active on this node, and whether they may still be active.
 
@@ -177,6 +184,7 @@ Effect = (
     | Forget
     | KeepAttributes
     | KeepTable
+    | KeepOff
     | KeepPlaces
     | Acknowledge
     | Answer

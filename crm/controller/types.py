@@ -30,8 +30,8 @@ class Settings:
     crm. `resumes`: whether such attributes exist. `action_limit`: how many operations this node accepts at a time.
     `deadtime_ms`: the deadtime of the failure detector. `votes` (by node id) and `expected_votes` show an even split,
     in which both halves may be quorate. `weights`: the votes of all nodes by name, independent of the quorum rules.
-    `cib_lost`: every copy of the CIB on disk is damaged. `table` and `places`: the stored data of `KeepTable` and
-    `KeepPlaces`. `feature_set`: the feature set of this version of crm.
+    `cib_lost`: every copy of the CIB on disk is damaged. `table`, `places` and `off`: the stored data of `KeepTable`,
+    `KeepPlaces` and `KeepOff`. `feature_set`: the feature set of this version of crm.
     """
 
     expected_nodes: frozenset[str] = frozenset()
@@ -44,6 +44,7 @@ class Settings:
     cib_lost: bool = False
     table: Mapping[str, Any] = field(default_factory=dict)
     places: Mapping[str, bool] = field(default_factory=dict)
+    off: Mapping[str, Any] = field(default_factory=dict)
     resumes: bool = False
     feature_set: str = xml.FEATURE_SET
 

@@ -23,6 +23,7 @@ from crm.controller.effects import (
     Answer,
     Effect,
     KeepAttributes,
+    KeepOff,
     KeepPlaces,
     KeepTable,
     Multicast,
@@ -51,6 +52,7 @@ def controller_settings(settings: DaemonSettings, saved: SavedState, cores: int,
         attributes=saved.attributes.load(),
         table=saved.table.load(),
         places={what: bool(active) for what, active in saved.places.load().items()},
+        off=saved.off.load(),
         resumes=saved.attributes.path.exists(),
         deadtime_ms=settings.deadtime_ms,
         votes=dict(settings.votes),
@@ -99,6 +101,8 @@ class Controlling:
                     self._at_end_of_round()
                 case KeepTable(own):
                     self._saved.table.save(own)
+                case KeepOff(data):
+                    self._saved.off.save(data)
                 case KeepPlaces(own):
                     self._saved.places.save(own)
                 case Acknowledge(member, number):

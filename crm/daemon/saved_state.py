@@ -48,7 +48,9 @@ class SavedState:
         """This node's attributes that are private, or wait for a delay."""
         self.places = SavedValues(run_dir / "places.json")
         """The resources that the interlock counts as active on this node."""
+        self.off = SavedValues(run_dir / "nodes-off.json")
+        """The absent nodes that are off, while this node is the only member."""
 
     def delete(self) -> None:
-        for each in (self.attributes, self.table, self.places):
+        for each in (self.attributes, self.table, self.places, self.off):
             each.path.unlink(missing_ok=True)

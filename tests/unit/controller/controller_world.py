@@ -26,6 +26,7 @@ from crm.controller.effects import (
     Fence,
     Forget,
     KeepAttributes,
+    KeepOff,
     KeepPlaces,
     Leave,
     Multicast,
@@ -108,6 +109,7 @@ class Node:
     answers: dict[int, str] = field(default_factory=dict)
     refused: str = ""
     strangers: list[tuple[tuple[str, str], ...]] = field(default_factory=list)
+    off: Mapping[str, Any] = field(default_factory=dict)
     places: Mapping[str, bool] = field(default_factory=dict)
     """The resources that may be active on this node, as they are stored for the next crm."""
     wishes: list[str] = field(default_factory=list)
@@ -325,6 +327,8 @@ class World:
                     node.answers[ticket] = problem
                 case Forget() | KeepAttributes():
                     node.told.append(effect)
+                case KeepOff(data):
+                    node.off = data
                 case KeepPlaces(own):
                     node.places = own
                 case Refused(reason):
