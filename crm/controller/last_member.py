@@ -37,7 +37,10 @@ class LastMember:
             return []
         if saved.get("incarnation") != view.members[0].incarnation or sequence != view.view_id.sequence - 1:
             return []
-        return [NodeState(identity, str(name), False, "offline", "down", "down") for identity, name in off.items()]
+        me = str(view.members[0].node_id)
+        if not all(key.isdecimal() and key != me and isinstance(name, str) for key, name in off.items()):
+            return []  # the file is damaged
+        return [NodeState(identity, name, False, "offline", "down", "down") for identity, name in off.items()]
 
     def keep(self, document: etree._Element, view: View | None) -> list[KeepOff]:
         """Store the nodes that are off now, if the list or the view has changed."""

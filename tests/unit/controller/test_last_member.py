@@ -50,6 +50,13 @@ def test_a_node_that_was_back_and_is_lost_is_not_remembered() -> None:
     assert restart(world) is None
 
 
+@pytest.mark.parametrize("wrong", [{"x y": "n3"}, {"1": "n1"}, {"3": [1]}], ids=["id", "itself", "name"])
+def test_a_damaged_list_is_not_believed(wrong: dict[str, object]) -> None:
+    world = alone_after_a_fencing()
+    world.nodes[1].off["off"].update(wrong)
+    assert restart(world) is None
+
+
 def test_nothing_is_remembered_without_quorum() -> None:
     world = alone_after_a_fencing()
     world.install(1, quorate=False)
