@@ -544,7 +544,7 @@ class Controller:
                 effects += [record, *self.publish(changes)]
                 continue
             if order.action.kind is ActionKind.CLUSTER and order.action.task == "do_shutdown":
-                effects += self._say_last_words(now_ms)
+                effects += self._send_last_message(now_ms)
             else:
                 effects += self._orders.begin(order, message.transition)
         return effects
@@ -739,7 +739,7 @@ class Controller:
         me = str(self.me.node_id)
         return [record, *self.set_attributes(me, self.me.name, values, "a node asks to shut down", (cause,))]
 
-    def _say_last_words(self, now_ms: int) -> list[Effect]:
+    def _send_last_message(self, now_ms: int) -> list[Effect]:
         """Ask every member to confirm this node's messages, because the node was ordered to leave."""
         if self.leaving:
             return []

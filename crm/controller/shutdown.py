@@ -16,7 +16,7 @@ from crm.controller.effects import Leave
 
 SHUTDOWN = "shutdown"
 """Name of the transient attribute with the time of the shutdown request, in epoch seconds."""
-LAST_WORDS_MS = 5000
+LAST_MESSAGES_MS = 5000
 """Longest wait of a leaving node until every member has confirmed its last messages."""
 
 
@@ -30,7 +30,7 @@ class Shutdown:
         self.until_ms: int | None = None
         """When this node leaves even without an order of the cluster. None if no shutdown was requested."""
         self._asked_s = ""
-        self._last_words: int | None = None
+        self._last_ticket: int | None = None
         """The ticket of this node's last message, while a member has not confirmed it."""
 
     @property
@@ -52,13 +52,13 @@ class Shutdown:
 
     def on_order(self, ticket: int, now_ms: int) -> None:
         """Note the order to leave. The node leaves when every member has the message with this ticket."""
-        self.leaving, self._last_words, self.until_ms = True, ticket, now_ms + LAST_WORDS_MS
+        self.leaving, self._last_ticket, self.until_ms = True, ticket, now_ms + LAST_MESSAGES_MS
 
     def on_confirmed(self, tickets: Collection[int]) -> list[Leave]:
         """Leave if every member has this node's last message. `tickets`: the messages that all have confirmed."""
-        if self._last_words not in tickets:
+        if self._last_ticket not in tickets:
             return []
-        self._last_words = self.until_ms = None
+        self._last_ticket = self.until_ms = None
         return [Leave("the cluster has moved everything off this node")]
 
     def on_tick(self, now_ms: int) -> list[Leave]:
@@ -67,5 +67,5 @@ class Shutdown:
             return []
         reason = "a member has not confirmed the last messages" if self.leaving else "shutdown-escalation is over"
         self.leaving = True
-        self._last_words = self.until_ms = None
+        self._last_ticket = self.until_ms = None
         return [Leave(reason)]

@@ -189,9 +189,10 @@ def _take_apart(coro: Any) -> None:
 
 
 def _compute(work: Callable[[], Any], future: asyncio.Future[Any]) -> None:
+    """Do the work of a thread, and give its result to the task that waits."""
     if future.done():
         return
     try:
         future.set_result(work())
-    except Exception as error:
+    except Exception as error:  # as with a real thread, the waiting task gets the error
         future.set_exception(error)

@@ -16,7 +16,7 @@ from crm.controller.effects import Decide, Forget, KeepAttributes, Record
 from crm.controller.graph import ResourceDefinition, parse
 from crm.controller.messages import Changes, CibCopy
 from crm.controller.properties import CRM_RESTART_GRACE_MS
-from crm.controller.shutdown import LAST_WORDS_MS
+from crm.controller.shutdown import LAST_MESSAGES_MS
 from crm.controller.types import OperationReport, Settings
 
 LRM_WEB = """<lrm_resource id="web" type="Dummy" class="ocf" provider="vigil"><lrm_rsc_op id="web_last_0" operation_key="web_start_0"
@@ -612,7 +612,7 @@ def test_the_last_crm_leaves_only_after_a_restarting_one_is_back_or_given_up(ret
 
 def test_a_leaving_node_waits_a_limited_time_for_a_silent_member() -> None:
     world = _ordered_to_leave_unconfirmed(1)
-    world.pass_time(LAST_WORDS_MS - 1)
+    world.pass_time(LAST_MESSAGES_MS - 1)
     assert not world.nodes[1].left
     world.pass_time(1)
     assert "not confirmed" in world.nodes[1].left
