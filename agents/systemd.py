@@ -10,7 +10,8 @@ how the job ended, not the state of the unit. A job also succeeds
 
 So each start and stop is followed by `systemctl show`. An inactive unit is "not running", whether it failed or was
 stopped. A unit between two states (`activating`, `deactivating`) is asked again until it has settled or the
-operation's time is up.
+operation's time is up. An inactive unit with a job counts as `activating`: its start waits for another unit, or for its
+turn. systemd ends a stop job as soon as the unit is inactive.
 
 An upgrade of systemd replaces process 1 (`systemctl daemon-reexec`), which cuts all connections of systemctl. That says
 nothing about the unit, so the command is repeated until the operation's time is up.
@@ -67,7 +68,7 @@ ConditionPathExists=!/run/systemd/system
 _RELOAD_FIRST: Final = '"$0" daemon-reload; "$0" "$@"; exit $?'
 PROPERTIES: Final = (
     "LoadState,ActiveState,SubState,Result,Type,RemainAfterExit,ActiveEnterTimestampMonotonic,"
-    "KillMode,ControlGroup,TriggeredBy,Triggers,Wants,Requires"
+    "Job,KillMode,ControlGroup,TriggeredBy,Triggers,Wants,Requires"
 )
 STATES: Final[Mapping[str, OcfCode | None]] = {
     "active": OcfCode.OK,
@@ -239,6 +240,8 @@ class SystemdConvention:
         if ended.code != 0:
             return finished(ended, OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, _last_line(ended))
         properties = parse_properties(ended.stdout.decode("utf-8", "replace"))
+        if _will_start(unit_name(operation.agent.type), properties):
+            properties["ActiveState"] = "activating"
         code = state_of(properties)
         if operation.action == "after-stop" and self._is_real():
             members = ""
@@ -263,6 +266,15 @@ class SystemdConvention:
         if code is OcfCode.NOT_INSTALLED:
             return finished(ended, code, ExecStatus.NOT_INSTALLED, "the unit is not installed")
         return finished(ended, code, reason=_failure(properties))
+
+
+def _will_start(unit: str, properties: Mapping[str, str]) -> bool:
+    """Return whether an inactive unit has a start job that can succeed."""
+    if state_of(properties) is not OcfCode.NOT_RUNNING or not properties.get("Job"):
+        return False
+    with suppress(OSError):
+        return (BOOTED / f"{unit}.d" / DROP_IN).read_text(encoding="utf-8", errors="replace") != _KEPT_OFF
+    return True
 
 
 def _not_managed(units: str) -> str:

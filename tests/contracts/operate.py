@@ -1,6 +1,7 @@
-"""Runs agents for a test: `operate.py FOLDER` reads [AGENT, ACTION, PARAMETERS] lists as JSON and prints each result.
+"""Runs agents for a test: `operate.py FOLDER [TIMEOUT_MS]` reads [AGENT, ACTION, PARAMETERS] lists as JSON.
 
-The agents are those of FOLDER, those of this machine and ours. The program may run in another machine's namespaces.
+It prints each result. The agents are those of FOLDER, those of this machine and ours. The program may run in another
+machine's namespaces.
 """
 
 from __future__ import annotations
@@ -17,13 +18,13 @@ from agents.runner import Runner
 from agents.types import AgentId, Operation
 
 
-async def main(folder: Path, wanted: list[tuple[str, str, dict[str, str]]]) -> None:
+async def main(folder: Path, wanted: list[tuple[str, str, dict[str, str]]], timeout_ms: int = 20_000) -> None:
     runner = Runner(AgentPaths(ocf_search=(folder,), rsctmp=folder / "state"))
     for number, (agent, action, parameters) in enumerate(wanted):
-        operation = Operation(AgentId.parse(agent), action, f"r{number}", parameters, timeout_ms=20_000)
+        operation = Operation(AgentId.parse(agent), action, f"r{number}", parameters, timeout_ms=timeout_ms)
         result = await runner.run(operation)
         print(json.dumps({"rc": int(result.rc), "status": result.status.name, "reason": result.exit_reason}))  # noqa: T201
 
 
 if __name__ == "__main__":
-    asyncio.run(main(Path(sys.argv[1]), json.load(sys.stdin)))
+    asyncio.run(main(Path(sys.argv[1]), json.load(sys.stdin), *map(int, sys.argv[2:])))

@@ -25,6 +25,12 @@ OURS = (
 RUN_RESOURCES = ("vigild", "vigil-remote")
 UNITS = Path("/run/systemd/system")
 PLAIN = "[Unit]\nDefaultDependencies=no\n"
+UNTIL_PUSHED = (
+    "until [ -e /run/pushed ]; do systemctl list-jobs pushed.service | grep -qw start && touch /run/pushed; done"
+)
+"""A stop that lasts until a start job has cancelled its job. Later stops end at once."""
+GATE = "[Service]\nType=oneshot\nExecStart=/bin/sh -c 'until [ -e /run/%N ]; do sleep 0.1; done'\n"
+"""A unit whose start lasts until a file with its name exists in /run."""
 
 
 class Machine(SystemdMachine):
@@ -36,10 +42,10 @@ class Machine(SystemdMachine):
         shown = self.run("systemctl", "show", f"--property={','.join(names)}", unit).stdout
         return dict(line.split("=", 1) for line in shown.splitlines())
 
-    def operate(self, *wanted: tuple[str, str]) -> list[tuple[int, str]]:
+    def operate(self, *wanted: tuple[str, str], timeout_ms: int = 20_000) -> list[tuple[int, str]]:
         """Run our operations on the machine. Return the exit code and the reason of each."""
         text = json.dumps([(agent, action, {}) for agent, action in wanted])
-        words = (sys.executable, str(ROOT / "tests/contracts/operate.py"), "/run/agents")
+        words = (sys.executable, str(ROOT / "tests/contracts/operate.py"), "/run/agents", str(timeout_ms))
         lines = self.run(*words, input=text).stdout.splitlines()
         return [(found["rc"], found["reason"]) for found in map(json.loads, lines)]
 
@@ -270,7 +276,7 @@ def test_a_trigger_that_is_a_resource_is_left_to_the_cluster(machine: Machine) -
             *("eager.path", "[Path]\nPathExists=/etc\n"),
         ),
         (
-            *("pushed", "ExecStart=/bin/sleep 1000\nExecStop=/bin/sleep 3\n", "active"),
+            *("pushed", f"ExecStart=/bin/sleep 1000\nExecStop=/bin/sh -c '{UNTIL_PUSHED}'\n", "active"),
             "pusher.service",
             "[Service]\nExecStart=/bin/sh -c 'while systemctl start --no-block pushed; do sleep 1; done'\n",
         ),
@@ -294,6 +300,27 @@ def test_a_stop_succeeds_although_the_unit_is_started_meanwhile(
     results = machine.operate((f"systemd:{name}", "stop"), (f"systemd:{name}", "monitor"))
     assert [code for code, _ in results] == [0, 7], results
     machine.run("systemctl", "stop", other)
+
+
+@pytest.mark.parametrize(("name", "program"), [("waiting", "/bin/sleep 1000"), ("failed", "/bin/false")])
+def test_a_unit_whose_start_waits_for_another_unit_does_not_count_as_stopped(
+    machine: Machine, name: str, program: str
+) -> None:
+    """Such a unit is `inactive` or `failed`, and only `Job` tells that it will run. Units wait like this at a boot."""
+    gate = f"before-{name}"
+    machine.unit(f"{gate}.service", GATE)
+    machine.unit(f"{name}.service", f"After={gate}.service\n[Service]\nType=exec\nExecStart={program}\n")
+    if name == "failed":
+        machine.run("systemctl", "start", name, check=False)
+        machine.wait(lambda: machine.show(name, "ActiveState") == {"ActiveState": "failed"}, "it does not fail")
+    machine.run("systemctl", "start", "--no-block", gate, name)
+    shown = machine.show(name, "ActiveState", "Job")
+    assert shown["ActiveState"] in ("inactive", "failed") and shown["Job"]
+    ((probed, _),) = machine.operate((f"systemd:{name}", "monitor"), timeout_ms=1_000)
+    assert probed != 7
+    assert [code for code, _ in machine.operate((f"systemd:{name}", "stop"), (f"systemd:{name}", "monitor"))] == [0, 7]
+    assert machine.show(name, "Job") == {"Job": ""}
+    machine.write(f"/run/{gate}", "")
 
 
 def test_a_unit_that_refuses_manual_stops_can_be_stopped(machine: Machine) -> None:
