@@ -27,6 +27,7 @@ from crm.controller.effects import (
     CibPort,
     Effect,
     ExecutorPort,
+    Joined,
     KeepAttributes,
     KeepPlaces,
     Leave,
@@ -403,7 +404,8 @@ class Controller:
         self._guard.on_synchronised(join.facts, agreement.source)
         name = next((member.name for member in view.members if member.node_id == agreement.dc), str(agreement.dc))
         fields = {"dc": name, "cib": str(self._cib.version), "source": agreement.source}
-        effects: list[Effect] = [Record("dc", fields, causal.of_view(view.view_id)), *self._open_if_allowed()]
+        effects: list[Effect] = [Record("dc", fields, causal.of_view(view.view_id)), Joined()]
+        effects += self._open_if_allowed()
         self._note_startup(agreement, view, now_ms)
         effects += self._settle_fenced(view)
         if agreement.dc == self.me.node_id:

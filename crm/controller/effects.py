@@ -74,6 +74,11 @@ class AddNodes:
 
 
 @dataclass(frozen=True, slots=True)
+class Joined:
+    """Tell the daemon that the members of this view agree on the CIB. Orders and requests to fence can follow now."""
+
+
+@dataclass(frozen=True, slots=True)
 class Synchronised:
     """Tell the daemon whether the CIB can be changed now.
 
@@ -180,6 +185,7 @@ Effect = (
     | Fence
     | Decide
     | AddNodes
+    | Joined
     | Synchronised
     | Forget
     | KeepAttributes

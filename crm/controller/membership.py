@@ -98,7 +98,7 @@ def may_change(
     present = sum(_votes(votes, name) for name in _group(view))
     if view.quorate and present > sum(_votes(votes, name) for name in missing):
         return True
-    return all(_is_off(document, name) for name in missing)
+    return all(is_off(document, name) for name in missing)
 
 
 def speaks_for_all(view: View, votes: Mapping[str, int]) -> bool:
@@ -188,7 +188,7 @@ def id_of(document: etree._Element, view: View | None, name: str) -> str:
     return next((str(member.node_id) for member in view.members if member.name == name), "") if view else ""
 
 
-def _is_off(document: etree._Element, name: str) -> bool:
+def is_off(document: etree._Element, name: str) -> bool:
     """Return whether a node was fenced, or left on purpose."""
     state = node_state_by_name(document, name)
     return state is not None and state.get("crmd") == "offline" and state.get("expected") == "down"

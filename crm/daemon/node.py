@@ -35,6 +35,7 @@ from crm.controller.effects import (
     Execute,
     Fence,
     Forget,
+    Joined,
     Leave,
     Record,
     Synchronised,
@@ -142,6 +143,7 @@ class Node:
         began = now_ms()
         await self.executing.begin()
         self.executing.on_configuration(self.cib.document)
+        self.fencing.on_configuration(self.cib.document)  # Another member may ask before this one has joined.
         if self.settings.needs_fencing and without_fencing.is_disabled(self.cib.document):
             _log.error("%s", without_fencing.danger(self.settings.needs_fencing))
         await self.surroundings.serve(self.api)
@@ -338,6 +340,8 @@ class Node:
                     self._tasks.start(automatic_changes.add_node(self.cib, node_id, name))
             case UseFeatures(feature_set):
                 self._tasks.start(automatic_changes.use_features(self.cib, feature_set))
+            case Joined():
+                self.fencing.on_joined()
             case Synchronised(True):
                 self._on_synchronised()
             case Forget(resource, entry_id, remote) if remote:
@@ -353,7 +357,6 @@ class Node:
 
     def _on_synchronised(self) -> None:
         self.cib.synchronised()
-        self.fencing.on_configuration(self.cib.document)
         view = self.controller.view
         if self.controller.coordinator is not None and view is not None and view.quorate:
             self._tasks.start(self.fencing.watchdogs.tell_policy())

@@ -78,6 +78,7 @@ ONCE_FAILED = {
     "a sound cluster with no-quorum-policy=suicide keeps its majority": 1900000388,
     "the goodbye of a leaving DC overtakes its last messages": 2700000014,
     "the leader remembers the goodbye of a node that was back and is lost": 2710000634,
+    "a restarted crm fences before its view allows changes": 2781000124,
 }
 
 

@@ -161,7 +161,7 @@ class Fencing:
     # --- what happens ------------------------------------------------------------------------------------------------
 
     def on_configuration(self, document: etree._Element) -> None:
-        """Use a new configuration. Called after each change, and when the members of a new view agree on it."""
+        """Use the configuration, when this process starts and after each change."""
         self._document = self.watchdogs.document = document
         reactions = (properties.option(document, name) for name in ("fencing-reaction", "fence-reaction"))
         self.news.panics = next((value for value in reactions if value), "stop") == "panic"
@@ -180,10 +180,14 @@ class Fencing:
         self.budget.window_ms = duration_ms(properties.option(document, "fencing-budget-window"), DEFAULT_WINDOW_MS)
         if self._agents.want(known.agents):
             self._tasks.start(self._learn(CURIOSITY_S))
-        if self.news.meet() and self.registered:
-            self._tasks.start(self._tell_newcomers())
         if keepers := self.storage.keepers(known.devices):
             self._tasks.start(self.storage.check(keepers))
+
+    def on_joined(self) -> None:
+        """Meet the members of a view, and check the storage. Requests may come before the view allows any change."""
+        if self.news.meet() and self.registered:
+            self._tasks.start(self._tell_newcomers())
+        self._look()
 
     def on_view(self, view: View) -> None:
         """Handle every view, even one that ends before its members have synchronised.

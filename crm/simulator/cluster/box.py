@@ -58,6 +58,8 @@ class Box:
     folder: Path
     powered: bool = False
     boots: int = 0
+    burnt_out: bool = False
+    """True while the machine cannot be switched on. Its power switch still works."""
     running: dict[str, str] = field(default_factory=dict)
     guests: set[str] = field(default_factory=set)
     """Running resources that arrived by live migration, and that the crm here has not noticed yet."""

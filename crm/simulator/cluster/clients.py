@@ -298,6 +298,14 @@ class Clients:
         self.ticket(box, "true", "false")
         self.cleanup(box)
 
+    def confirm_off(self, box: Box, target: str) -> None:
+        """Confirm that a machine is off, as `crm node clearstate` does."""
+
+        async def work(node: Node) -> None:
+            await FencingMethods(node).node_confirm_fenced(Call("node.confirm_fenced", {"node": target}, ROOT))
+
+        self.ask(box, work)
+
     def recheck(self, box: Box) -> None:
         """Let the DC's next recheck happen now, because it may be a quarter of an hour away."""
 

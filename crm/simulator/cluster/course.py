@@ -1,6 +1,9 @@
 """The course of one run. The cluster starts and gets its configuration. Then faults and clients disturb it (safety).
 Then all faults end, and it has to settle (liveness).
 
+A member may burn out near the end of the faults. The others then have to settle twice: first without it, and again
+after its repair. Otherwise its return could hide that they never recover from its loss.
+
 At the end of liveness, these conditions must hold: there is one quorate view with all crms, and one DC with nothing
 left to do. The CIBs are equal in memory and on disk. Every promise was kept, and every order has a report. The
 executors' data match the resources that really run. The policy engine, asked once more, has nothing to do.
@@ -24,7 +27,7 @@ from typing import Final
 from crm.cib import xml
 from crm.cib.replica import configuration_bytes
 from crm.cib.store import CibStore
-from crm.controller import status
+from crm.controller import membership, status
 from crm.controller.graph import ActionKind, parse
 from crm.daemon import clock as daemon_clock
 from crm.daemon.documents import Documents
@@ -43,6 +46,7 @@ from crm.simulator.cluster.storm import Storm
 from crm.simulator.cluster.swarm import ClusterSwarm, draw
 from crm.simulator.cluster.watch import Counts, Promise
 from crm.simulator.cluster.world import ClusterWorld
+from crm.simulator.swarm import Mode
 
 START_MS: Final = 60_000
 """Time limit for the start of the cluster, and again for its first configuration."""
@@ -55,8 +59,12 @@ CALM_MS: Final = 4_500
 """Time without changes after which the cluster counts as settled. Monitors run at least once in this time."""
 HELP_MS: Final = 60_000
 """Time after which a simulated administrator helps a cluster that may not settle by itself."""
+CONFIRM_MS: Final = 15_000
+"""Time after which the administrator confirms that a machine is off, if the cluster has no way to fence it."""
 AFTERMATH_MS: Final = 3_200
 """Time after the faults in which suspended processes continue, and hanging agents are ended."""
+BURNS_MS: Final = 4_000
+"""A member burns out within this time before the end of the faults."""
 STEP_MS: Final = 200
 MOVING: Final = ("stop", "start", "demote", "promote", "migrate_to", "migrate_from", "monitor", "cancel", "notify")
 """Tasks of a plan that only moves resources or their promoted role. Only for such a plan may the DC need a recheck."""
@@ -175,6 +183,10 @@ class Course:
             self._clients()
         if self._swarm.configuration.tickets and not self._swarm.sound:
             self._tickets()
+        if self._swarm.burns:
+            rng = world.dice.of("which member burns out")
+            victim = rng.choice(world.survivors)
+            world.clock.after(self._swarm.safety_ms - rng.randint(1, BURNS_MS), world.burn_out, victim)
         world.run_for(self._swarm.safety_ms)
         self._storming = False
         self.storm.end()
@@ -210,10 +222,24 @@ class Course:
         for box in world.boxes.values():
             box.slow_disk_ms, box.full_disk = 0, False
         world.run_for(AFTERMATH_MS)
+        if burnt := [box for box in world.boxes.values() if box.burnt_out]:
+            self._settle()
+            self._check_fenced(burnt)
+            world.note("--- liveness: repairs")
+            for box in burnt:
+                box.burnt_out = False
+        took = self._settle()
+        self._audit()
+        return took
+
+    def _settle(self) -> int:
+        """Wait until the members that can run have nothing left to do. Return the time that it took."""
+        world = self.world
         began = world.now
         calm_since: int | None = None
         before = ""
         asked = -30_000
+        confirmed = False
         while True:
             self._keep_up()
             pending = self._unsettled()
@@ -229,17 +255,39 @@ class Course:
                     break
             # In maintenance, the cluster does not repair a lost connection to a remote node, so the administrator must
             # help. The same is true if one of two nodes must be fenced, and the other cannot use the fence device.
-            lonely = bool(world.configuration.barred) and len(world.boxes) == 2
+            lonely = bool(world.configuration.barred) and len(world.survivors) == 2
             helped = (lonely or bool(world.remotes.boxes)) and world.now - began > HELP_MS
             if (not pending or helped) and asked < began:
                 asked = world.now
-                self.clients.settle(world.boxes[min(world.boxes)])
+                self.clients.settle(world.survivors[0])
+            if world.now - began > CONFIRM_MS and not confirmed:
+                confirmed = True
+                self._confirm_unreachable()
             if world.now - began > LIVENESS_MS:
                 raise Violation(f"liveness: not settled within {LIVENESS_MS} ms: {pending or 'it goes on changing'}")
             world.run_for(STEP_MS)
-        took = world.now - began - CALM_MS
-        self._audit()
-        return took
+        return world.now - began - CALM_MS
+
+    def _confirm_unreachable(self) -> None:
+        """Confirm that members are off if they have burnt out and the DC has no way to fence them."""
+        world, dc = self.world, self.world.dc()
+        barred = {name for _, name in world.configuration.barred}
+        for box in world.boxes.values():
+            if dc is None or not box.burnt_out:
+                continue
+            unwatched = self._swarm.messaging.watchdog_ms and not world.watchdogs.answer(dc)["peers"].get(box.name)
+            if unwatched or all(each.name in barred for each in world.survivors):
+                world.watch.fencing_confirmed(box)
+                self.clients.confirm_off(dc, box.name)
+
+    def _check_fenced(self, burnt: list[Box]) -> None:
+        """Check that a settled cluster with quorum knows that these members are off."""
+        dc = self.world.dc()
+        assert dc is not None and dc.node is not None and dc.node.controller.view is not None
+        if not dc.node.controller.view.quorate or not self._swarm.fencing:
+            return
+        if unsure := [box.name for box in burnt if not membership.is_off(dc.node.cib.document, box.name)]:
+            raise Violation(f"liveness: settled, but not fenced: {', '.join(unsure)}")
 
     def _keep_up(self) -> None:
         """Start machines that are off or have left the cluster, as an administrator does."""
@@ -256,9 +304,9 @@ class Course:
         return ";".join(f"{box.name}:{sorted(box.running.items())}" for box in boxes)
 
     def _together(self) -> dict[int, Node] | None:
-        """Return all nodes if they are synchronised in one view with all crms; otherwise None."""
+        """Return the members that can run if they are synchronised in one view with all crms; otherwise None."""
         found: dict[int, Node] = {}
-        for box in self.world.boxes.values():
+        for box in self.world.survivors:
             node = box.node
             if node is None or not box.crm_up or node.controller.view is None or not node.controller.synced:
                 return None
@@ -275,8 +323,10 @@ class Course:
         nodes = self._together()
         if nodes is None:
             return f"no common view: {self.world.pending()}; {self._crms()}"
-        view = nodes[1].controller.view
-        if view is None or not view.quorate:
+        view, messaging = nodes[min(nodes)].controller.view, self._swarm.messaging
+        # After a restart, `wait_for_all` and `two_node` give quorum only to the whole cluster.
+        enough = len(nodes) == messaging.size or (messaging.mode is Mode.MAJORITY and messaging.is_majority(nodes))
+        if view is None or (enough and not view.quorate):
             return "no quorum"
         dcs = [node for node in nodes.values() if node.controller.coordinator is not None]
         if len(dcs) != 1:

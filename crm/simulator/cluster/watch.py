@@ -8,6 +8,7 @@
 - An order is carried out once. It has one report while the crm that got it lives. The DC in the view of that crm knows
   the report.
 - A node that was cut off from its storage starts nothing in its next incarnation before it was unfenced.
+- The fencer knows all configured devices when it gets a request.
 - A resource has at most one running agent on a machine, whichever process started it.
 - A member of a group starts only after the agents of earlier members have ended, and stops only after those of later
   ones.
@@ -32,6 +33,7 @@ from crm.controller.graph import INFINITY
 from crm.controller.messages import Orders
 from crm.executor.core import Executor
 from crm.simulator.cluster.box import PROMOTED, Box
+from fencing.cluster.configuration import read_configuration
 from messaging.types import View, ViewId
 
 if TYPE_CHECKING:
@@ -252,10 +254,18 @@ class Watch:
                     self.fencing_confirmed(target)
                 if record["action"] != "on":
                     self._left[target.node_id] = self._left.get(target.node_id, 0) + 1
+            case "fence_requested":
+                self._check_devices(box, node)
             case "transition_stuck":
                 self._fail(f"a transition of {box.name} cannot be carried out to its end: {record['actions'][:3]}")
             case _:
                 pass
+
+    def _check_devices(self, box: Box, node: Node) -> None:
+        """Check that the fencer knows the devices of the configuration when it gets a request."""
+        configured = read_configuration(node.cib.document, {}, int(self._world.wall_s())).devices
+        if unknown := {each.id for each in configured} - {each.id for each in node.fencing.devices}:
+            self._fail(f"the fencer of {box.name} does not know {', '.join(sorted(unknown))}")
 
     def _check_lost(self, box: Box, node: Node, record: dict[str, Any]) -> None:
         """Check that an operation that the DC counts as lost was really not reported."""

@@ -123,6 +123,11 @@ class ClusterWorld(World):
         """Return all machines on which something may run."""
         return [*self.boxes.values(), *self.remotes.boxes.values()]
 
+    @property
+    def survivors(self) -> list[Box]:
+        """Return the members that can run."""
+        return [box for box in self.boxes.values() if not box.burnt_out]
+
     def moment(self, moment: Moment, box: Box) -> None:
         """Tell all listeners that this moment has come at a machine. Some faults wait for such a moment."""
         for listener in self.moments if box.node_id in self.boxes else ():
@@ -145,7 +150,7 @@ class ClusterWorld(World):
             self.remotes.power_on(node_id)
             return
         box = self.boxes[node_id]
-        if box.powered:
+        if box.powered or box.burnt_out:
             return
         self.note(f"{box.name} power on")
         self.set_disk_read_only(box, False)  # the boot checks the file system
@@ -167,6 +172,12 @@ class ClusterWorld(World):
         box.link = None
         self.crash(node_id)
         self.remotes.follow()
+
+    def burn_out(self, box: Box) -> None:
+        """Let a member die, and keep it off until it is repaired."""
+        self.note(f"{box.name} burns out")
+        box.burnt_out = True
+        self.cut_power(box.node_id)
 
     # --- daemons
 

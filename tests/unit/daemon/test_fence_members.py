@@ -151,6 +151,7 @@ class Cluster:
         for n in members:
             self.peers[n].on_view()
             self.fencing[n].on_configuration(self.document)
+            self.fencing[n].on_joined()
 
     def see(self, *members: int, life: int) -> None:
         """Install a view in which n2 has the incarnation `life`."""
