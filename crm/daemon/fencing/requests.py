@@ -180,6 +180,7 @@ class Fencing:
         self.budget.window_ms = duration_ms(properties.option(document, "fencing-budget-window"), DEFAULT_WINDOW_MS)
         if self._agents.want(known.agents):
             self._tasks.start(self._learn(CURIOSITY_S))
+        self.storage.on_devices(known.devices)
         if keepers := self.storage.keepers(known.devices):
             self._tasks.start(self.storage.check(keepers))
 

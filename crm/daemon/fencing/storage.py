@@ -5,7 +5,8 @@ It asks after each change of the view, and after one of these devices has acted 
 Theory of operation. A device that cuts nodes off from their storage leaves them running. A node that was away for a
 moment may have been cut off by a member that died before it could report this. Then only the device knows. A node that
 finds itself cut off deletes its attribute `#node-unfenced`, and the cluster unfences it before it starts anything
-there. The DC does not wait for the check, so starts on this node do (`may_start`).
+there. The DC does not wait for the check, so starts on this node do (`may_start`). The DC may order a start
+before it has heard of the result, so each later start asks again until the node has its storage back.
 
 The node that did this may still be running. If it is gone, and was itself only cut off from the storage, it can unfence
 itself, fence this side in turn, and run the same resources. So it no longer counts as off, and is fenced again before
@@ -47,7 +48,14 @@ class Storage:
         self._asked_in: object = None
         self._checks: set[asyncio.Future[bool]] = set()
         """Running checks. The result says whether this node is cut off."""
+        self._cut_off_by: Device | None = None
+        """The device that has said that this node is cut off, until it says otherwise."""
         peers.handler("fence_look", self._look_again)
+
+    def on_devices(self, devices: Iterable[Device]) -> None:
+        """Use the present definition of the device that has cut this node off. A removed one prevents no start."""
+        name = None if self._cut_off_by is None else self._cut_off_by.id
+        self._cut_off_by = next((each for each in devices if each.id == name and each.unfences), None)
 
     def keepers(self, devices: Iterable[Device]) -> list[Device]:
         """Return the devices to ask now. Each one is asked once in a view.
@@ -89,9 +97,18 @@ class Storage:
     async def may_start(self) -> bool:
         """Wait for the running checks. Return False if one finds that this node is cut off."""
         if not self._checks:
-            return True
+            return self._cut_off_by is None or await self._is_let_in(self._cut_off_by)
         done, _ = await asyncio.wait(set(self._checks), timeout=HOLD_S)
         return not any(each.result() for each in done)
+
+    async def _is_let_in(self, device: Device) -> bool:
+        """Ask whether this node has its storage again. Only a clear "off" prevents the start."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(HOLD_S):
+                if (await self._ask(device, "status", self._host.name)).rc == STATUS_OFF:
+                    return False
+        self._cut_off_by = None
+        return True
 
     async def _check(self, keepers: Collection[Device], answer: asyncio.Future[bool]) -> None:
         cut_off = False
@@ -99,6 +116,7 @@ class Storage:
             for device in keepers:
                 result = await self._ask(device, "status", self._host.name)
                 if cut_off := result.rc == STATUS_OFF and self._host.unfenced:
+                    self._cut_off_by = device
                     alive = self._news.cut_off_only([each.id for each in keepers])
                     for target in alive:
                         await self._news.doubt(target)

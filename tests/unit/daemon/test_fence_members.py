@@ -396,6 +396,29 @@ def test_a_node_notices_an_unreported_storage_fencing_and_needs_unfencing(
     play(cib("power scsi"), scene)
 
 
+@pytest.mark.parametrize("remedy", ["unfenced", "the device is removed"])
+def test_a_start_that_arrives_after_the_check_of_the_storage_is_refused_too(
+    monkeypatch: pytest.MonkeyPatch, remedy: str
+) -> None:
+    """The DC may have ordered it before it heard of the result."""
+    monkeypatch.setattr(requests, "CURIOSITY_S", 0.0)
+
+    async def scene(cluster: Cluster) -> None:
+        cluster.sees[2].unfenced = True
+        await cluster.settle()
+        cluster.cut = {"n2"}
+        cluster.install(1, 2, 3, sequence=2)
+        await cluster.settle()
+        assert not await cluster.fencing[2].storage.may_start()
+        if remedy == "unfenced":
+            cluster.cut = set()
+        else:
+            cluster.fencing[2].on_configuration(cib("power"))
+        assert await cluster.fencing[2].storage.may_start()
+
+    play(cib("power scsi"), scene)
+
+
 def test_a_node_notices_a_storage_fencing_that_completes_after_its_return(monkeypatch: pytest.MonkeyPatch) -> None:
     """Seed 121606403: the node has checked its storage a moment before.
 
@@ -641,6 +664,7 @@ def test_registrations_and_removals_on_both_sides_of_a_split_are_merged() -> Non
         here.put_device("old", "fence_power", {}, (5, "n1"))
         here.put_level("n2", 1, ("old",), (5, "n1"))
         await cluster.fencing[1].tell_registered()
+        cluster.install(3)
         cluster.install(1, 2)  # n3 is cut off
         assert here.remove("old", 0, (3, "n1")), "its clock is behind"
         there.put_level("n2", 1, ("power",), (9, "n3"))
