@@ -342,7 +342,7 @@ class CibReplica:
         self._digest = self._text = None
         self._dirty = True
         effects.append(Changed(self.version, frozenset(), self._me, automatic=True, everything=True))
-        return effects
+        return [*effects, Withdraw(self._disk_refuses)] if self._taken and self._disk_refuses else effects
 
     # The disk
 

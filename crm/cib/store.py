@@ -269,9 +269,10 @@ class CibStore:
 
     def try_disk(self) -> None:
         """Write a small file and remove it. Raise OSError if the disk refuses it."""
+        self.folder.mkdir(parents=True, exist_ok=True, mode=0o700)
         path = self.folder / ".try"
         _write_synced(path, b"\n")
-        path.unlink()
+        path.unlink(missing_ok=True)  # Two checks may overlap.
 
     def save_steps(self, document: bytes, version: Version, digest: str, lineage: str = "") -> Iterator[str]:
         """Do the same as `save`, one step at a time, so that a test can cut the power after each step."""

@@ -113,6 +113,8 @@ class Group:
         self._vouched_ms = 0
         self._view_waits = False
         """True while messaging is in a view that the receiver has not got yet."""
+        self._withdraws = False
+        """True while this crm closes its connection. The others must not hear from it any more."""
         self._welcome = asyncio.Event()
         self._welcome.set()
 
@@ -137,7 +139,7 @@ class Group:
 
     async def _follow(self, client: MessagingClient) -> None:
         """Handle the events of one connection until it ends."""
-        self.client, self._vouched_ms = client, 0
+        self.client, self._vouched_ms, self._withdraws = client, 0, False
         self._receiver.on_connected(client)
         vouching = asyncio.create_task(self._vouch(client))
         try:
@@ -165,8 +167,9 @@ class Group:
 
     def withdraw(self, reason: str) -> None:
         """Leave the group and join it again, by closing the connection."""
-        self._journal.record("withdrawn", {"reason": reason})
-        if self.client is not None:
+        if self.client is not None and not self._withdraws:
+            self._withdraws = True
+            self._journal.record("withdrawn", {"reason": reason})
             self._tasks.start(self.client.close())
 
     def stay_out(self, reason: str) -> None:
@@ -233,7 +236,7 @@ class Group:
     @property
     def _in_view(self) -> bool:
         """Whether a multicast would be delivered in the view that the receiver knows."""
-        return self.client is not None and self.client.in_view and not self._view_waits
+        return self.client is not None and self.client.in_view and not (self._view_waits or self._withdraws)
 
     def multicast(self, topic: Topic, body: bytes, number: int) -> None:
         """Send a message to the whole group. The receiver gets `number` back with the message's fate."""

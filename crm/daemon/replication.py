@@ -53,6 +53,8 @@ from crm.daemon.tasks import Broken, Tasks
 
 PACKED_RATIO: Final = 20
 """A CIB is about this much larger than its compressed form."""
+DISK_CHECK_S: Final = 0.5
+"""Time for which a join waits for the check of the disk. A disk that hangs must not stop the other members."""
 DISK_RETRY_S: Final = 1.0
 """Pause after a failed write, before the next attempt."""
 
@@ -202,7 +204,11 @@ class Replication:
             self._outcome = await in_own_thread(partial(prepared.try_change, document, payload, check_changes))
 
     async def prepare_copy(self, message: CibCopy) -> None:
-        """Parse the copy that is adopted next, if it is large. `adopt` reports an invalid one."""
+        """Check the disk before a copy is adopted, and parse the copy if it is large. `adopt` reports an invalid one.
+
+        A node that cannot store the copy has to withdraw before it has joined. Afterwards it would be fenced.
+        """
+        await asyncio.wait((self._writes.start(self.try_disk()),), timeout=DISK_CHECK_S)
         if len(message.packed) * PACKED_RATIO >= prepared.LARGE_BYTES:
             with contextlib.suppress(ValueError):
                 self._copy = await in_own_thread(lambda: prepared.read_copy(message.copy()))
