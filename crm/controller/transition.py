@@ -6,9 +6,9 @@ Ready synapses fire by priority; among equal ones fencing comes first, then prob
 plan, then the order of the graph. `batch-limit` limits the actions in flight, and each node has limits of its own
 (`crm.controller.limits`).
 
-Some actions wait. If the crm of a node is expected to return soon (`absent`), its operations, its fencing and
-everything that depends on them wait, and the transition does not end before that. If a live migration to a node is in
-progress (`targets`), the node may not leave yet. The end of the migration leads to a new decision.
+Some actions wait. If the crm of a node is expected to return soon (`absent`), its operations and its fencing wait
+(`crm.controller.held_actions`), and the transition does not end before that. If a live migration to a node is in
+progress (`staying`), the node may not leave yet. The end of the migration leads to a new decision.
 
 An abort prevents all synapses with a lower priority. Actions in flight continue, because the next decision needs their
 results. When a remote node has connected, the transition ends too, except for connections to other remote nodes, so
@@ -28,7 +28,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from crm.controller.graph import INFINITY, Action, ActionKind, Graph, Synapse
+from crm.controller.graph import INFINITY, Action, Graph, Synapse
+from crm.controller.held_actions import held_actions
 from crm.controller.limits import Limits, Pools, Waiting
 from crm.events.causes import Causes
 
@@ -100,7 +101,7 @@ class Transition:
         self.limits = limits or Limits(graph.batch_limit, graph.migration_limit)
         self.aborted: Abort | None = None
         self.pools = Pools(self.limits, node_limits or {})
-        self._absent = absent
+        self._for_absent = held_actions(graph, absent)
         self._staying = staying
         synapses = graph.synapses
         self._state = [State.WAITING] * len(synapses)
@@ -266,10 +267,7 @@ class Transition:
         return False
 
     def _is_held(self, action: Action) -> bool:
-        node = action.executed_on or ""
-        if node in self._absent and (action.kind is ActionKind.RESOURCE or action.task in ("do_shutdown", "stonith")):
-            return True
-        return node in self._staying and action.task == "do_shutdown"
+        return action.id in self._for_absent or (action.task == "do_shutdown" and action.executed_on in self._staying)
 
     def _wake(self, woken: list[Waiting]) -> None:
         for waiting in woken:
