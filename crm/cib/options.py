@@ -120,7 +120,12 @@ CLUSTER_PROPERTIES: Final = _table(
         "priority-fencing-delay", INTERVAL, "0", "Delay of the fencing of the side with the more important resources."
     ),
     Option(
-        "node-pending-timeout", INTERVAL, "0", "How long a node may take from joining messaging to joining the cluster."
+        "node-pending-timeout",
+        INTERVAL,
+        "0",
+        "How long a lost or unknown node may take from joining messaging to joining the cluster. "
+        "Then it is fenced. "
+        "0: the longer of dc-deadtime and crm-restart-grace.",
     ),
     Option(
         "fence-remote-without-quorum",

@@ -47,7 +47,7 @@ class ExpectedMembers:
         memory.absent_since = {node: absent.get(node, now_ms) for node in missed}
         expected = cls(properties.crm_restart_grace_ms(document))
         # A node that boots is busy, so its crm takes longer than one that is only restarted.
-        boot_ms = max(expected.grace_ms, properties.dc_deadtime_ms(document))
+        boot_ms = properties.node_pending_ms(document) or max(expected.grace_ms, properties.dc_deadtime_ms(document))
         booting = membership.returning(document, view)
         for node, since_ms in memory.absent_since.items():
             until_ms = since_ms + (boot_ms if node in booting else expected.grace_ms)

@@ -1,10 +1,13 @@
 """Finds the changes of the status section that a view causes: the `node_state` of every known node.
 
 Theory of operation. These are pure functions of the document, the view, and the grace time of absent controllers. A
-member of the group gets `in_ccm`, `crmd=online`, `join=member` and `expected=member`. A member without a crm is
-recorded as such after its grace time. A node outside the view is recorded as absent. `expected` of an absent node stays
-unchanged, because it tells the policy engine how the node left: `down` after a goodbye, `member` after a loss, which
-needs fencing.
+member of the group gets `in_ccm`, `crmd=online`, `join=member` and `expected=member`. A node outside the view is
+recorded as absent. `expected` of an absent node stays unchanged, because it tells the policy engine how the node left:
+`down` after a goodbye, `member` after a loss, which needs fencing.
+
+A member without a crm counts like an absent node after its grace time: it stays off if it was off, and is fenced if it
+may run resources. For the policy engine it must not stay "pending". Such a node cannot be probed, so no stopped
+resource would start anywhere.
 """
 
 from __future__ import annotations
@@ -41,7 +44,7 @@ def updates_for(
             leaving = member.node_id in facts and facts[member.node_id].leaving
             updates.append(NodeState(identity, member.name, True, "online", "member", "down" if leaving else "member"))
         elif member.node_id not in patience:
-            updates.append(NodeState(identity, member.name, True, "offline", "down"))
+            updates.append(_without_crm(document, identity, member.name))
             updates += _no_longer_leaving(document, identity)
     for state in xml.elements(xml.section(document, xml.STATUS), "node_state"):
         identity = state.get("id", "")
@@ -56,6 +59,23 @@ def updates_for(
             if state.get("in_ccm") == "true" and not properties.fencing_enabled(document):
                 updates += possible_arrivals(document, identity)
     return updates
+
+
+def _without_crm(document: etree._Element, node_id: str, name: str) -> NodeState:
+    """Return the state of a member whose crm is not waited for any more."""
+    state = node_state(document, node_id)
+    if state is not None and state.get("expected") == "down":
+        return NodeState(node_id, name, False, "offline", "down")
+    return NodeState(node_id, name, True, "offline", "down", "member" if _is_unheard(document, node_id) else None)
+
+
+def _is_unheard(document: etree._Element, node_id: str) -> bool:
+    """Return whether a configured node has to be fenced unless its crm reports, because nobody knows what it runs."""
+    state = node_state(document, node_id)
+    if state is not None and state.get("expected"):
+        return False
+    configured = any(node.get("id") == node_id for node in xml.elements(xml.section(document, "nodes"), "node"))
+    return configured and properties.fencing_enabled(document) and properties.fences_unseen(document)
 
 
 def _expected_of_unheard(document: etree._Element, view: View, node_id: str) -> str | None:
@@ -135,9 +155,9 @@ def missed(document: etree._Element, view: View, died: Collection[int]) -> froze
 
 
 def returning(document: etree._Element, view: View) -> frozenset[int]:
-    """Return the lost nodes that are members again, and whose crm has not joined yet."""
+    """Return the lost or unheard nodes that are members now, and whose crm has not joined yet."""
     absent = {member.node_id for member in view.members if member.node_id not in view.group}
-    return frozenset(node_id for node_id in absent if _was_lost(document, str(node_id)))
+    return frozenset(each for each in absent if _was_lost(document, str(each)) or _is_unheard(document, str(each)))
 
 
 def still_missed(

@@ -110,6 +110,11 @@ def fencing_enabled(document: etree._Element) -> bool:
     return text.lower() not in FALSE
 
 
+def node_pending_ms(document: etree._Element) -> int:
+    """Return how long the crm of a node may take to join after its messaging has. 0: this is not configured."""
+    return duration_ms(option(document, "node-pending-timeout"), 0)
+
+
 def fences_unseen(document: etree._Element) -> bool:
     """Return whether nodes that were never seen are fenced, because they may run resources (`startup-fencing`)."""
     return (option(document, "startup-fencing") or "true").lower() not in FALSE

@@ -29,9 +29,12 @@ def node_state(document: etree._Element, node_id: str) -> etree._Element | None:
 
 
 def node_name(document: etree._Element, node_id: str) -> str:
-    """Return a node's name as the status section has it; the id itself for a node that was never seen."""
-    state = node_state(document, node_id)
-    return node_id if state is None else state.get("uname", node_id)
+    """Return a node's name as the status section or the configuration has it; the id itself for an unknown node."""
+    known = node_state(document, node_id)
+    if known is None:
+        configured = xml.elements(xml.section(document, "nodes"), "node")
+        known = next((node for node in configured if node.get("id") == node_id), None)
+    return node_id if known is None else known.get("uname", node_id)
 
 
 def node_state_by_name(document: etree._Element, uname: str) -> etree._Element | None:

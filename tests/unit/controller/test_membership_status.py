@@ -7,7 +7,9 @@ from lxml import etree
 
 from crm.cib import xml
 from crm.controller import membership, status
+from crm.controller.expected_members import ExpectedMembers
 from crm.controller.graph import parse
+from crm.controller.memory import Memory
 from crm.controller.status import Attributes, NodeState
 from crm.policy.schedule import schedule
 from messaging.types import Member, View, ViewId
@@ -23,6 +25,31 @@ CIB = b"""<cib epoch="1" num_updates="0" admin_epoch="0"><configuration><crm_con
 def _fenced(document: etree._Element) -> list[str | None]:
     graph = parse(schedule(document, 1_700_000_000).to_xml().encode())
     return [each.action.node for each in graph.synapses if each.action.task == "stonith"]
+
+
+def _with_option(pair: str) -> etree._Element:
+    properties = f'<crm_config><cluster_property_set id="o">{pair}</cluster_property_set></crm_config>'
+    return xml.parse(CIB.replace(b"<crm_config/>", properties.encode()))
+
+
+@pytest.mark.parametrize(
+    ("option", "wait_ms"),
+    [
+        ("", 20_000),
+        ('<nvpair id="s" name="dc-deadtime" value="1min"/>', 60_000),
+        ('<nvpair id="s" name="node-pending-timeout" value="7s"/>', 7_000),
+        ('<nvpair id="s" name="startup-fencing" value="false"/>', None),
+        ('<nvpair id="s" name="stonith-enabled" value="false"/>', None),
+    ],
+)
+def test_an_unknown_member_is_fenced_when_its_crm_has_not_come_in_time(option: str, wait_ms: int | None) -> None:
+    document = _with_option(option)
+    half_there = View(ViewId(2, 1), (Member(1, "n1", 1), Member(2, "n2", 1)), frozenset((2,)), True, "two_node")
+    expected = ExpectedMembers.of(document, half_there, frozenset(), Memory("crm", "n2"), ["n1"], 0)
+    assert expected.next_wake_ms() == wait_ms
+    assert expected.restarting_names(document) == (["n1"] if wait_ms else [])
+    status.apply(document, membership.updates_for(document, half_there, {}, 2, ()))
+    assert _fenced(document) == (["n1"] if wait_ms else [])
 
 
 def test_an_unseen_node_is_fenced_even_if_it_has_an_attribute() -> None:
@@ -44,11 +71,11 @@ def test_an_unseen_node_is_fenced_even_if_it_has_an_attribute() -> None:
 )
 def test_a_node_whose_crm_never_came_is_fenced_when_it_is_lost(option: str, left: bool, fenced: bool) -> None:
     """Seed 460820184: only the node's messaging had joined, and the node ran resources all the time."""
-    properties = f'<crm_config><cluster_property_set id="o">{option}</cluster_property_set></crm_config>'
-    document = xml.parse(CIB.replace(b"<crm_config/>", properties.encode()))
+    document = _with_option(option)
     both = (Member(1, "n1", 1), Member(2, "n2", 1))
     half_there = View(ViewId(2, 1), both, frozenset((2,)), True, "two_node")
-    status.apply(document, membership.updates_for(document, half_there, {}, 2, ()))
+    status.apply(document, [NodeState("1", "n1", True, "offline", "down")])  # as a DC of version 0.1 writes it
+    status.apply(document, membership.updates_for(document, half_there, {}, 2, (1,)))
     assert _fenced(document) == [], "it may be starting"
     gone = View(
         ViewId(3, 2), both[1:], frozenset((2,)), True, "two_node", (), both[:1], frozenset((1,) if left else ())
