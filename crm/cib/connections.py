@@ -15,6 +15,8 @@ from crm.cib.model import RESOURCES
 
 HOLDER: Final = "#held-by"
 """The transient attribute of a remote node that names the member that was connected to it last."""
+UNREACHABLE: Final = "#unreachable"
+"""The transient attribute of a remote node that was fenced or did not answer, until it is connected again."""
 CONTAINER_KEY: Final = "/etc/pacemaker/authkey"
 CONTAINER_COMMAND: Final = "/usr/sbin/pacemaker-remoted"
 """The command that Pacemaker runs in the containers of bundles. Like the key file, it is a part of their digests."""

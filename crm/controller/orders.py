@@ -16,7 +16,7 @@ from dataclasses import replace
 from typing import Final
 
 from crm.cib import live_migrations, slow_stops
-from crm.controller import failures, membership, properties, status
+from crm.controller import failures, membership, properties, remote, status
 from crm.controller.effects import CibPort, Effect, Execute, Forget, Record
 from crm.controller.graph import CONNECTION
 from crm.controller.guard import Guard
@@ -154,6 +154,8 @@ class LocalOrders:
                 report.task, report.interval_ms, report.op_status, report.rc, report.target_rc
             ):
                 updates.append(self._failure(report, identity, name, epoch_s))
+                if connection and report.task == "start":
+                    updates += remote.changes_when_unreachable(self._cib.document, report.resource.id)
             elif report.task == "stop" and order is not None:
                 present = status.transient_attributes(self._cib.document, identity)
                 took_ms, timeout_ms = _exec_ms(report), order.action.timeout_ms

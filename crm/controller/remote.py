@@ -19,7 +19,7 @@ from typing import Final
 from lxml import etree
 
 from crm.cib import live_migrations, xml
-from crm.cib.connections import HOLDER, containers, is_of_bundle, remote_nodes
+from crm.cib.connections import HOLDER, UNREACHABLE, containers, is_of_bundle, remote_nodes
 from crm.controller import failures, properties, status
 from crm.controller.messages import Changes, Result
 from crm.controller.status import Attributes, EraseNode, History, NodeState, Update
@@ -118,7 +118,7 @@ def changes_when_up(
     updates.append(History(name, name, lrm))
     results: list[Result] = []
     values = {} if fresh else status.transient_attributes(document, name)
-    counted: dict[str, str | None] = {HOLDER: holder}
+    counted: dict[str, str | None] = {HOLDER: holder, UNREACHABLE: None}
     for resource, entry in () if fresh else _unheard(document, name, lrm):
         key, task = entry.get("transition-key", ""), entry.get("operation", "")
         rc, target = int(entry.get("rc-code", "0")), _target(key)
@@ -204,7 +204,14 @@ def changes_when_left(document: etree._Element, name: str) -> Changes:
 
 def changes_when_off(name: str) -> tuple[Update, ...]:
     """Return what to write when a remote node was fenced, or an operator has confirmed that it is off."""
-    return (NodeState(name, name, False, remote=True, fenced=True), EraseNode(name, name))
+    off = NodeState(name, name, False, remote=True, fenced=True)
+    return (off, EraseNode(name, name), Attributes(name, name, {UNREACHABLE: "1"}))
+
+
+def changes_when_unreachable(document: etree._Element, name: str) -> list[Update]:
+    """Return what to write when the start of a connection has failed. Nothing, if the node may run resources."""
+    state = status.node_state_by_name(document, name)
+    return [Attributes(name, name, {UNREACHABLE: "1"})] if state is not None and state.get("in_ccm") == "false" else []
 
 
 def _unheard(document: etree._Element, name: str, lrm: str | None) -> Iterator[tuple[str, etree._Element]]:

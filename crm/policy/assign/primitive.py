@@ -10,11 +10,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from crm.cib.connections import UNREACHABLE
 from crm.policy.assign import colocate, gather
 from crm.policy.assign.choice import choose
 from crm.policy.assign.settle import assign_to
 from crm.policy.constraints.model import Colocation
-from crm.policy.model import Cause, Choice, Node, Primitive, Resource, Role
+from crm.policy.model import Cause, Choice, Node, NodeKind, Primitive, Resource, Role
 
 if TYPE_CHECKING:
     from crm.policy.assign.state import Run
@@ -112,6 +113,14 @@ def _freeze(run: Run, rsc: Primitive) -> None:
             run.effective.forget(rsc.parent)
 
 
+def _is_unreachable(node: Node) -> bool:
+    """Return whether the next attempt to connect to a remote machine is likely to fail.
+
+    Services that were planned there would stay down during each attempt. A new decision follows a success.
+    """
+    return node.kind is NodeKind.REMOTE and node.let_go and UNREACHABLE in node.attributes
+
+
 def _announce_remote(run: Run, connection: Primitive, node: Node) -> None:
     """Record whether a remote node can be used, now that its connection is assigned.
 
@@ -119,7 +128,7 @@ def _announce_remote(run: Run, connection: Primitive, node: Node) -> None:
     """
     result = run.result
     if run.node[connection.index] is not None and run.next_role[connection.index] is not Role.STOPPED:
-        result.online[node.index] = True
+        result.online[node.index] = not _is_unreachable(node)
         if not node.seen:
             result.unclean[node.index] = False
     else:
