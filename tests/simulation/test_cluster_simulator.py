@@ -48,7 +48,7 @@ def test_all_seeds_together_meet_every_fault_every_quorum_rule_and_every_kind_of
     assert {name[0] for swarm in swarms for name in swarm.configuration.tops} == set("pgcm")
     assert {swarm.wild for swarm in swarms} == {swarm.fencing for swarm in swarms} == {True, False}
     assert any(swarm.messaging.votes for swarm in swarms) and any(swarm.configuration.levels for swarm in swarms)
-    assert any(swarm.messaging.watchdog_ms for swarm in swarms) and any(swarm.burns for swarm in swarms)
+    assert any(swarm.messaging.watchdog_ms for swarm in swarms) and any(swarm.lasting for swarm in swarms)
     assert any(swarm.configuration.tickets for swarm in swarms) and any(swarm.configuration.barred for swarm in swarms)
     assert any(swarm.configuration.storage for swarm in swarms) and any(swarm.remotes for swarm in swarms)
     assert any(swarm.configuration.guests for swarm in swarms if swarm.remotes)

@@ -7,43 +7,34 @@ restarts, which changes the view.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 
 import pytest
+from calm_cluster import fence_device, play, primitive, seed_for, set_role
 
 from agents.types import Operation
-from crm.cib.operations import Kind
-from crm.cib.operations import Operation as Change
-from crm.daemon.node import Node
 from crm.policy import schedule
-from crm.simulator.cluster import course, swarm
+from crm.simulator.cluster import course
 from crm.simulator.cluster.agents import CHANGING, Temper
 from crm.simulator.cluster.box import PROMOTED, STARTED, Box
 from crm.simulator.cluster.configuration import Configuration
-from crm.simulator.cluster.dice import Dice
 from crm.simulator.cluster.watch import Watch
 from crm.simulator.cluster.world import ClusterWorld
 
-SEED = next(seed for seed in range(1, 40) if swarm.draw(Dice(seed)).size == 3)
+SEED = seed_for(3)
 IDLE = 3
 NEEDS = {"app": ("disk", STARTED), "address": ("db", PROMOTED)}
 """By resource: what must be complete on the same machine before it starts."""
-
-
-def primitive(name: str, agent: str = "Dummy") -> str:
-    return f'<primitive id="{name}" class="ocf" provider="sim" type="{agent}"/>'
 
 
 def configuration(notify: bool) -> Configuration:
     meta = (
         f'<nvpair id="p" name="promotable" value="true"/><nvpair id="n" name="notify" value="{str(notify).lower()}"/>'
     )
-    hosts = '<instance_attributes id="f"><nvpair id="f1" name="pcmk_host_list" value="n1 n2 n3"/></instance_attributes>'
     tops = ["g0", "dbs", "address"]
     return Configuration(
         options={"stonith-enabled": "true"},
         resources=[
-            f'<primitive id="fence0" class="stonith" type="fence_sim">{hosts}</primitive>',
+            fence_device("n1 n2 n3"),
             f'<group id="g0">{primitive("disk")}{primitive("app")}</group>',
             f'<clone id="dbs"><meta_attributes id="m">{meta}</meta_attributes>{primitive("db", "Stateful")}</clone>',
             primitive("address"),
@@ -58,16 +49,6 @@ def configuration(notify: bool) -> Configuration:
         clones=["db"],
         promotables=["db"],
     )
-
-
-def set_role(run: course.Course, tag: str, top: str, role: str) -> None:
-    pair = f'<meta_attributes id="{top}-wish"><nvpair id="{top}-role" name="target-role" value="{role}"/></meta_attributes>'
-
-    async def change(node: Node) -> None:
-        text = f'<{tag} id="{top}">{pair}</{tag}>'
-        await node.cib.request(Change(Kind.MODIFY, xml=text, scope="resources", allow_create=True))
-
-    run.clients.ask(run.world.boxes[1], change)
 
 
 def wait_for_agent(world: ClusterWorld, action: str, name: str) -> None:
@@ -126,11 +107,7 @@ def agents_of(
     """Play a story in a calm cluster. Return the failure of the run, and the agents that began during the story."""
     begun: list[str] = []
     early: list[str] = []
-    action_begun, draw = Watch.action_begun, swarm.draw
-
-    def calm(dice: Dice) -> swarm.ClusterSwarm:
-        plain = {"fencing": True, "remotes": 0, "parts": (), "restart_ms": 50, "decide_ms": 5}
-        return replace(draw(dice), configuration=configuration(notify), switches=swarm.Switches(), **plain)
+    action_begun = Watch.action_begun
 
     def check(watch: Watch, box: Box, operation: Operation) -> None:
         action_begun(watch, box, operation)
@@ -143,18 +120,14 @@ def agents_of(
             if box.running.get(first) != role or changing:
                 early.append(f"{operation.resource} starts before {first} is ready")
 
-    def play(run: course.Course) -> None:
-        run.world.temper = Temper()
-        run.world.run_for(5_000)
+    def slowly(run: course.Course) -> None:
         begun.clear()
         with monkeypatch.context() as slow:
             slow.setattr(Temper, "takes_ms", lambda temper, rng: 2_500)
             story(run)
 
-    monkeypatch.setattr(course, "draw", calm)
     monkeypatch.setattr(Watch, "action_begun", check)
-    monkeypatch.setattr(course.Course, "safety", play)
-    return course.run(SEED).failure or "; ".join(early), begun
+    return play(slowly, configuration(notify)).failure or "; ".join(early), begun
 
 
 @pytest.mark.parametrize("notify", [False, True])

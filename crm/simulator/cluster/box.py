@@ -60,6 +60,10 @@ class Box:
     boots: int = 0
     burnt_out: bool = False
     """True while the machine cannot be switched on. Its power switch still works."""
+    without_crm: bool = False
+    """True while its crm cannot start."""
+    stays_full: bool = False
+    """True while its disk is full, whatever the storm does with `full_disk`."""
     running: dict[str, str] = field(default_factory=dict)
     guests: set[str] = field(default_factory=set)
     """Running resources that arrived by live migration, and that the crm here has not noticed yet."""

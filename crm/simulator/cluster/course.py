@@ -1,8 +1,5 @@
 """The course of one run. The cluster starts and gets its configuration. Then faults and clients disturb it (safety).
-Then all faults end, and it has to settle (liveness).
-
-A member may burn out near the end of the faults. The others then have to settle twice: first without it, and again
-after its repair. Otherwise its return could hide that they never recover from its loss.
+Then all faults end, and it has to settle (liveness). One fault may last longer (`lasting`).
 
 At the end of liveness, these conditions must hold: there is one quorate view with all crms, and one DC with nothing
 left to do. The CIBs are equal in memory and on disk. Every promise was kept, and every order has a report. The
@@ -27,7 +24,7 @@ from typing import Final
 from crm.cib import xml
 from crm.cib.replica import configuration_bytes
 from crm.cib.store import CibStore
-from crm.controller import membership, status
+from crm.controller import status
 from crm.controller.graph import ActionKind, parse
 from crm.daemon import clock as daemon_clock
 from crm.daemon.documents import Documents
@@ -40,6 +37,7 @@ from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.clients import Clients
 from crm.simulator.cluster.dice import Dice
+from crm.simulator.cluster.lasting import Lasting
 from crm.simulator.cluster.parts import Parts
 from crm.simulator.cluster.power import Switches
 from crm.simulator.cluster.storm import Storm
@@ -63,8 +61,6 @@ CONFIRM_MS: Final = 15_000
 """Time after which the administrator confirms that a machine is off, if the cluster has no way to fence it."""
 AFTERMATH_MS: Final = 3_200
 """Time after the faults in which suspended processes continue, and hanging agents are ended."""
-BURNS_MS: Final = 4_000
-"""A member burns out within this time before the end of the faults."""
 STEP_MS: Final = 200
 MOVING: Final = ("stop", "start", "demote", "promote", "migrate_to", "migrate_from", "monitor", "cancel", "notify")
 """Tasks of a plan that only moves resources or their promoted role. Only for such a plan may the DC need a recheck."""
@@ -135,6 +131,7 @@ class Course:
         self.clients = Clients(world)
         self.storm = Storm(world, self.clients)
         self.parts = Parts(world, self.clients)
+        self.lasting = Lasting(world, self.clients)
         self.world = world
         self._rng = world.dice.of("course")
         self._swarm = world.cluster_swarm
@@ -183,10 +180,7 @@ class Course:
             self._clients()
         if self._swarm.configuration.tickets and not self._swarm.sound:
             self._tickets()
-        if self._swarm.burns:
-            rng = world.dice.of("which member burns out")
-            victim = rng.choice(world.survivors)
-            world.clock.after(self._swarm.safety_ms - rng.randint(1, BURNS_MS), world.burn_out, victim)
+        self.lasting.begin()
         world.run_for(self._swarm.safety_ms)
         self._storming = False
         self.storm.end()
@@ -222,12 +216,9 @@ class Course:
         for box in world.boxes.values():
             box.slow_disk_ms, box.full_disk = 0, False
         world.run_for(AFTERMATH_MS)
-        if burnt := [box for box in world.boxes.values() if box.burnt_out]:
+        if self.lasting.victims:
             self._settle()
-            self._check_fenced(burnt)
-            world.note("--- liveness: repairs")
-            for box in burnt:
-                box.burnt_out = False
+            self.lasting.repair()
         took = self._settle()
         self._audit()
         return took
@@ -239,7 +230,7 @@ class Course:
         calm_since: int | None = None
         before = ""
         asked = -30_000
-        confirmed = False
+        confirmed = began
         while True:
             self._keep_up()
             pending = self._unsettled()
@@ -255,39 +246,18 @@ class Course:
                     break
             # In maintenance, the cluster does not repair a lost connection to a remote node, so the administrator must
             # help. The same is true if one of two nodes must be fenced, and the other cannot use the fence device.
-            lonely = bool(world.configuration.barred) and len(world.survivors) == 2
+            lonely = bool(world.configuration.barred) and len(self.lasting.survivors) <= 2
             helped = (lonely or bool(world.remotes.boxes)) and world.now - began > HELP_MS
             if (not pending or helped) and asked < began:
                 asked = world.now
-                self.clients.settle(world.survivors[0])
-            if world.now - began > CONFIRM_MS and not confirmed:
-                confirmed = True
-                self._confirm_unreachable()
+                self.clients.settle(self.lasting.survivors[0])
+            if world.now - confirmed > CONFIRM_MS:
+                confirmed = world.now
+                self.lasting.confirm_unreachable()
             if world.now - began > LIVENESS_MS:
                 raise Violation(f"liveness: not settled within {LIVENESS_MS} ms: {pending or 'it goes on changing'}")
             world.run_for(STEP_MS)
         return world.now - began - CALM_MS
-
-    def _confirm_unreachable(self) -> None:
-        """Confirm that members are off if they have burnt out and the DC has no way to fence them."""
-        world, dc = self.world, self.world.dc()
-        barred = {name for _, name in world.configuration.barred}
-        for box in world.boxes.values():
-            if dc is None or not box.burnt_out:
-                continue
-            unwatched = self._swarm.messaging.watchdog_ms and not world.watchdogs.answer(dc)["peers"].get(box.name)
-            if unwatched or all(each.name in barred for each in world.survivors):
-                world.watch.fencing_confirmed(box)
-                self.clients.confirm_off(dc, box.name)
-
-    def _check_fenced(self, burnt: list[Box]) -> None:
-        """Check that a settled cluster with quorum knows that these members are off."""
-        dc = self.world.dc()
-        assert dc is not None and dc.node is not None and dc.node.controller.view is not None
-        if not dc.node.controller.view.quorate or not self._swarm.fencing:
-            return
-        if unsure := [box.name for box in burnt if not membership.is_off(dc.node.cib.document, box.name)]:
-            raise Violation(f"liveness: settled, but not fenced: {', '.join(unsure)}")
 
     def _keep_up(self) -> None:
         """Start machines that are off or have left the cluster, as an administrator does."""
@@ -301,22 +271,26 @@ class Course:
 
     def _picture(self) -> str:
         boxes = self.world.places
+        if self.lasting.is_remote:  # The attempts move from member to member, and so may services without stickiness.
+            return ""
         return ";".join(f"{box.name}:{sorted(box.running.items())}" for box in boxes)
 
     def _together(self) -> dict[int, Node] | None:
-        """Return the members that can run if they are synchronised in one view with all crms; otherwise None."""
+        """Return the nodes of the group if it is synchronised and has all survivors; otherwise None."""
+        survivors = self.lasting.survivors
+        first = survivors[0].node
+        view = None if first is None else first.controller.view
+        if view is None or not view.group >= {box.node_id for box in survivors}:
+            return None
         found: dict[int, Node] = {}
-        for box in self.world.survivors:
+        for box in (self.world.boxes[node_id] for node_id in sorted(view.group)):
             node = box.node
             if node is None or not box.crm_up or node.controller.view is None or not node.controller.synced:
                 return None
+            if node.controller.view.view_id != view.view_id:
+                return None
             found[box.node_id] = node
-        views = {node.controller.view.view_id for node in found.values() if node.controller.view is not None}
-        whole = all(
-            node.controller.view is not None and len(node.controller.view.group) == len(found)
-            for node in found.values()
-        )
-        return found if len(views) == 1 and whole else None
+        return found
 
     def _unsettled(self) -> str:
         """Return what still differs from the required final state. Empty if nothing does."""
@@ -331,6 +305,8 @@ class Course:
         dcs = [node for node in nodes.values() if node.controller.coordinator is not None]
         if len(dcs) != 1:
             return f"{len(dcs)} DCs"
+        if self.lasting.is_remote:  # The attempts to connect may never end.
+            return self._wanted(dcs[0])
         busy = [f"n{n} {node.controller.describe()}" for n, node in nodes.items() if node.controller.busy]
         if busy:
             return f"busy: {'; '.join(busy)}"
@@ -358,6 +334,8 @@ class Course:
         if verdict != OK:
             return f"the policy engine fails: {text.decode()}"
         actions = _actions(text)
+        if self.lasting.is_remote:
+            return self.lasting.waiting_services(actions)
         self._last_asked = None if actions else asked
         moves = any(task in LEAVING for _, _, task in actions) and all(task in MOVING for _, _, task in actions)
         if moves and set(actions) <= set(_actions(_decided_after(dc.deciding.last.document, dc.deciding.last.epoch_s))):

@@ -169,7 +169,7 @@ class Remotes:
             self._switch_on(self.boxes[node_id])
 
     def _switch_on(self, box: RemoteBox) -> None:
-        if not box.powered:
+        if not box.powered and not box.burnt_out:
             self._world.note(f"{box.name} power on")
             box.power_on()
             self._world.clock.after(self._rng.randint(100, 1_000), partial(self._start, box, box.boots))

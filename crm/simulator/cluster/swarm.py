@@ -25,6 +25,8 @@ from crm.simulator.cluster.configuration import (
 )
 from crm.simulator.cluster.configuration import draw as draw_configuration
 from crm.simulator.cluster.dice import Dice
+from crm.simulator.cluster.lasting import Damage
+from crm.simulator.cluster.lasting import draw as draw_lasting
 from crm.simulator.cluster.parts import Part, draw_later
 from crm.simulator.cluster.parts import draw as draw_parts
 from crm.simulator.cluster.power import Switches
@@ -64,8 +66,6 @@ class Fault(StrEnum):
 ALWAYS = (Fault.HEAL, Fault.DIE)
 BUNDLES = 0.15
 """Share of clusters with a bundle, among those that can have one."""
-BURNS = 0.3
-"""Share of clusters in which a member burns out."""
 AIMED = (Fault.ISOLATE, Fault.DIVIDE, Fault.AT_WORK, Fault.ORDERED, Fault.ENDED, Fault.TOLD, Fault.FENCING)
 """Faults that create a situation in which a broken rule of the cluster core would become visible."""
 
@@ -122,8 +122,8 @@ class ClusterSwarm:
     parts: tuple[Part, ...] = ()
     sound: bool = False
     """True if nothing but `parts` breaks. No machine may be fenced then."""
-    burns: bool = False
-    """True if a member burns out near the end of the faults. The others have to settle without it."""
+    lasting: Damage | None = None
+    """A fault that stays when all others end."""
 
     @property
     def size(self) -> int:
@@ -135,7 +135,7 @@ class ClusterSwarm:
             f"{'wild, ' if self.wild else ''}{'' if self.fencing else 'no fencing, '}{self.size} nodes, "
             f"votes {self.messaging.votes or 'equal'}, {self.messaging.mode}, deadtime {timers.deadtime_ms}, "
             f"watchdog {self.messaging.watchdog_ms or 'none'}; {self.remotes} remote; {self.configuration.describe()}; "
-            f"{'a member burns out, ' if self.burns else ''}"
+            f"lasting fault {self.lasting or 'none'}; "
             f"{'sound, ' if self.sound else ''}broken parts {','.join(self.parts) or 'none'}; "
             f"faults {','.join(self.faults)} every {self.fault_gap_ms} ms, clients every {self.client_gap_ms} ms"
         )
@@ -166,7 +166,7 @@ def draw(dice: Dice) -> ClusterSwarm:
     return ClusterSwarm(
         parts=parts,
         sound=sound,
-        burns=not sound and dice.of("a member burns out").random() < BURNS,
+        lasting=None if sound else draw_lasting(dice, messaging.size, fencing, remotes > len(configuration.guests)),
         wild=wild,
         messaging=messaging,
         configuration=configuration,

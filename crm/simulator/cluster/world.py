@@ -53,6 +53,8 @@ from messaging.types import MessagingEvent, View
 EPOCH_S = 1_700_000_000
 SUPERVISOR_MS = 100
 """Maximum time from the start of a machine to the start of its daemons."""
+RETRY_MS = 1_000
+"""Pause between the attempts to start a crm that is broken."""
 
 
 class Wire(Checkers):
@@ -123,11 +125,6 @@ class ClusterWorld(World):
         """Return all machines on which something may run."""
         return [*self.boxes.values(), *self.remotes.boxes.values()]
 
-    @property
-    def survivors(self) -> list[Box]:
-        """Return the members that can run."""
-        return [box for box in self.boxes.values() if not box.burnt_out]
-
     def moment(self, moment: Moment, box: Box) -> None:
         """Tell all listeners that this moment has come at a machine. Some faults wait for such a moment."""
         for listener in self.moments if box.node_id in self.boxes else ():
@@ -173,12 +170,6 @@ class ClusterWorld(World):
         self.crash(node_id)
         self.remotes.follow()
 
-    def burn_out(self, box: Box) -> None:
-        """Let a member die, and keep it off until it is repaired."""
-        self.note(f"{box.name} burns out")
-        box.burnt_out = True
-        self.cut_power(box.node_id)
-
     # --- daemons
 
     def _start_messaging(self, box: Box, boot: int) -> None:
@@ -192,6 +183,9 @@ class ClusterWorld(World):
 
     def _start_crm(self, box: Box, boot: int) -> None:
         if not box.powered or box.boots != boot or box.left or box.crm_up:
+            return
+        if box.without_crm:
+            self.clock.after(RETRY_MS, partial(self._start_crm, box, boot))
             return
         process = Process(f"crm of {box.name}")
         self.processes.append(process)
@@ -397,9 +391,9 @@ class ClusterWorld(World):
         box.writes.remove(write)
         if write.future.done():
             return
-        if box.full_disk or box.read_only_disk:
+        if box.full_disk or box.stays_full or box.read_only_disk:
             full, read_only = (28, "No space left on device"), (30, "Read-only file system")
-            write.future.set_exception(OSError(*(full if box.full_disk else read_only)))
+            write.future.set_exception(OSError(*(read_only if box.read_only_disk else full)))
             return
         try:
             result = write.work()

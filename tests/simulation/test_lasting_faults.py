@@ -1,0 +1,162 @@
+"""One machine stays broken. The services of the others neither wait for it nor are interrupted by it."""
+
+from __future__ import annotations
+
+import pytest
+from calm_cluster import Story, fence_device, play, primitive, seed_for, set_role
+
+from crm.cib.operations import Kind, Operation
+from crm.daemon.node import Node
+from crm.simulator.cluster.configuration import Configuration
+from crm.simulator.cluster.course import Course
+from crm.simulator.cluster.world import ClusterWorld
+
+GRACE_MS = 20_000
+REMOTE = (
+    '<primitive id="r1" class="ocf" provider="pacemaker" type="remote"><operations>'
+    '<op id="r1-start" name="start" interval="0" timeout="60s"/>'
+    '<op id="r1-monitor" name="monitor" interval="2s" timeout="6s"/></operations></primitive>'
+)
+
+
+def configuration(home: str, remotes: int) -> Configuration:
+    """Return `p0`, which prefers `home`, and a group on n2."""
+    monitor = '<operations><op id="p0-monitor" name="monitor" interval="1s"/></operations>'
+    group = f'<group id="g1">{primitive("disk")}{primitive("app")}</group>'
+    return Configuration(
+        options={"stonith-enabled": "true"},
+        resources=[fence_device("n1 n2 n3 r1"), primitive("p0", inside=monitor), group, *[REMOTE] * remotes],
+        constraints=[
+            f'<rsc_location id="home" rsc="p0" node="{home}" score="100"/>',
+            '<rsc_location id="second" rsc="p0" node="n2" score="50"/>',
+            '<rsc_location id="group" rsc="g1" node="n2" score="100"/>',
+        ],
+        primitives=["p0", "disk", "app"],
+        tops=["p0", "g1"],
+    )
+
+
+def told(story: Story, size: int = 3, home: str = "n1", remotes: int = 0) -> dict[str, int]:
+    """Play a story, whose assertions become the failure of the run. Return how often each event was recorded."""
+    outcome = play(story, configuration(home, remotes), size, remotes)
+    assert not outcome.failure, f"seed {seed_for(size)}: {outcome.failure}"
+    return outcome.counts.events
+
+
+def place(world: ClusterWorld, resource: str) -> str:
+    return " ".join(box.name for box in world.places if resource in box.running)
+
+
+def break_crm(world: ClusterWorld, node_id: int) -> None:
+    world.boxes[node_id].without_crm = True
+    world.kill_crm(node_id)
+
+
+def restart_group(run: Course) -> None:
+    set_role(run, "group", "g1", "Stopped", at=2)
+    run.world.run_for(2_000)
+    assert place(run.world, "app") == ""
+    set_role(run, "group", "g1", "Started", at=2)
+    run.world.run_for(2_000)
+    assert place(run.world, "app") == "n2"
+
+
+@pytest.mark.parametrize("size", [2, 3])
+def test_services_start_while_a_fenced_node_is_back_without_its_crm(size: int) -> None:
+    def story(run: Course) -> None:
+        break_crm(run.world, 1)
+        run.world.run_for(GRACE_MS + 10_000)
+        assert run.world.machines[1].core is not None, "its messaging is back"
+        assert place(run.world, "p0") == "n2"
+        restart_group(run)
+        run.world.run_for(2 * GRACE_MS)
+
+    assert told(story, size)["fenced"] == 1
+
+
+@pytest.mark.parametrize("size", [2, 3])
+def test_a_node_without_a_crm_is_fenced_by_members_that_have_never_heard_it(size: int) -> None:
+    def story(run: Course) -> None:
+        world = run.world
+        break_crm(world, 1)
+        for node_id in range(2, size + 1):
+            world.cut_power(node_id)
+            world.power_on(node_id)
+        world.run_for(GRACE_MS - 2_000)
+        assert (place(world, "p0"), world.power.cuts) == ("n1", 0), "its crm may still come"
+        world.run_for(10_000)
+        assert (place(world, "p0"), place(world, "app")) == ("n2", "n2")
+
+    events = told(story, size)
+    assert events["fenced"] == 1 and "fence_failed" not in events
+
+
+def test_the_first_fencing_after_a_restart_of_the_only_crm_succeeds() -> None:
+    def story(run: Course) -> None:
+        run.world.boxes[1].burnt_out = True
+        run.world.cut_power(1)
+        run.world.kill_crm(2)
+        run.world.run_for(GRACE_MS + 5_000)
+        assert place(run.world, "p0") == "n2"
+
+    assert "fence_failed" not in told(story, size=2)
+
+
+@pytest.mark.parametrize("resource", ["p0", "g1"])
+def test_a_service_is_not_stopped_to_move_to_a_node_whose_crm_is_absent(resource: str) -> None:
+    async def move(node: Node) -> None:
+        text = f'<rsc_location id="cli-prefer" rsc="{resource}" node="n3" score="INFINITY"/>'
+        await node.cib.request(Operation(Kind.CREATE, xml=text, scope="constraints"))
+
+    def story(run: Course) -> None:
+        world = run.world
+        break_crm(world, 3)
+        world.run_for(500)
+        run.clients.ask(world.boxes[1], move)
+        world.run_for(GRACE_MS // 2)
+        assert (place(world, "p0"), place(world, "disk"), place(world, "app")) == ("n1", "n2", "n2")
+        world.boxes[3].without_crm = False
+        world.run_for(5_000)
+        assert place(world, "p0" if resource == "p0" else "app") == "n3"
+
+    assert "fenced" not in told(story)
+
+
+def test_a_node_that_boots_with_a_full_disk_stays_out_and_is_not_fenced_again() -> None:
+    def story(run: Course) -> None:
+        world, box = run.world, run.world.boxes[1]
+        box.burnt_out = box.stays_full = True
+        world.cut_power(1)
+        world.run_for(5_000)
+        restart_group(run)  # The node misses these changes.
+        box.burnt_out = False
+        world.power_on(1)
+        for _ in range(3 * GRACE_MS // 200):
+            world.run_for(200)
+            assert place(world, "p0") == "n2"
+        restart_group(run)
+        box.stays_full = False
+        world.run_for(5_000)
+        assert place(world, "p0") == "n1"
+
+    events = told(story)
+    assert (events["fenced"], events["withdrawn"]) == (1, 1)
+
+
+def test_a_service_does_not_wait_for_the_attempts_to_connect_to_a_fenced_remote_machine() -> None:
+    def story(run: Course) -> None:
+        world = run.world
+        remote = world.box_named("r1")
+        assert remote is not None and place(world, "p0") == "r1"
+        remote.burnt_out = True
+        world.cut_power(remote.node_id)
+        world.run_for(15_000)
+        del world.boxes[2].running["p0"]
+        world.run_for(5_000)
+        assert place(world, "p0") == "n2"
+        remote.burnt_out = False
+        world.power_on(remote.node_id)
+        world.run_for(15_000)
+        assert place(world, "p0") == "r1"
+
+    told(story, home="r1", remotes=1)
