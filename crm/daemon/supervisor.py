@@ -7,7 +7,7 @@ This module avoids pathlib, because that import costs memory on every node.
 
 *A child that dies* is restarted at once, or after growing pauses if it dies right after its start. More than
 `RESTART_LIMIT` restarts within `RESTART_WINDOW_S` show a fault that restarting does not fix. Then vigild kills the
-other child and ends with an error, so that the peers fence this node and a service manager can start again.
+other child and ends with an error, so that a service manager can start again. Without one, the peers fence this node.
 
 *When vigild itself is killed*, messaging and crm continue. The next vigild, started by a service manager, finds them
 through `RUN_DIR/messaging.pid` and `crm.pid`. These files have the process id and its start time, so that a reused id
@@ -282,7 +282,7 @@ class Supervisor:
         say(f"{what}; starting it again" + (f" in {pause:.1f} s" if pause else ""))
 
     def _fail(self, failure: Fatal) -> None:
-        """Give up and kill both children. The peers notice, and fence this node if it ran any resources."""
+        """Give up and kill both children. The peers fence this node unless it is back within its grace time."""
         if self.failed is None:
             self.failed = failure
         for child in self.children:

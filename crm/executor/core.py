@@ -15,7 +15,8 @@ operations run again. A resource that should be active but has no recurring moni
 running, or the history had just been deleted, everything is forgotten, and the executor probes the resource. It does
 this by itself, because the cluster does not ask for resources that were removed from the configuration in the meantime,
 and they would run forever. For the same reason it probes a running resource that was forgotten and is no longer
-configured (`find_removed`).
+configured (`find_removed`). An action that crashes of the daemon have interrupted `MAX_UNFINISHED` times fails at its
+next order. Otherwise it would be ordered here for ever.
 
 A resource that always fails soon after its start would be restarted hundreds of times a minute. From the `CALM_AFTER`th
 failure on, its first check is postponed, each time twice as long (`backoff`). It is treated like a `start-delay`:
@@ -58,6 +59,7 @@ from crm.executor.types import (
 
 MAX_QUEUED: Final = 256
 """Maximum number of waiting orders for one resource. A transition has only a few."""
+MAX_UNFINISHED: Final = 5
 SPREAD_LIMIT_MS: Final = 1_000
 """Milliseconds after a restart within which all recurring operations start again. They do not start all at once."""
 _ONCE: Final = (f"{META}start_delay", META + ORDERED)
@@ -251,7 +253,7 @@ class Executor:
             if saved is None:
                 continue
             self._last_call = max(self._last_call, saved.last_call)
-            resource = Resource(saved.resource, saved.agent)
+            resource = Resource(saved.resource, saved.agent, unfinished=dict(saved.unfinished))
             self._resources[saved.resource] = resource
             if not saved.in_flight:
                 resource.role_rc = saved.role_rc
@@ -328,7 +330,14 @@ class Executor:
                 rc = OcfCode.OK if resource.active or order.action == "stop" else OcfCode.NOT_RUNNING
                 effects += self._ended(resource, self._numbered(job, now_ms), OperationResult(rc), now_ms, epoch_s)
                 continue
+            if resource.unfinished.get(order.action, 0) >= MAX_UNFINISHED:
+                resource.running = None
+                text = f"the crm of this node has ended {MAX_UNFINISHED} times during this {order.action}"
+                failed = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, text)
+                effects += self._ended(resource, self._numbered(job, now_ms), failed, now_ms, epoch_s)
+                continue
             if order.action not in HARMLESS:
+                resource.unfinished[order.action] = resource.unfinished.get(order.action, 0) + 1
                 effects.append(self._persist(resource))
             if order.start_delay_ms and not order.interval_ms:
                 effects.append(SetTimer(_delay_timer(resource.id), now_ms + order.start_delay_ms))
@@ -361,6 +370,7 @@ class Executor:
 
     def _ended(self, resource: Resource, job: Job, result: OperationResult, now_ms: int, epoch_s: int) -> list[Effect]:
         order = job.order
+        resource.unfinished.pop(order.action, None)
         if job.check:
             return self._checked(resource, job, result)
         if job.over:
@@ -523,6 +533,7 @@ class Executor:
             last_call=self._last_call,
             role_rc=resource.role_rc,
             definition=resource.running.order if in_flight and resource.running else resource.definition,
+            unfinished=resource.unfinished,
         )
         return Persist(resource.id, state.dump(saved))
 

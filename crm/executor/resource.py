@@ -63,6 +63,8 @@ class Resource:
     definition: Order | None = None
     over: set[str] = field(default_factory=set)
     health: backoff.Health = UNTRIED
+    unfinished: dict[str, int] = field(default_factory=dict)
+    """By action: how often it has begun since its last result. Only a crash of the daemon ends a run without one."""
 
     def jobs(self) -> Iterable[Job]:
         if self.running is not None:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, Final
 
 from agents.types import AgentError, AgentId, ExecStatus
@@ -45,6 +45,7 @@ class Saved:
     last_call: int
     definition: Order | None
     left: bool = False
+    unfinished: Mapping[str, int] = field(default_factory=dict)
 
 
 def dump(saved: Saved) -> str:
@@ -60,6 +61,7 @@ def dump(saved: Saved) -> str:
         "last_call": saved.last_call,
         "definition": None if saved.definition is None else _order(saved.definition),
         **({"left": True} if saved.left else {}),
+        **({"unfinished": dict(saved.unfinished)} if saved.unfinished else {}),
     }
     return json.dumps(data, separators=(",", ":"))
 
@@ -84,6 +86,7 @@ def load(text: str) -> Saved | None:
             last_call=int(data["last_call"]),
             definition=None if data["definition"] is None else _read_order(data["definition"]),
             left=bool(data.get("left")),
+            unfinished={action: int(count) for action, count in data.get("unfinished", {}).items()},
         )
     except (ValueError, KeyError, TypeError, AttributeError, AgentError):
         return None
