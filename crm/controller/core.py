@@ -32,6 +32,7 @@ from crm.controller.effects import (
     KeepPlaces,
     Leave,
     Record,
+    Resign,
     Synchronised,
 )
 from crm.controller.election import Facts
@@ -713,7 +714,10 @@ class Controller:
         """Pass the policy engine's answer to the DC: a graph, or an error."""
         if self.coordinator is None:
             return []
-        return self.coordinator.on_decision(number, graph, epoch_ms, now_ms)
+        effects = self.coordinator.on_decision(number, graph, epoch_ms, now_ms)
+        if any(isinstance(effect, Resign) for effect in effects):
+            self._joining.seniority = 1  # The election prefers the member that has been there longest.
+        return effects
 
     def on_configuration_changed(self, reason: str, now_ms: int, cause: str = "") -> list[Effect]:
         """Ask for a new decision, because a client has changed the configuration."""

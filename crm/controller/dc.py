@@ -31,7 +31,7 @@ from typing import Final
 from crm.cib import xml
 from crm.controller import failures, membership, properties, remote, status, surprises
 from crm.controller.dispatch import FENCING_PATIENCE_MS, FENCING_RETRY_MS, Dispatch, Hands
-from crm.controller.effects import AddNodes, CibPort, Decide, Effect, Record, UseFeatures
+from crm.controller.effects import AddNodes, CibPort, Decide, Effect, Record, Resign, UseFeatures
 from crm.controller.election import Facts, common_features
 from crm.controller.expected_members import ExpectedMembers
 from crm.controller.graph import INFINITY, ActionKind, Graph
@@ -59,6 +59,9 @@ RECHECK_LEAST_MS: Final = 1000
 """Lower limit for `cluster-recheck-interval`. With less, the cluster would do nothing but decide."""
 DECISION_RETRY_MS: Final = 1000
 """Pause after the policy engine itself failed."""
+MAX_FAILED_DECISIONS: Final = 3
+RESIGN_PAUSE_MS: Final = 60_000
+"""Least time between two resignations of a member. If the engine fails everywhere, the view must not keep changing."""
 FENCING_PATIENCE_LIMIT_MS: Final = 60_000
 """Longest pause between attempts after `fencing-max-attempts` have failed. The pause begins with `FENCING_PATIENCE_MS`
 and doubles each time. The attempts never end, because a device may work again at any time."""
@@ -316,7 +319,9 @@ class Coordinator:
             self._need_causes = causal.joined(causes, self._need_causes)
             self._need = self._need or "the policy engine failed"
             self._not_before_ms = max(self._not_before_ms, now_ms + DECISION_RETRY_MS)
-            return [Record("decision_failed", {"transition": number, "error": graph}, causal.name_of(causes))]
+            failed = Record("decision_failed", {"transition": number, "error": graph}, causal.name_of(causes))
+            return [failed, *self._resign(now_ms)]
+        self.memory.failed_decisions = 0
         if self._need is not None and self._overtaken < MAX_OVERTAKEN:
             self._overtaken += 1
             self._need_causes = causal.joined(causes, self._need_causes)
@@ -348,6 +353,16 @@ class Coordinator:
             if self.transition is not None:
                 self.transition.abort(INFINITY, self._need)
         return effects + self.pump(now_ms)
+
+    def _resign(self, now_ms: int) -> list[Effect]:
+        """Leave the role to another member if the policy engine keeps failing. The cause may be on this machine."""
+        memory = self.memory
+        memory.failed_decisions += 1
+        keeps_failing = memory.failed_decisions >= MAX_FAILED_DECISIONS
+        if not keeps_failing or len(self.view.group) == 1 or now_ms < memory.may_resign_at_ms:
+            return []
+        memory.failed_decisions, memory.may_resign_at_ms = 0, now_ms + RESIGN_PAUSE_MS
+        return [Resign("the policy engine keeps failing here, so another member becomes the DC")]
 
     def _next_recheck_ms(self, recheck_by: int | None, now_ms: int) -> int | None:
         """Return when to decide again without an event.

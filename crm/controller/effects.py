@@ -164,6 +164,13 @@ class Refused:
 
 
 @dataclass(frozen=True, slots=True)
+class Resign:
+    """Leave the group and join it again, so that another member becomes the DC."""
+
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
 class UseFeatures:
     """Write a newer feature set into the CIB, because every member now supports it."""
 
@@ -186,6 +193,7 @@ Effect = (
     | Decide
     | AddNodes
     | Joined
+    | Resign
     | Synchronised
     | Forget
     | KeepAttributes

@@ -47,6 +47,9 @@ class Memory:
     newcomers: remote.Newcomers = field(default_factory=remote.Newcomers)
     refused: dict[str, int] = field(default_factory=dict)
     """By resource: how often interlocks have refused to start it since the last successful transition."""
+    failed_decisions: int = 0
+    """How often the policy engine has failed since its last graph."""
+    may_resign_at_ms: int = 0
     _last_cause: int = 0
 
     @property

@@ -38,6 +38,7 @@ from crm.controller.effects import (
     Joined,
     Leave,
     Record,
+    Resign,
     Synchronised,
     UseFeatures,
 )
@@ -348,6 +349,8 @@ class Node:
                 self.remotes.forget(remote, resource, entry_id)
             case Forget(resource, entry_id):
                 self.executing.forget(resource, entry_id)
+            case Resign(reason) if self.cib.writable.is_set():  # With a full disk, the node could not join again.
+                self.group.withdraw(reason)
             case Leave(reason):
                 self.journal.record("leaving", {"reason": reason})
                 self.group.leaving.set()

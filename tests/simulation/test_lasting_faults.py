@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
+import asyncio
+
 import pytest
 from calm_cluster import Story, fence_device, play, primitive, seed_for, set_role
 
 from crm.cib.operations import Kind, Operation
 from crm.daemon.node import Node
+from crm.simulator.cluster.agents import Temper
+from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
+from crm.simulator.cluster.crm import SimulatedPolicy
+from crm.simulator.cluster.moment import Moment
 from crm.simulator.cluster.world import ClusterWorld
 
 GRACE_MS = 20_000
@@ -160,3 +166,46 @@ def test_a_service_does_not_wait_for_the_attempts_to_connect_to_a_fenced_remote_
         assert place(world, "p0") == "r1"
 
     told(story, home="r1", remotes=1)
+
+
+@pytest.mark.parametrize("size", [2, 3])
+def test_another_member_decides_if_the_policy_engine_keeps_failing_on_the_dc(
+    size: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def story(run: Course) -> None:
+        world, broken = run.world, run.world.dc()
+        assert broken is not None and broken.node is not None
+        policy = broken.node.policy
+        assert isinstance(policy, SimulatedPolicy)
+        ask = policy.ask
+
+        def ask_in_vain(number: int, document: bytes, epoch_s: int) -> None:
+            ask(number, document, epoch_s)
+            asyncio.get_running_loop().call_soon(policy.lose)
+
+        with monkeypatch.context() as patch:
+            patch.setattr(policy, "ask", ask_in_vain)
+            del world.boxes[1].running["p0"]
+            world.run_for(10_000)
+        assert place(world, "p0") == "n1" and world.dc() not in (None, broken)
+
+    events = told(story, size)
+    assert events["withdrawn"] == 1 and "fenced" not in events
+
+
+def test_a_service_moves_away_if_each_of_its_starts_is_cut_short_by_a_crash(monkeypatch: pytest.MonkeyPatch) -> None:
+    def story(run: Course) -> None:
+        world, box = run.world, run.world.boxes[1]
+
+        def crash(moment: Moment, at: Box) -> None:
+            if at is box and moment is Moment.BEGUN and any(job.operation.action == "start" for job in box.jobs):
+                world.clock.after(0, world.kill_crm, 1)
+
+        with monkeypatch.context() as patch:
+            patch.setattr(Temper, "takes_ms", lambda temper, rng: 400)
+            patch.setattr(world, "moments", [crash])
+            del box.running["p0"]
+            world.run_for(30_000)
+        assert place(world, "p0") == "n2"
+
+    assert "fenced" not in told(story)

@@ -37,15 +37,17 @@ class Damage(StrEnum):
     FULL = "full"  # the disk of a member stays full
 
 
-def draw(dice: Dice, size: int, fencing: bool, has_remote_machines: bool) -> Damage | None:
+def draw(dice: Dice, size: int, configuration: Configuration, fencing: bool, remotes: int) -> Damage | None:
     """Return the lasting fault of a seed, or None."""
     rng = dice.of("lasting fault")
     if rng.random() >= SHARE:
         return None
     kinds = [Damage.BURNT] * 3
-    kinds += [Damage.UNPLUGGED, Damage.DEAF, Damage.APART] if size > 2 else []
+    # If both sides of a split may fence, a fenced node boots and goes on. Then nothing keeps resources single.
+    one_side = size > 2 and configuration.options["no-quorum-policy"] != "ignore"
+    kinds += [Damage.UNPLUGGED, Damage.DEAF, Damage.APART] if one_side else []
     kinds += [Damage.NO_CRM, Damage.FULL] if fencing else []
-    kinds += [Damage.REMOTE] * 3 if has_remote_machines else []
+    kinds += [Damage.REMOTE] * 3 if remotes > len(configuration.guests) else []
     return rng.choice(kinds)
 
 

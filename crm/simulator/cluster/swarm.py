@@ -166,7 +166,7 @@ def draw(dice: Dice) -> ClusterSwarm:
     return ClusterSwarm(
         parts=parts,
         sound=sound,
-        lasting=None if sound else draw_lasting(dice, messaging.size, fencing, remotes > len(configuration.guests)),
+        lasting=None if sound else draw_lasting(dice, messaging.size, configuration, fencing, remotes),
         wild=wild,
         messaging=messaging,
         configuration=configuration,
