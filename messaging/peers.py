@@ -52,6 +52,8 @@ class Peers:
         """The peers that do not list this node."""
         self._me = config.node(config.node_id)
         self._view: View | None = None
+        self._parted: dict[int, tuple[int, int]] = {}
+        """By node that has left the view without a goodbye: its incarnation, and the number of the last common view."""
         self._matrix = matrix
         self._detector = detector
         self._streams = streams
@@ -64,8 +66,28 @@ class Peers:
 
     def installed(self, view: View) -> None:
         """Note the members of a new view."""
-        self._view = view
+        before, self._view = self._view, view
         self._streams.installed(view)
+        for member in view.left:
+            row = self._matrix.direct.get(member.node_id)
+            hears_me = row is not None and self._me.node_id in row.hears  # Otherwise crm knows that it is cut off.
+            if before is not None and hears_me and member.node_id not in view.graceful:
+                self._parted[member.node_id] = (member.incarnation, before.view_id.sequence)
+        for node_id in list(self._parted):
+            if node_id in view.member_ids:
+                del self._parted[node_id]
+            elif (row := self._matrix.direct.get(node_id)) is not None:
+                self._notice_other_view(row)
+
+    def _notice_other_view(self, row: Row) -> None:
+        """Tell crm once that a former member goes on in another view, for example because a third node cannot hear it.
+
+        crm would otherwise wait for it as for a node whose messaging restarts.
+        """
+        parted = self._parted.get(row.node_id)
+        if parted is not None and row.incarnation == parted[0] and row.view_id.sequence > parted[1]:
+            del self._parted[row.node_id]
+            self._out.notify(PeerDeaf(row.node_id))
 
     def relist(self, config: MessagingConfig) -> None:
         """Use another list of nodes. A peer that is no longer listed has left before, or is lost now."""
@@ -156,6 +178,7 @@ class Peers:
         if known is None or known.incarnation != event.incarnation or beat.row.version >= known.version:
             if known is not None and known.incarnation == event.incarnation:
                 self._compare(known, beat.row)
+            self._notice_other_view(beat.row)
             self._matrix.learn(beat.row)
             self._watchdogs.learn(beat.row)
             self._membership.note_row(beat.row)

@@ -121,8 +121,9 @@ class PeerLate:
 
 @dataclass(frozen=True, slots=True)
 class PeerDeaf:
-    """A member is heard, but has not heard this node for `deadtime`. One of the two networks works in one direction
-    only.
+    """A node is heard, but goes on without this one.
+
+    It has not heard this node for `deadtime`, or it has left the view and formed another one.
     """
 
     node_id: int

@@ -320,10 +320,13 @@ class Controller:
         return []
 
     def on_peer_deaf(self, node_id: int, now_ms: int) -> list[Effect]:
-        """Note that a node has not heard this one for deadtime.
+        """Note that a node goes on without this one.
 
         Its network is broken. The node is not restarting, so recovery does not wait for it.
         """
+        if self.view is not None and node_id not in self.view.member_ids:
+            self._silence.died.add(node_id)
+            return [] if self.coordinator is None else self.coordinator.on_cut_off(node_id, now_ms)
         return self.on_peer_late(node_id, self.settings.deadtime_ms, now_ms)
 
     def on_peer_back(self, node_id: int) -> None:

@@ -442,6 +442,13 @@ class Coordinator:
                 self.transition.not_sent(number, "the view changed")
         return self.pump(now_ms)
 
+    def on_cut_off(self, node_id: int, now_ms: int) -> list[Effect]:
+        """Stop waiting for an absent node, because it is not restarting."""
+        if node_id not in self._expected.restarting:
+            return []
+        self._expected.restarting[node_id] = now_ms
+        return self.on_tick(now_ms)
+
     def on_tick(self, now_ms: int) -> list[Effect]:
         effects: list[Effect] = []
         if gone := self._expected.give_up_restarting(now_ms):

@@ -219,7 +219,7 @@ SENTENCES: Final[dict[str, Callable[[Record], str]]] = {
     "maintenance_ending": _maintenance_ending,
     "remark": lambda r: f"{r['by']} gave a reason for {r['about']}: {r['text']}",
     "peer_late": lambda r: f"heartbeat of {r['peer']} missed: silent for {r['silent_ms']} ms",
-    "peer_deaf": lambda r: f"{r['peer']} is heard, but does not hear this node",
+    "peer_deaf": lambda r: f"{r['peer']} is heard, but does not hear this node or has formed another view",
     "peer_lost": lambda r: f"{r['peer']} is lost",
     "remote_lost": lambda r: f"the connection to {r['remote']} broke: {r['text'] or 'it was closed'}",
     "view": _view,

@@ -209,3 +209,15 @@ def test_a_service_moves_away_if_each_of_its_starts_is_cut_short_by_a_crash(monk
         assert place(world, "p0") == "n2"
 
     assert "fenced" not in told(story)
+
+
+@pytest.mark.parametrize("cut", [{(2, 3), (3, 2)}, {(2, 3)}, {(3, 2)}], ids=["both ways", "n2 to n3", "n3 to n2"])
+def test_the_dc_does_not_wait_for_a_node_that_only_another_member_cannot_reach(cut: set[tuple[int, int]]) -> None:
+    def story(run: Course) -> None:
+        world = run.world
+        assert world.dc() is world.boxes[1] and place(world, "p0") == "n3"
+        world.network.cut.update(cut)
+        world.run_for(GRACE_MS // 4)
+        assert place(world, "p0") == "n2"
+
+    assert told(story, home="n3")["fenced"] == 1
