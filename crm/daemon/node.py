@@ -280,6 +280,8 @@ class Node:
             self.remotes.on_status(document)
         if changed.everything:
             return  # part of a join; the decision that follows it sees the new document
+        if "crm_config" in changed.sections and self._leads_quorum:
+            self._tasks.start(self.fencing.watchdogs.tell_policy())
         cause = event_records.record_change(self.journal, changed, document, self.name_of)
         reason = f"{','.join(sorted(changed.sections)) or 'cib'} changed, version {changed.version}"
         vouch()
@@ -360,7 +362,11 @@ class Node:
 
     def _on_synchronised(self) -> None:
         self.cib.synchronised()
-        view = self.controller.view
-        if self.controller.coordinator is not None and view is not None and view.quorate:
+        if self._leads_quorum:
             self._tasks.start(self.fencing.watchdogs.tell_policy())
             self._tasks.start(automatic_changes.name_software(self.cib))
+
+    @property
+    def _leads_quorum(self) -> bool:
+        view = self.controller.view
+        return self.controller.coordinator is not None and view is not None and view.quorate

@@ -79,6 +79,7 @@ ONCE_FAILED = {
     "the goodbye of a leaving DC overtakes its last messages": 2700000014,
     "the leader remembers the goodbye of a node that was back and is lost": 2710000634,
     "a restarted crm fences before its view allows changes": 2781000124,
+    "a client has replaced the options, and with them have-watchdog": 2785000123,
 }
 
 

@@ -10,7 +10,8 @@ If a target is heard again before its time has passed, its watchdog may be fed a
 policy engine makes a new decision about a present node. A target that has agreed to stop feeding its watchdog cannot
 resume: the order is stored there.
 
-The DC writes `have-watchdog`, so that the policy engine knows that nodes can be fenced without any device.
+The DC writes `have-watchdog`, so that the policy engine knows that nodes can be fenced without any device. It
+does so again when a client has replaced the configuration.
 """
 
 from __future__ import annotations
@@ -45,7 +46,8 @@ class SelfFencing:
         """The current configuration."""
         self._host = host
         self._peers = peers
-        self._told = False
+        self._needless = False
+        """True while `have-watchdog` is being written, and for good if this node has no watchdog."""
         self._waiting: dict[str, bool] = {}
         """Targets that could not get the order to stop feeding, and whether each was a member without a crm at that
         time.
@@ -127,12 +129,13 @@ class SelfFencing:
 
     async def tell_policy(self) -> None:
         """Write `have-watchdog` to the configuration if this node, the DC, has a watchdog."""
-        if self._told or self.document is None or properties.option(self.document, "have-watchdog") == "true":
+        if self._needless or self.document is None or properties.option(self.document, "have-watchdog") == "true":
             return
-        self._told = True
+        self._needless = True
         try:
             if (await self._host.ask_messaging("watchdog"))["own"].get("open"):
                 await self._host.change_configuration(Operation(Kind.MODIFY, xml=_PAIR))
+                self._needless = False
         except ApiError as error:
-            self._told = False
+            self._needless = False
             _log.warning("have-watchdog is not in the configuration yet: %s", error)
