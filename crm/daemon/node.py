@@ -137,6 +137,11 @@ class Node:
     def name_of(self, node_id: int) -> str:
         return next((name for number, name in self.settings.nodes if number == node_id), str(node_id))
 
+    @property
+    def stays_out(self) -> bool:
+        """Whether this node does not join, because its disk refuses writes."""
+        return self.group.client is None and not self.cib.writable.is_set()
+
     # --- beginning and end -------------------------------------------------------------------------------------------
 
     async def run(self) -> int:

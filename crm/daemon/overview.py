@@ -46,8 +46,9 @@ def _overview(node: Node, dc: dict[str, Any] | None, view: View | None, document
         "view": None if view is None else _view(view),
         "quorum": {
             "quorate": view is not None and view.quorate,
-            "reason": view.reason if view is not None else "messaging is not connected",
+            "reason": view.reason if view is not None else _why_no_view(node),
         },
+        "stays_out": node.stays_out,
         "nodes": [_node(document, identity, name, view) for identity, name in _names(node).items()],
         "fencing": {"pending": controller.describe()["fencing"], "history": node.fencing.history()},
         "cib": {
@@ -61,6 +62,10 @@ def _overview(node: Node, dc: dict[str, Any] | None, view: View | None, document
         else "",
         "policy_worker": node.policy.pid,
     }
+
+
+def _why_no_view(node: Node) -> str:
+    return "this node stays out until its disk is repaired" if node.stays_out else "messaging is not connected"
 
 
 def membership(node: Node) -> dict[str, Any]:

@@ -315,7 +315,7 @@ class Replication:
         """Note that the disk refuses writes, and try it again later. Return the reason for people."""
         reason = f"the configuration cannot be saved on {self._name} ({self.store.folder}: {error.strerror or error})"
         if self.writable.is_set():
-            _log.error("%s; the services of this node go on", reason)
+            _log.error("%s; services that run on this node go on", reason)
         self.writable.clear()
         asyncio.get_running_loop().call_later(DISK_RETRY_S, lambda: self.perform(self.replica.disk_again()))
         return reason

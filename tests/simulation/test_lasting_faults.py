@@ -7,15 +7,19 @@ import asyncio
 import pytest
 from calm_cluster import Story, fence_device, play, primitive, seed_for, set_role
 
+from crm.api.server import Call
 from crm.cib.operations import Kind, Operation
+from crm.daemon.methods.cluster import ClusterMethods
 from crm.daemon.node import Node
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.box import Box
+from crm.simulator.cluster.clients import ROOT
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
 from crm.simulator.cluster.crm import SimulatedPolicy
 from crm.simulator.cluster.moment import Moment
 from crm.simulator.cluster.world import ClusterWorld
+from crm.verbs.status.read import read
 
 GRACE_MS = 20_000
 REMOTE = (
@@ -56,6 +60,19 @@ def place(world: ClusterWorld, resource: str) -> str:
 def break_crm(world: ClusterWorld, node_id: int) -> None:
     world.boxes[node_id].without_crm = True
     world.kill_crm(node_id)
+
+
+def notices(run: Course, node_id: int) -> str:
+    """Return what `crm status` on a node says above its table."""
+    texts: list[str] = []
+
+    async def ask(node: Node) -> None:
+        about = await ClusterMethods(node).status(Call("status", {}, ROOT))
+        texts.extend(notice.text for notice in read(node.cib.document, about, int(run.world.wall_s())).notices)
+
+    run.clients.ask(run.world.boxes[node_id], ask)
+    run.world.run_for(2_000)
+    return "\n".join(texts)
 
 
 def restart_group(run: Course) -> None:
@@ -141,6 +158,8 @@ def test_a_node_that_boots_with_a_full_disk_stays_out_and_is_not_fenced_again() 
             world.run_for(200)
             assert place(world, "p0") == "n2"
         restart_group(run)
+        assert "joins the cluster as soon as you have repaired that disk" in notices(run, 1)
+        assert "n1 is on and has its vote, but gets no services" in notices(run, 2)
         box.stays_full = False
         world.run_for(5_000)
         assert place(world, "p0") == "n1"

@@ -14,6 +14,11 @@ from messaging.client import QueryFailed
 from messaging.types import READ_ONLY
 
 WAIT_DEFAULT_MS: Final = 120_000
+GOES_ON: Final = (
+    "The services there go on. Changes take effect, but are not safe until you repair that disk "
+    "(for example: mount -o remount,rw) or take the node out (on it: crm cluster stop)"
+)
+STAYS_OUT: Final = "This node joins the cluster as soon as you have repaired that disk"
 
 
 class ClusterMethods(NodeMethods):
@@ -33,11 +38,8 @@ class ClusterMethods(NodeMethods):
 
         With a risk, the next fault could cost the cluster its quorum, fencing by watchdogs, or a saved change.
         """
-        unsaved = [
-            f"{text}. The services there go on. Changes take effect, but are not safe until you repair that disk "
-            "(for example: mount -o remount,rw) or take the node out (on it: crm cluster stop)"
-            for text in self.node.cib.replica.unsaved
-        ]
+        advice = STAYS_OUT if self.node.stays_out else GOES_ON
+        unsaved = [f"{text}. {advice}" for text in self.node.cib.replica.unsaved]
         try:
             answer = await self.ask_messaging("risks", {})
             watchdog = await self.ask_messaging("watchdog", {})

@@ -35,6 +35,7 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     found.extend(_waiting(each) for each in waits if each.kind != QUORUM)
     found.extend(_risks(about))
     found.extend(_never_joined(state, about))
+    found.extend(_without_crm(about))
     found.extend(_misnamed(state, about))
     if not about.get("own_network"):
         found.extend(_nodes(state, waits, quorate=quorate))
@@ -193,6 +194,21 @@ def _never_joined(state: ClusterState, about: Mapping[str, Any]) -> list[Notice]
         )
         for name in absent
         if name not in known
+    ]
+
+
+def _without_crm(about: Mapping[str, Any]) -> list[Notice]:
+    """Return notices about members that count as off, because only their messaging has joined."""
+    nodes = about.get("nodes") or ()
+    names = [str(node.get("name")) for node in nodes if node.get("state") == "pending" and not node.get("crm")]
+    return [
+        Notice(
+            Level.NOTICE,
+            f"{name} is on and has its vote, but gets no services until its crm has joined.",
+            f"If that lasts, look on {name}:  journalctl -u vigild",
+            about=(name,),
+        )
+        for name in names
     ]
 
 

@@ -226,7 +226,11 @@ def _daemons(about: Mapping[str, Any]) -> list[Daemon]:
     view = about.get("view")
     worker = about.get("policy_worker")
     return [
-        Daemon("messaging", view is not None, f"view {view['id']}" if isinstance(view, Mapping) else "no view"),
+        Daemon(
+            "messaging",
+            view is not None or bool(about.get("stays_out")),
+            f"view {view['id']}" if isinstance(view, Mapping) else "no view",
+        ),
         Daemon("crm", True, str((about.get("controller") or {}).get("state", ""))),
         Daemon("policy worker", worker is not None, f"pid {worker}" if worker else "not started yet"),
     ]
