@@ -80,11 +80,11 @@ class Receiver(Protocol):
 
     def on_observation(self, event: Observation) -> None: ...
 
-    async def prepare(self, topic: Topic, body: bytes) -> None:
-        """Do the slow work for the multicast that is delivered next. No other event is handled meanwhile."""
+    async def prepare(self, event: MessagingEvent, topic: Topic | None, body: bytes) -> None:
+        """Do the slow work for the next event, and return when it can be handled. No other one is handled meanwhile.
 
-    async def before_event(self, event: MessagingEvent) -> None:
-        """Return when this event can be handled."""
+        `topic` and `body` are those of a multicast. For other events `topic` is None.
+        """
 
     def on_delivered(self, topic: Topic, sequence: int, sender: int, body: bytes, own: int | None) -> None:
         """Handle a multicast. `own` is the number that this node gave it, or None if another node sent it."""
@@ -146,10 +146,9 @@ class Group:
             loop = asyncio.get_running_loop()
             began_s = loop.time()
             async for event in client.events():
-                if isinstance(event, Delivered) and (topic := _TOPICS.get(event.payload[:1])):
-                    await self._receiver.prepare(topic, event.payload[1 + STAMP_BYTES :])
+                payload = event.payload if isinstance(event, Delivered) else b""
                 self._view_waits = isinstance(event, View)
-                await self._receiver.before_event(event)
+                await self._receiver.prepare(event, _TOPICS.get(payload[:1]), payload[1 + STAMP_BYTES :])
                 self._view_waits = False
                 self._on_event(event)
                 # Waiting events arrive without a pause. Vouching and clients must get their turn between them.

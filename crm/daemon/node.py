@@ -226,14 +226,12 @@ class Node:
         self.fencing.on_view(view)
         self.controlling.carry_out(self.controller.on_view(view, now_ms()))
 
-    async def prepare(self, topic: Topic, body: bytes) -> None:
+    async def prepare(self, event: MessagingEvent, topic: Topic | None, body: bytes) -> None:
         if topic is Topic.CIB:
             await self.cib.prepare_change(body)
         elif topic is Topic.CONTROLLER and (message := self.controller.cib_to_adopt(body)):
             await self.cib.prepare_copy(message)
-
-    async def before_event(self, event: MessagingEvent) -> None:
-        if isinstance(event, View) and self.settings.node_id in event.group:
+        elif isinstance(event, View) and self.settings.node_id in event.group:
             await self.cib.prepare_view()
         await self.cib.reader.until_free()
 
