@@ -186,7 +186,7 @@ class Course:
         self.storm.end()
         world.remotes.end()
         self.parts.end()
-        if self._swarm.sound and world.power.cuts > cuts:
+        if self._swarm.sound and world.power.cuts > cuts and not world.watch.lacked_holder:
             raise Violation("a machine was fenced for one broken part")
 
     def _clients(self) -> None:

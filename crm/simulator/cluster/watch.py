@@ -28,7 +28,7 @@ from typing import TYPE_CHECKING, Any, Final
 from agents.types import OcfCode, Operation, OperationResult, Standard
 from crm.cib.replica import GroupView, Reply
 from crm.cib.xml import Version
-from crm.controller import status
+from crm.controller import remote, status
 from crm.controller.graph import INFINITY
 from crm.controller.messages import Orders
 from crm.executor.core import Executor
@@ -93,6 +93,8 @@ class Watch:
         self.attributes: list[AttributePromise] = []
         self.refused: list[str] = []
         """Orders that an interlock refused. The decision was wrong, and a later one must correct it."""
+        self.lacked_holder = False
+        """Whether a remote node was fenced while all members were in standby, so that none could connect to it."""
         self.answered_in: dict[int, View] = {}
         """Node id -> the view in which this node last confirmed an attribute to a client."""
         self._world = world
@@ -256,6 +258,7 @@ class Watch:
                     self._left[target.node_id] = self._left.get(target.node_id, 0) + 1
             case "fence_requested":
                 self._check_devices(box, node)
+                self.lacked_holder |= record["target"] in remote.known(node.cib.document) and _all_in_standby(node)
             case "transition_stuck":
                 self._fail(f"a transition of {box.name} cannot be carried out to its end: {record['actions'][:3]}")
             case _:
@@ -355,6 +358,11 @@ class Watch:
             file = self._world.boxes[node_id].state_dir / "cib/cib.xml"
             if (f'"{element}"' in file.read_text()) != there:
                 self._fail(f"told before it is on the disk of n{node_id}: {element} there={there}")
+
+
+def _all_in_standby(node: Node) -> bool:
+    members = () if node.controller.view is None else node.controller.view.group
+    return all(status.permanent_attributes(node.cib.document, str(each)).get("standby") == "on" for each in members)
 
 
 def _roles(box: Box, base: str) -> set[str]:
