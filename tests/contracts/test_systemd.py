@@ -323,6 +323,18 @@ def test_a_unit_whose_start_waits_for_another_unit_does_not_count_as_stopped(
     machine.write(f"/run/{gate}", "")
 
 
+def test_a_takeover_notices_a_unit_that_is_still_starting(machine: Machine) -> None:
+    """The exit code of `systemctl is-active` is the same for such a unit and for a stopped one."""
+    machine.unit("starting.service", GATE)
+    ask = (sys.executable, "-c", "from crm.shell.cluster.service import may_run; print(may_run('starting'))")
+    assert machine.run(*ask).stdout == "False\n"
+    machine.run("systemctl", "start", "--no-block", "starting")
+    machine.wait(lambda: machine.show("starting", "ActiveState") == {"ActiveState": "activating"}, "it does not start")
+    assert machine.run("systemctl", "is-active", "starting", check=False).returncode != 0
+    assert machine.run(*ask).stdout == "True\n"
+    machine.run("systemctl", "stop", "starting")
+
+
 def test_a_unit_that_refuses_manual_stops_can_be_stopped(machine: Machine) -> None:
     """Debian's auditd is such a unit. A failed stop would have its node fenced."""
     machine.unit("stubborn.service", "RefuseManualStop=yes\n[Service]\nExecStart=/bin/sleep 1000\n")

@@ -126,6 +126,11 @@ def is_active() -> bool:
     return state() in ("active", "deactivating", "reloading")
 
 
+def may_run(unit: str) -> bool:
+    """Return whether a unit runs, starts or stops. The exit code of `systemctl is-active` tells only the first."""
+    return _systemctl("is-active", unit).stdout.strip() in ("active", "reloading", "activating", "deactivating")
+
+
 def state() -> str:
     """Return what systemd says about the service: `active`, `activating`, `inactive` (it has ended), `failed`..."""
     return _systemctl("is-active", NAME).stdout.strip()

@@ -15,6 +15,7 @@ from typing import Any, Final
 from lxml import etree
 
 from crm.config import Config
+from crm.shell.cluster.service import may_run
 from crm.shell.session import ShellError
 
 SERVICE: Final = "sbd.service"
@@ -71,7 +72,7 @@ def obstacles(config: Config) -> Iterator[str]:
 
 def is_running() -> bool:
     """Return whether SBD's daemon runs on this node."""
-    return subprocess.run(["systemctl", "is-active", "--quiet", SERVICE], check=False).returncode == 0
+    return may_run(SERVICE)
 
 
 def set_enabled(*, on: bool) -> None:

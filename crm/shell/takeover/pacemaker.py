@@ -15,6 +15,7 @@ from typing import Final
 from lxml import etree
 
 from crm.cib import xml
+from crm.shell.cluster.service import may_run
 from crm.shell.session import ShellError
 from crm.shell.takeover.carried import Carried
 
@@ -79,7 +80,7 @@ def settle() -> None:
 
 
 def is_running() -> bool:
-    return subprocess.run(["systemctl", "is-active", "--quiet", "pacemaker"], check=False).returncode == 0
+    return may_run("pacemaker")
 
 
 def stop_here() -> None:

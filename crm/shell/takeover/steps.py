@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import subprocess
 import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -205,10 +204,7 @@ def back(shell: Shell, folder: Path) -> list[str]:
     """
     state = _state(folder, missing={"tickets": {}, "attributes": {}})
     known = Carried(state["tickets"], state["attributes"])
-    if (
-        service.is_known()
-        and subprocess.run(["systemctl", "is-active", "--quiet", service.NAME], check=False).returncode == 0
-    ):
+    if service.is_known() and service.is_active():
         cib = shell.session.query_cib()
         options = {pair.get("name"): pair.get("value") for pair in cib.iterfind("configuration/crm_config//nvpair")}
         if options.get("maintenance-mode") != "true" and cib.find("configuration/resources/*") is not None:
