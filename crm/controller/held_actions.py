@@ -2,7 +2,7 @@
 
 Theory of operation. Such a member gets no orders, and is not fenced yet. Everything that depends on its actions waits,
 too. A resource whose start waits must not be stopped meanwhile: it would be down until the crm is back or given up. So
-its stop waits, and with it everything that depends on this stop.
+its stop waits, and with it everything that depends on this stop. No stop waits like this while a resource runs twice.
 """
 
 from __future__ import annotations
@@ -12,8 +12,8 @@ from typing import Final
 
 from crm.controller.graph import Action, ActionKind, Graph
 
-_ENDS: Final = ("stop", "demote", "migrate_to")
-_RESUMES: Final = ("start", "promote", "migrate_from")
+_WAITS_FOR: Final = {"stop": "start", "demote": "promote", "migrate_to": "migrate_from"}
+"""By action that interrupts a resource: the one that ends the interruption."""
 
 
 def held_actions(graph: Graph, absent: Collection[str]) -> frozenset[int]:
@@ -21,13 +21,10 @@ def held_actions(graph: Graph, absent: Collection[str]) -> frozenset[int]:
     if not absent:
         return frozenset()
     followers: dict[int, list[Action]] = {}
-    ends: dict[str, list[Action]] = {}
     for synapse in graph.synapses:
-        action = synapse.action
         for trigger in synapse.inputs:
-            followers.setdefault(trigger, []).append(action)
-        if action.kind is ActionKind.RESOURCE and action.resource is not None and action.task in _ENDS:
-            ends.setdefault(action.resource.id, []).append(action)
+            followers.setdefault(trigger, []).append(synapse.action)
+    interruptions = _interruptions(graph)
     todo = [each.action for each in graph.synapses if _needs(each.action, absent)]
     held = {action.id for action in todo}
     seen: set[int] = set()
@@ -37,11 +34,27 @@ def held_actions(graph: Graph, absent: Collection[str]) -> frozenset[int]:
             continue
         seen.add(action.id)
         todo += followers.get(action.id, ())
-        if action.resource is not None and action.task in _RESUMES:
-            stops = ends.pop(action.resource.id, [])
-            held.update(each.id for each in stops)
-            todo += stops
+        stops = interruptions.pop((action.task, _name(action, action.task)), [])
+        held.update(each.id for each in stops)
+        todo += stops
     return frozenset(held)
+
+
+def _interruptions(graph: Graph) -> dict[tuple[str, str], list[Action]]:
+    """Return the stops, demotions and migrations, by the action that they wait for. Empty if a resource runs twice."""
+    found: dict[tuple[str, str], list[Action]] = {}
+    for action in (each.action for each in graph.synapses):
+        if action.kind is ActionKind.RESOURCE and action.task in _WAITS_FOR:
+            task = _WAITS_FOR[action.task]
+            found.setdefault((task, _name(action, task)), []).append(action)
+    twice = any(task == "start" and len(stops) > 1 for (task, _), stops in found.items())
+    return {} if twice else found
+
+
+def _name(action: Action, task: str) -> str:
+    """Return the name of the action's resource. For a promotion it is that of the clone, whose role moves."""
+    resource = action.resource
+    return "" if resource is None else resource.id if task == "promote" else resource.long_id or resource.id
 
 
 def _needs(action: Action, absent: Collection[str]) -> bool:
