@@ -109,6 +109,8 @@ def test_one_process_killed_ten_times_in_a_row_costs_no_service_and_no_acknowled
         wait_for(lambda node=node, killed=killed: _replaced(node, part, killed), f"{part} to be started again")
         # The next process is killed after all nodes have noticed this death and share a view again.
         cluster.wait_settled(after=before if part in ("crm", "messaging") else "")
+        if part == "policy":
+            cluster.wait_idle("n1")  # After three failed decisions in a row, the DC would resign.
         assert cluster.running("web") == [where]
     cluster.wait_idle("n1")
     assert cluster.running("web") == [where]
