@@ -33,7 +33,9 @@ DISARM: Final = """\
 unit=$1 file=/run/systemd/system/$1.d/$2 active=
 shift 2
 for each; do
-    ! "$0" --quiet is-active -- "$each" || active="$active $each"
+    if "$0" --quiet is-active -- "$each" || [ "$("$0" show --property=Job --value -- "$each")" ]; then
+        active="$active $each"
+    fi
 done
 [ "$active" ] || exit 0
 mkdir -p "${file%/*}" && printf '# Written by Vigil: they start with this unit.\\n[Unit]\\nWants=%s\\n' "$active" >"$file"
@@ -42,6 +44,7 @@ exec "$0" --no-ask-password --quiet stop -- $active "$unit"
 """  # noqa: E501
 """Shell script that stops the active triggers of a unit, and then the unit. Arguments: the unit, `WANTS`, the triggers.
 
+A trigger whose start job waits counts as active.
 systemctl begins a job for each unit in turn. A trigger that is still active would cancel the stop of the unit.
 """
 STOP_MEMBERS: Final = """\

@@ -323,6 +323,18 @@ def test_a_unit_whose_start_waits_for_another_unit_does_not_count_as_stopped(
     machine.write(f"/run/{gate}", "")
 
 
+def test_a_stop_includes_a_trigger_whose_start_still_waits(machine: Machine) -> None:
+    """`systemctl is-active` says no for such a trigger. It would start the unit later."""
+    machine.unit("before-late.service", GATE)
+    machine.unit("late.service", "[Service]\nExecStart=/bin/sleep 1000\n")
+    machine.unit("late.timer", "After=before-late.service\n[Timer]\nOnActiveSec=0\n")
+    machine.run("systemctl", "start", "--no-block", "before-late", "late.timer")
+    assert machine.show("late.timer", "Job") != {"Job": ""}
+    assert machine.operate(("systemd:late", "stop")) == [(0, "")]
+    assert machine.show("late.timer", "ActiveState", "Job") == {"ActiveState": "inactive", "Job": ""}
+    machine.write("/run/before-late", "")
+
+
 def test_a_takeover_notices_a_unit_that_is_still_starting(machine: Machine) -> None:
     """The exit code of `systemctl is-active` is the same for such a unit and for a stopped one."""
     machine.unit("starting.service", GATE)
