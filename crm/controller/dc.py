@@ -41,7 +41,7 @@ from crm.controller.messages import Changes, Orders, Refusal
 from crm.controller.pace import FREE, Plan, plan_of
 from crm.controller.plan import plan
 from crm.controller.shutdown import SHUTDOWN
-from crm.controller.status import Attributes, Quorum, Update
+from crm.controller.status import Attributes, EraseNode, Quorum, Update
 from crm.controller.transition import Outcome, Run, State, Transition
 from crm.events import causes as causal
 from crm.events.causes import Causes
@@ -220,6 +220,9 @@ class Coordinator:
                 isinstance(update, Attributes) and failures.cleared_resources(update.values) for update in effective
             ):
                 self._later("a fail count was cleared", changes.causes)
+            elif matched and any(isinstance(update, EraseNode) for update in effective):
+                # The transition has left unmanaged and blocked resources of that node alone. They can start now.
+                self._later(changes.reason, changes.causes)
         elif surprises.connected_as_planned(self.transition, changes, effective):
             self._later(changes.reason, changes.causes)
         else:

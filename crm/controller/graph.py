@@ -171,29 +171,19 @@ def parse(data: bytes | str | etree._Element) -> Graph:
 
 
 def _after_probes(synapses: list[Synapse]) -> tuple[Synapse, ...]:
-    """Let shutdowns and promotions wait for the probes that concern them.
+    """Let the shutdown of a node wait for its probes.
 
-    Like Pacemaker, the policy engine orders a shutdown after the stops that it knows of, and a promotion after the
-    demotions. After a restart of a node's crm, resources may run there that the cluster does not know of yet.
+    Like Pacemaker, the policy engine orders a shutdown after the stops that it knows of. After a restart of a node's
+    crm, resources may run there that the cluster does not know of yet.
     """
-    of_node: dict[str | None, list[int]] = {}
-    of_resource: dict[str, list[int]] = {}
+    probes: dict[str | None, list[int]] = {}
     for synapse in synapses:
         action = synapse.action
         if action.kind is ActionKind.RESOURCE and action.task == "monitor" and not action.interval_ms:
-            of_node.setdefault(action.node, []).append(action.id)
-            if action.resource is not None and not synapse.inputs:
-                of_resource.setdefault(action.resource.id, []).append(action.id)
-    waits: dict[int, list[int]] = {}
-    for synapse in synapses:
-        action = synapse.action
-        if action.task == "do_shutdown":
-            waits[synapse.id] = of_node.get(action.node, [])
-        elif action.kind is ActionKind.RESOURCE and action.task == "promote" and action.resource is not None:
-            waits[synapse.id] = of_resource.get(action.resource.id, [])
+            probes.setdefault(action.node, []).append(action.id)
     return tuple(
-        replace(synapse, inputs=tuple(dict.fromkeys((*synapse.inputs, *waits[synapse.id]))))
-        if waits.get(synapse.id)
+        replace(synapse, inputs=tuple(dict.fromkeys((*synapse.inputs, *probes[synapse.action.node]))))
+        if synapse.action.task == "do_shutdown" and synapse.action.node in probes
         else synapse
         for synapse in synapses
     )

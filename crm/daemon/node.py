@@ -177,7 +177,7 @@ class Node:
             # The saved state is for a crm that continues after a crash. A node that left on purpose returns as a new
             # node: it does not ask for its shutdown again, and probes what is running by then.
             self.executing.leave()
-            self._saved.delete()
+            self._saved.leave()
         await self.fencing.close()
         await self.cib.close()
         await self.group.say_goodbye()

@@ -51,6 +51,13 @@ class SavedState:
         self.off = SavedValues(run_dir / "nodes-off.json")
         """The absent nodes that are off, while this node is the only member."""
 
-    def delete(self) -> None:
+    def leave(self) -> None:
+        """Delete everything after a clean shutdown, except the places of resources that run on in maintenance.
+
+        The other members may forget these places before this node returns.
+        """
+        running = {what: True for what, active in self.places.load().items() if active}
         for each in (self.attributes, self.table, self.places, self.off):
             each.path.unlink(missing_ok=True)
+        if running:
+            self.places.save(running)

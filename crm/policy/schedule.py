@@ -22,7 +22,7 @@ from crm.policy.actions.definitions import DefinitionCheck, clear_removed
 from crm.policy.actions.fencing import create_fencing
 from crm.policy.actions.model import Action
 from crm.policy.actions.plan import Plan
-from crm.policy.actions.probes import create_probes
+from crm.policy.actions.probes import create_probes, hold_promotions
 from crm.policy.actions.remote import order_remote
 from crm.policy.actions.requested import create_lock_deletions, create_requested
 from crm.policy.actions.unfinished import show_running_starts, unfinished_operations
@@ -147,7 +147,7 @@ def schedule(
     `now` is in epoch seconds. `masked`: private parameters such as passwords may be hidden in this CIB. A difference in
     them alone then does not count. The cluster's own CIB hides no values. Its histories come from our own executor,
     whose digests leave out tracing. `overlapping`: the graph will be carried out while pending operations still run, so
-    it must wait for them (`actions.unfinished`).
+    it must wait for them (`actions.unfinished`). Its promotions wait for probes, too.
     """
     with without_collection():
         state = unpack(cib, now, masked)
@@ -228,6 +228,8 @@ def _plan(
         plan.unfinished = unfinished_operations(plan)
     definitions.run_deferred()
     create_probes(plan)
+    if overlapping:
+        hold_promotions(plan)
     clear_removed(plan)
     for rsc in plan.resource_order:
         create_actions(plan, rsc)

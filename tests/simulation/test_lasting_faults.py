@@ -240,3 +240,16 @@ def test_the_dc_does_not_wait_for_a_node_that_only_another_member_cannot_reach(c
         assert place(world, "p0") == "n2"
 
     assert told(story, home="n3")["fenced"] == 1
+
+
+def test_the_services_of_a_node_that_dies_in_maintenance_start_right_after_its_fencing() -> None:
+    def story(run: Course) -> None:
+        world = run.world
+        run.clients.set_maintenance(world.boxes[2], world.boxes[1], "true")
+        world.run_for(1_000)
+        world.boxes[1].burnt_out = True
+        world.cut_power(1)
+        world.run_for(8_000)
+        assert place(world, "p0") == "n2"
+
+    assert told(story)["fenced"] == 1

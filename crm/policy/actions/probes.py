@@ -192,6 +192,24 @@ def _probe_leaf(plan: Plan, rsc: Primitive, node: Node) -> bool:
     return True
 
 
+def hold_promotions(plan: Plan) -> None:
+    """Order each promotion after the probes that may find a promoted instance (spec: Promotions and probes).
+
+    Pacemaker orders only starts after probes. An instance that already runs would be promoted beside an unknown one.
+    """
+    for clone in plan.state.all_resources:
+        if not isinstance(clone, Clone) or not clone.promotable:
+            continue
+        leaves = clone.leaves()
+        promoted = any(plan.role[leaf.index] is Role.PROMOTED for leaf in leaves)
+        if isinstance(clone.parent, Bundle):
+            leaves += [replica.container for replica in clone.parent.replicas]
+        for action in (each for leaf in leaves for each in plan.find(leaf, "monitor")):
+            if action.node is not None and not is_off(action.node):
+                bits = ORD if promoted or action.flags & RUNNABLE else ORD | BLOCK
+                plan.declare_after_probe(action, clone, "promote", bits)
+
+
 def is_off(node: Node) -> bool:
     """Return whether a remote node was fenced, and no cluster node has connected to it since.
 

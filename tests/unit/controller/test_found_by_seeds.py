@@ -10,7 +10,7 @@ from crm.cib import xml
 from crm.cib.live_migrations import SOURCE
 from crm.controller import status
 from crm.controller.core import Controller
-from crm.controller.graph import ResourceDefinition, parse
+from crm.controller.graph import ResourceDefinition
 from crm.controller.messages import Changes
 from crm.controller.status import Operation
 
@@ -62,16 +62,6 @@ def _finish_migration(world: World) -> None:
     report = OperationReport("migrate_to", definition, 0, 0, 0, 0, "1:1:0:x", entry)
     node = world.nodes[1]
     world.perform(node, node.controller.on_operation(report, world.epoch_s, world.now_ms))
-
-
-def test_a_promotion_waits_for_every_probe_of_the_clone() -> None:
-    """Seed 161746718: the crm of a node with a promoted instance restarts.
-
-    No other instance may be promoted before a probe has found the first one again.
-    """
-    probe = rsc_op(1, "monitor", "db", 2, op_target_rc=7)
-    made = parse(graph((probe, ()), (rsc_op(2, "promote", "db", 1), ()), (rsc_op(3, "promote", "other", 1), ())))
-    assert [synapse.inputs for synapse in made.synapses] == [(), (1,), ()]
 
 
 def test_attributes_of_a_node_survive_a_second_view_while_it_adopts_the_clusters_cib() -> None:

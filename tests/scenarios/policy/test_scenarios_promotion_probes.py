@@ -1,0 +1,66 @@
+"""A promotion waits for every probe that may find a promoted instance, whatever that probe waits for."""
+
+from __future__ import annotations
+
+import pytest
+from history_cib import FENCING, dummy, entry, history, state, text
+from planned import Planned
+from policy_cib import clone, group, location
+from policy_parts import order, remote
+
+PROMOTABLE = {"promotable": "true"}
+DB = dummy("db", agent="Stateful")
+STORAGE = (
+    '<primitive id="storage" class="stonith" type="fence_scsi"><meta_attributes id="s">'
+    '<nvpair id="s1" name="provides" value="unfencing"/></meta_attributes></primitive>'
+)
+GUEST = dummy("vm", meta={"remote-node": "g", "is-managed": "false"})
+
+
+def running(name: str = "db") -> str:
+    return history(name, entry("start"), agent="Stateful")
+
+
+def candidate(*others: str) -> str:
+    """Return the state of a node whose instance runs and is ready for promotion."""
+    return state(running(), *others, transient={"master-db": "10", "#node-unfenced": "1"})
+
+
+def test_only_the_graph_of_the_dc_lets_a_promotion_wait() -> None:
+    cib = text([clone("C", DB, PROMOTABLE)], [candidate(), state()], constraints=location("C", "n2", "-INFINITY"))
+    assert not Planned(cib).before("monitor db:0 on n2", "promote db:0"), "as crm_simulate of Pacemaker"
+    assert Planned(cib, overlapping=True).before("monitor db:0 on n2", "promote db:0")
+
+
+def probes_before_promotion(cib: str, promoted: str = "db:0") -> list[str]:
+    """Return the nodes whose probes end before the promotion begins."""
+    plan = Planned(cib, overlapping=True)
+    assert not plan.transition.plan.unreachable
+    probes = [name for name in plan.real if name.startswith("monitor db")]
+    return sorted(name.partition(" on ")[2] for name in probes if plan.before(name, f"promote {promoted}"))
+
+
+@pytest.mark.parametrize("child", [DB, group("G", DB)], ids=["primitive", "group"])
+def test_a_promotion_waits_for_a_probe_that_waits_for_unfencing(child: str) -> None:
+    resources = [STORAGE, clone("C", child, PROMOTABLE)]
+    cib = text(resources, [candidate(), state()], options=FENCING, constraints=location("C", "n2", "-INFINITY"))
+    assert probes_before_promotion(cib) == ["n2"]
+
+
+@pytest.mark.parametrize(("fenced", "awaited"), [("0", ["r"]), ("1", [])])
+def test_a_promotion_waits_for_a_remote_node_unless_it_is_off(fenced: str, awaited: list[str]) -> None:
+    states = [candidate(), state(remote="r", remote_node="true", in_ccm="false", node_fenced=fenced)]
+    cib = text([remote("r"), clone("C", DB, PROMOTABLE)], states, constraints=location("C", "r", "-INFINITY"))
+    assert probes_before_promotion(cib) == awaited
+
+
+def test_a_promotion_does_not_wait_for_a_remote_node_that_needs_it() -> None:
+    constraints = order("C", "r", first_action="promote", then_action="start") + location("C", "r", "-INFINITY")
+    cib = text([remote("r"), clone("C", DB, PROMOTABLE)], [candidate()], constraints=constraints)
+    assert probes_before_promotion(cib) == []
+
+
+def test_nothing_is_promoted_while_a_guest_in_maintenance_cannot_be_probed() -> None:
+    cib = text([GUEST, clone("C", DB, PROMOTABLE)], [candidate(history("vm", entry("start")))])
+    assert "promote db:0 on n1" in Planned(cib).real, "as crm_simulate of Pacemaker"
+    assert "promote db:0 on n1" not in Planned(cib, overlapping=True).real
