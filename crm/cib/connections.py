@@ -23,10 +23,11 @@ CONTAINER_COMMAND: Final = "/usr/sbin/pacemaker-remoted"
 MAX_REPLICAS: Final = 10_000
 """Maximum number of containers that are considered for one bundle. A typing error must not keep all nodes busy."""
 
+Agent = tuple[str, str, str]
+"""The class, the provider and the type of a resource."""
+REMOTE_AGENT: Final = ("ocf", "pacemaker", "remote")
+
 _GUESTS: Final = etree.XPath(".//primitive/meta_attributes/nvpair[@name='remote-node']")
-_REMOTE: Final = "[@type='remote'][@provider='pacemaker'][@class='ocf']"
-"""Condition for a connection to a remote node. The rarest value comes first, because this is quickest."""
-_CONNECTIONS: Final = etree.XPath(f".//primitive{_REMOTE} | template{_REMOTE}")
 
 
 def remote_nodes(document: etree._Element) -> list[str]:
@@ -35,17 +36,22 @@ def remote_nodes(document: etree._Element) -> list[str]:
     A remote node has the name of the resource that connects to it. The resource that contains a guest defines the
     guest's name. The containers of a bundle are numbered.
     """
+    machines = [primitive.get("id", "") for primitive, agent in agents(document) if agent == REMOTE_AGENT]
+    return [*machines, *containers(document)]
+
+
+def agents(document: etree._Element) -> Iterator[tuple[etree._Element, Agent]]:
+    """Yield each primitive with its agent, which its template may name."""
     section = xml.section(document, "resources")
     if section is None:
-        return []
-    # XPath is quick enough for thousands of resources. This runs for each change of the configuration.
-    connections = cast("list[etree._Element]", _CONNECTIONS(section))
-    templates = {each.get("id") for each in connections if each.tag == "template"}
-    found = [str(each.get("id")) for each in connections if each.tag == "primitive"]
-    if templates:
-        made = (each for each in section.iter("primitive") if each.get("template") in templates)
-        found += [str(each.get("id")) for each in made]
-    return [*found, *_guests(section), *_in_bundles(document)]
+        return
+    templates = {each.get("id"): _agent(each) for each in section.iterchildren("template")}
+    for primitive in section.iter("primitive"):
+        yield primitive, (templates and templates.get(primitive.get("template"))) or _agent(primitive)
+
+
+def _agent(element: etree._Element) -> Agent:
+    return element.get("class", ""), element.get("provider", ""), element.get("type", "")
 
 
 def containers(document: etree._Element) -> dict[str, str]:
@@ -137,4 +143,4 @@ def primitives(document: etree._Element) -> Iterator[tuple[etree._Element, list[
 
 def is_remote(element: etree._Element) -> bool:
     """Return whether a primitive or template uses the agent that connects to remote nodes."""
-    return (element.get("class"), element.get("provider"), element.get("type")) == ("ocf", "pacemaker", "remote")
+    return _agent(element) == REMOTE_AGENT

@@ -15,6 +15,7 @@ from lxml import etree
 
 from crm.cib import wire, xml
 from crm.cib.editor import IdIndex
+from crm.cib.inventory import Inventory
 from crm.cib.lineage import Lineage
 from crm.cib.operations import Applied, Check, Refusal, apply
 from crm.cib.wire import Change
@@ -34,6 +35,7 @@ class Copy:
 
     document: etree._Element
     ids: IdIndex
+    inventory: Inventory
     configuration: bytes
     lineage: Lineage | None
     earlier: tuple[bytes, ...]
@@ -51,6 +53,7 @@ class Outcome:
     result: Applied | Refusal
     document: etree._Element
     ids: IdIndex
+    inventory: Inventory
 
     def move_into(self, document: etree._Element) -> None:
         """Give a document the new configuration and the new attributes of the root. Its status stays."""
@@ -74,7 +77,9 @@ def read_copy(copy: bytes) -> Copy:
     document = xml.parse(copy)
     _, found, tail = copy.rpartition(b"</cib>" + _EARLIER)
     earlier = tuple(tail.removesuffix(b"?>").split()) if found else ()
-    return Copy(document, IdIndex(document), xml.configuration_bytes(document), lineage, earlier)
+    return Copy(
+        document, IdIndex(document), Inventory.of(document), xml.configuration_bytes(document), lineage, earlier
+    )
 
 
 def try_change(document: bytes, payload: bytes, check: Check | None) -> Outcome | None:
@@ -93,7 +98,7 @@ def try_change(document: bytes, payload: bytes, check: Check | None) -> Outcome 
     if not _has_usual_form(copy) or (isinstance(result, Applied) and xml.STATUS in result.sections):
         return None
     _empty_in_pieces(copy[1])
-    return Outcome(message, before, result, copy, ids)
+    return Outcome(message, before, result, copy, ids, Inventory.of(copy))
 
 
 def _has_usual_form(document: etree._Element) -> bool:

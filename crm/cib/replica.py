@@ -42,6 +42,7 @@ from lxml import etree
 
 from crm.cib import wire, xml
 from crm.cib.editor import IdIndex
+from crm.cib.inventory import Inventory
 from crm.cib.lineage import Lineage, Standing
 from crm.cib.operations import Applied, Check, Operation, Refusal, apply
 from crm.cib.own_requests import MAX_PENDING, OwnRequests
@@ -120,6 +121,7 @@ class CibReplica:
         self._requests = OwnRequests(me, session)
         self._document = document
         self._ids = IdIndex(document)
+        self._inventory: Inventory | None = None
         self._check = check
         self._apply_updates = apply_updates
         self._view: GroupView | None = None
@@ -148,6 +150,13 @@ class CibReplica:
     def document(self) -> etree._Element:
         """The document itself, not a copy. Only this class may change it."""
         return self._document
+
+    @property
+    def inventory(self) -> Inventory:
+        """The resources of the document. They are read again only after a change of the configuration."""
+        if self._inventory is None:
+            self._inventory = Inventory.of(self._document)
+        return self._inventory
 
     @property
     def version(self) -> Version:
@@ -338,7 +347,7 @@ class CibReplica:
         if lineage is not None:
             self._lineage = lineage
         self._earlier = deque(agreed.earlier, maxlen=MAX_EARLIER)
-        self._document, self._ids = new, agreed.ids
+        self._document, self._ids, self._inventory = new, agreed.ids, agreed.inventory
         self._digest = self._text = None
         self._dirty = True
         effects.append(Changed(self.version, frozenset(), self._me, automatic=True, everything=True))
@@ -412,10 +421,13 @@ class CibReplica:
     def _apply(self, operation: Operation, outcome: Outcome | None) -> Applied | Refusal:
         """Apply an operation to the document, or take its prepared outcome."""
         if outcome is None or outcome.before != self.version:
-            return apply(self._document, operation, ids=self._ids, check=self._check)
+            result = apply(self._document, operation, ids=self._ids, check=self._check)
+            if isinstance(result, Applied) and result.sections - {xml.STATUS}:
+                self._inventory = None
+            return result
         if isinstance(outcome.result, Applied) and (outcome.result.sections or outcome.result.durable):
             # The old index goes first. For each of its elements, lxml would search the removed tree for other users.
-            self._ids = outcome.ids
+            self._ids, self._inventory = outcome.ids, outcome.inventory
             outcome.move_into(self._document)
         return outcome.result
 

@@ -403,7 +403,7 @@ class Controller:
         if agreement is None or join is None or view is None:
             return []
         self._memory.on_synchronised(join.facts.values())
-        self._memory.newcomers.on_synchronised(self._cib.document)
+        self._memory.newcomers.on_synchronised(self._cib.inventory.remote_machines)
         self._memory.had_quorum |= view.quorate and not self.shutting_down
         self._guard.on_synchronised(join.facts, agreement.source)
         name = next((member.name for member in view.members if member.node_id == agreement.dc), str(agreement.dc))
@@ -724,7 +724,8 @@ class Controller:
 
     def on_configuration_changed(self, reason: str, now_ms: int, cause: str = "") -> list[Effect]:
         """Ask for a new decision, because a client has changed the configuration."""
-        never_met = self._memory.newcomers.on_configuration_changed(self._cib.document)
+        machines = self._cib.inventory.remote_machines
+        never_met = self._memory.newcomers.on_configuration_changed(self._cib.document, machines)
         if self.coordinator is None:
             return []
         return self.coordinator.on_configuration_changed(reason, now_ms, cause, never_met)

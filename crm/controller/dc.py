@@ -38,7 +38,7 @@ from crm.controller.graph import INFINITY, ActionKind, Graph
 from crm.controller.limits import Limits
 from crm.controller.memory import Memory
 from crm.controller.messages import Changes, Orders, Refusal
-from crm.controller.pace import FREE, Plan, plan_of
+from crm.controller.pace import FREE
 from crm.controller.plan import plan
 from crm.controller.shutdown import SHUTDOWN
 from crm.controller.status import Attributes, EraseNode, Quorum, Update
@@ -108,7 +108,6 @@ class Coordinator:
     """Whether a second decision has looked for free capacity since the last change of the configuration."""
     _again_ms: int | None = None
     """When a plan that has failed is tried again."""
-    _plan: Plan = frozenset()
     _setback: int = 0
     """How many failures of its plan the current transition counts as, for `Pace`. Fencing has its own pauses."""
     _begun: bool = False
@@ -332,8 +331,8 @@ class Coordinator:
         self._overtaken = 0
         self._epoch_ahead_ms = epoch_ms - now_ms
         self._recheck_ms = self._next_recheck_ms(graph.recheck_by, now_ms)
-        self._plan, self._setback = plan_of(graph), 0
-        again_ms = self.memory.pace.waits_until_ms(self._plan, now_ms)
+        self._setback = 0
+        again_ms = self.memory.pace.waits_until_ms(graph, now_ms)
         self._again_ms = again_ms if again_ms > now_ms and self._need is None else None
         if self._again_ms is not None:
             fields = {"number": number, "wait_ms": self._again_ms - now_ms, "plan": plan(graph)}
@@ -581,7 +580,7 @@ class Coordinator:
         self._waits_since_ms = None
         self._dispatch.forget_all()
         outcome = transition.outcome
-        self.memory.pace.ended(self._plan, now_ms, self._setback)
+        self.memory.pace.ended(transition.graph, now_ms, self._setback)
         if outcome is Outcome.COMPLETE and not self._setback:
             self.memory.refused.clear()
         cause = causal.name_of(transition.causes)

@@ -10,6 +10,7 @@ from typing import Any, Protocol
 
 from lxml import etree
 
+from crm.cib.inventory import Inventory
 from crm.cib.lineage import Standing
 from crm.cib.xml import Version
 from crm.controller.messages import Message, Order
@@ -214,6 +215,9 @@ class CibPort(Protocol):
 
     @property
     def document(self) -> etree._Element: ...
+
+    @property
+    def inventory(self) -> Inventory: ...
 
     @property
     def version(self) -> Version: ...

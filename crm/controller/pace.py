@@ -25,10 +25,10 @@ FORGET_MS: Final = 120_000
 """A plan that has not been tried for so long counts as new."""
 MAX_PLANS: Final = 100
 
-Plan = frozenset[tuple[str, str | None]]
+_Plan = frozenset[tuple[str, str | None]]
 
 
-def plan_of(graph: Graph) -> Plan:
+def _plan_of(graph: Graph) -> _Plan:
     """Return a key for a plan: its actions that a node or device must execute, with their nodes."""
     actions = (synapse.action for synapse in graph.synapses)
     return frozenset((action.key, action.node) for action in actions if action.kind is not ActionKind.PSEUDO)
@@ -37,23 +37,26 @@ def plan_of(graph: Graph) -> Plan:
 @dataclass(slots=True)
 class Pace:
     """The waiting times between attempts of a plan that fails. `failed` maps a plan to its attempts and the end of the
-    last one.
+    last one. Usually it is empty, and then the key of a large graph need not be computed.
     """
 
-    failed: dict[Plan, tuple[int, int]] = field(default_factory=dict)
+    failed: dict[_Plan, tuple[int, int]] = field(default_factory=dict)
 
-    def waits_until_ms(self, plan: Plan, now_ms: int) -> int:
+    def waits_until_ms(self, graph: Graph, now_ms: int) -> int:
         """Return the earliest time at which this plan may be carried out. 0: now."""
-        attempts, ended_ms = self.failed.get(plan, (0, 0))
+        attempts, ended_ms = self.failed.get(_plan_of(graph), (0, 0)) if self.failed else (0, 0)
         if attempts < FREE or now_ms - ended_ms >= FORGET_MS:
             return 0
         return ended_ms + min(PAUSE_MS << min(attempts - FREE, 10), PAUSE_LIMIT_MS)
 
-    def ended(self, plan: Plan, now_ms: int, failures: int) -> None:
+    def ended(self, graph: Graph, now_ms: int, failures: int) -> None:
         """Note how a plan has ended.
 
         `failures`: 0 for success, more than 1 when the plan is not worth many more attempts.
         """
+        if not (failures or self.failed):
+            return
+        plan = _plan_of(graph)
         before, ended_ms = self.failed.pop(plan, (0, now_ms))
         if not failures:
             return

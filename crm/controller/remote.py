@@ -19,7 +19,7 @@ from typing import Final
 from lxml import etree
 
 from crm.cib import live_migrations, xml
-from crm.cib.connections import HOLDER, UNREACHABLE, containers, is_of_bundle, remote_nodes
+from crm.cib.connections import HOLDER, UNREACHABLE, is_of_bundle, remote_nodes
 from crm.controller import failures, properties, status
 from crm.controller.messages import Changes, Result
 from crm.controller.status import Attributes, EraseNode, History, NodeState, Update
@@ -41,16 +41,16 @@ class Newcomers:
     configured: frozenset[str] = frozenset()
     added: frozenset[str] = frozenset()
 
-    def on_synchronised(self, document: etree._Element) -> None:
+    def on_synchronised(self, machines: frozenset[str]) -> None:
         """Store the remote nodes that are configured now. They do not count as new if they were added while this member
         was away.
         """
-        self.configured = _connected_to(document)
+        self.configured = machines
         self.added &= self.configured
 
-    def on_configuration_changed(self, document: etree._Element) -> tuple[str, ...]:
+    def on_configuration_changed(self, document: etree._Element, machines: frozenset[str]) -> tuple[str, ...]:
         """Return the remote nodes that were removed before any member was connected to them."""
-        before, self.configured = self.configured, _connected_to(document)
+        before, self.configured = self.configured, machines
         taken_out = self.added - self.configured
         self.added = (self.added | (self.configured - before)) & self.configured
         return tuple(sorted(name for name in taken_out if not _was_met(document, name)))
@@ -62,11 +62,6 @@ def changes_when_never_met(names: Collection[str]) -> Changes:
     """
     updates = tuple(NodeState(name, name, False, remote=True) for name in names)
     return Changes(updates, (), f"nobody was ever connected to {', '.join(names)}")
-
-
-def _connected_to(document: etree._Element) -> frozenset[str]:
-    """Return the remote nodes that are machines of their own, not guests."""
-    return frozenset(remote_nodes(document)) - containers(document).keys()
 
 
 def _was_met(document: etree._Element, name: str) -> bool:

@@ -18,11 +18,9 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from lxml import etree
-
 from agents.metadata import Descriptions, MetadataError
 from agents.types import AgentId, Standard
-from crm.cib import xml
+from crm.cib.inventory import Inventory
 from crm.daemon.tasks import Broken, Tasks
 from crm.executor.types import AgentTraits, traits_of
 
@@ -46,14 +44,10 @@ class Learning:
         self._turn = asyncio.Semaphore(AT_A_TIME)
         self._tasks = Tasks(broken)
 
-    def on_configuration(self, document: etree._Element) -> None:
+    def on_configuration(self, inventory: Inventory) -> None:
         """Ask the agents that are new in the configuration."""
-        resources = xml.section(document, "resources")
-        found = () if resources is None else resources.iter("primitive", "template")
-        ocf = (each for each in found if each.get("class") == Standard.OCF)
-        for provider, kind in dict.fromkeys((each.get("provider", ""), each.get("type", "")) for each in ocf):
-            agent = AgentId(Standard.OCF, provider, kind)
-            if agent not in self._asked:
+        for standard, provider, kind in inventory.agents:
+            if standard == Standard.OCF and (agent := AgentId(Standard.OCF, provider, kind)) not in self._asked:
                 self.ask(agent)
 
     def ask(self, agent: AgentId) -> None:

@@ -17,13 +17,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any, Final, Protocol
 
-from lxml import etree
-
 from agents.command import clean_reason, too_slow
 from agents.metadata import Descriptions, advised_ms
 from agents.runner import Runner
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
-from crm.cib import xml
+from crm.cib.inventory import Inventory
 from crm.controller import messages
 from crm.controller.graph import ResourceDefinition
 from crm.controller.types import OperationReport
@@ -96,12 +94,10 @@ class Executing:
         for connection in self.core.active_resources(CONNECTION):
             self.look_now(connection)  # resumed before the first order for a resource on that remote node arrives
 
-    def on_configuration(self, document: etree._Element) -> None:
+    def on_configuration(self, inventory: Inventory) -> None:
         """Read the metadata of new agents, and find resources that were removed from the configuration."""
-        self._learning.on_configuration(document)
-        resources = xml.section(document, "resources")
-        found = () if resources is None else resources.iter("primitive")
-        self._configured = frozenset(str(primitive.get("id")) for primitive in found)
+        self._learning.on_configuration(inventory)
+        self._configured = inventory.primitives
         self._perform(self.core.find_removed(self._configured, now_ms(), epoch_s()))
 
     def order(self, order: messages.Order) -> None:

@@ -61,7 +61,7 @@ from crm.daemon.saved_state import SavedState
 from crm.daemon.settings import DaemonSettings
 from crm.daemon.surroundings import Surroundings
 from crm.daemon.tasks import Tasks
-from crm.daemon.tiebreak_facts import TiebreakFacts, addresses, weight
+from crm.daemon.tiebreak_facts import TiebreakFacts, weight
 from messaging.client import MessagingClient
 from messaging.types import READ_ONLY, MessagingEvent, PeerBack, PeerDeaf, PeerLate, RisksChanged, View
 
@@ -148,8 +148,9 @@ class Node:
         """Run until the node has left. Return the exit status: 0 when it left on purpose."""
         began = now_ms()
         await self.executing.begin()
-        self.executing.on_configuration(self.cib.document)
-        self.fencing.on_configuration(self.cib.document)  # Another member may ask before this one has joined.
+        self.executing.on_configuration(self.cib.inventory)
+        # Another member may ask for fencing before this one has joined.
+        self.fencing.on_configuration(self.cib.document, self.cib.inventory)
         if self.settings.needs_fencing and without_fencing.is_disabled(self.cib.document):
             _log.error("%s", without_fencing.danger(self.settings.needs_fencing))
         await self.surroundings.serve(self.api)
@@ -272,8 +273,8 @@ class Node:
         document, vouch = self.cib.document, self.group.vouch_when_due
         if changed.configuration:
             vouch()
-            self.executing.on_configuration(document)
-            self.fencing.on_configuration(document)
+            self.executing.on_configuration(self.cib.inventory)
+            self.fencing.on_configuration(document, self.cib.inventory)
             vouch()
             self.api.look_again()
             self.remotes.on_configuration()
@@ -318,7 +319,7 @@ class Node:
             self._tasks.start(self._tiebreak.tell(client, now))
 
     def _tell_addresses(self) -> None:
-        self._tasks.start(self._tiebreak.serve(self.group.client, addresses(self.cib.document)))
+        self._tasks.start(self._tiebreak.serve(self.group.client, self.cib.inventory.addresses))
 
     # --- from the controller -----------------------------------------------------------------------------------------
 

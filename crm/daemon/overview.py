@@ -7,7 +7,6 @@ from typing import Any
 from lxml import etree
 
 from crm.cib import without_fencing, xml
-from crm.cib.connections import remote_nodes
 from crm.controller import remote, status
 from crm.daemon.access import Visitor
 from crm.daemon.node import Node
@@ -103,7 +102,7 @@ def _names(node: Node) -> dict[str, str]:
     Remote nodes whose connection was deleted stay in the status section after a clean end. They are left out.
     """
     document = node.cib.document
-    connected_to = remote_nodes(document)
+    connected_to = node.cib.inventory.remote_nodes
     names: dict[str, str] = {str(number): name for number, name in node.settings.nodes}
     for element in xml.elements(xml.section(document, "nodes"), "node"):
         names[element.get("id", "")] = element.get("uname", "")

@@ -28,17 +28,16 @@ from typing import TYPE_CHECKING, Any, Final
 
 from lxml import etree
 
-from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
+from agents.types import ExecStatus, OcfCode, Operation, OperationResult, Standard
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.api.server import Call, Peer
-from crm.cib import connections, xml
+from crm.cib import connections
 from crm.controller import properties, remote
 from crm.controller.messages import Order
 from crm.controller.types import OperationReport
 from crm.daemon import containers
 from crm.daemon.clock import epoch_s, now_ms
-from crm.daemon.executing import CONNECTION
 from crm.daemon.tasks import Tasks
 from crm.remote.link import frames
 from crm.remote.link.silence import next_frame
@@ -214,7 +213,7 @@ class Remotes:
         While resources may run on the machine, a connection is needed to stop them.
         """
         document = self._node.cib.document
-        going = held.to_be_stopped or held.name not in connections.remote_nodes(document)
+        going = held.to_be_stopped or held.name not in self._node.cib.inventory.remote_nodes
         return going and not remote.is_up(document, held.name)
 
     async def _stop(self, name: str) -> OperationResult:
@@ -243,7 +242,7 @@ class Remotes:
         return containers.keep(self._node.settings.run_dir, container, await self._certificate(container))
 
     async def _certificate(self, container: str) -> str:
-        nodes = {around: node for node, around in connections.containers(self._node.cib.document).items()}
+        nodes = {around: node for node, around in self._node.cib.inventory.containers.items()}
         if container not in nodes:
             raise OSError(f"{container} is no container of a bundle any more")
         return await self._node.surroundings.certificate(nodes[container])
@@ -549,10 +548,8 @@ def outline(document: etree._Element) -> str:
     """
     root = etree.Element("cib")
     resources = etree.SubElement(etree.SubElement(root, "configuration"), "resources")
-    section = xml.section(document, "resources")
-    for element in () if section is None else section.iter("primitive", "template"):
-        known = {name: value for name in ("id", "class", "provider", "type") if (value := element.get(name))}
-        agent = AgentId(known.get("class", ""), known.get("provider", ""), known.get("type", ""))
-        if agent != CONNECTION and agent.standard != Standard.STONITH:
-            etree.SubElement(resources, str(element.tag), known)
+    for primitive, agent in connections.agents(document):
+        if agent != connections.REMOTE_AGENT and agent[0] != Standard.STONITH:
+            known = zip(("id", "class", "provider", "type"), (primitive.get("id", ""), *agent), strict=True)
+            etree.SubElement(resources, "primitive", {name: value for name, value in known if value})
     return etree.tostring(root, encoding="unicode")

@@ -25,6 +25,7 @@ from crm.api import errors
 from crm.api.errors import ApiError, ErrorItem
 from crm.cib import prepared, schema, xml
 from crm.cib.editor import Editor
+from crm.cib.inventory import Inventory
 from crm.cib.lineage import Standing
 from crm.cib.operations import Operation
 from crm.cib.replica import (
@@ -157,6 +158,10 @@ class Replication:
     @property
     def document(self) -> etree._Element:
         return self.replica.document
+
+    @property
+    def inventory(self) -> Inventory:
+        return self.replica.inventory
 
     @property
     def version(self) -> Version:

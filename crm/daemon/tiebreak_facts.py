@@ -54,24 +54,6 @@ def _priority(element: etree._Element | None) -> int | None:
     return None
 
 
-def addresses(document: etree._Element) -> tuple[str, ...]:
-    """Return the IP addresses that resources move between nodes.
-
-    These are the parameter `ip` of the agents for addresses (IPaddr, IPaddr2 ...), and `ipv6addr` of IPv6addr.
-    """
-    resources = xml.section(document, "resources")
-    if resources is None:
-        return ()
-    found = {
-        pair.get("value", "").partition("/")[0]
-        for primitive in resources.iter("primitive")
-        if primitive.get("type", "").startswith(("IPaddr", "IPv6addr"))
-        for pair in primitive.iterfind("instance_attributes/nvpair")
-        if pair.get("name") in ("ip", "ipv6addr")
-    }
-    return tuple(sorted(found - {""}))
-
-
 class TiebreakFacts:
     """Sends to messaging what it needs to know about resources: the priority of those on this node, and all their
     addresses.

@@ -76,8 +76,8 @@ class Executor:
 
     def __init__(self, node: str, node_id: str) -> None:
         self._node = node
-        self._node_id = node_id
         self._resources: dict[str, Resource] = {}
+        self._lrm = history.LrmWriter(node_id)
         self._by_call: dict[int, Resource] = {}
         self._last_call = 0
         self._traits: dict[AgentId, AgentTraits] = {}
@@ -103,7 +103,7 @@ class Executor:
         """Return the `<lrm>` element of this node, or None without any history."""
         known = ((each, [*each.entries.values(), *self._pending(each)]) for each in self._resources.values())
         # The cluster probes an active resource without results.
-        return history.lrm(self._node_id, ((each.id, each.agent, kept) for each, kept in known if kept or each.active))
+        return self._lrm.text((each.id, each.agent, kept) for each, kept in known if kept or each.active)
 
     def in_flight(self) -> list[tuple[str, Order, int]]:
         """Return (resource, order, start time) of every running agent, for status displays."""

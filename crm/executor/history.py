@@ -28,6 +28,8 @@ _FOUND: Final = frozenset(
 _AS_GOOD_AS: Final = {OcfCode.DEGRADED: OcfCode.OK, OcfCode.DEGRADED_PROMOTED: OcfCode.RUNNING_PROMOTED}
 
 Entry = Mapping[str, str]
+Recorded = tuple[str, AgentId, list[Entry]]
+"""A resource with its agent and its entries."""
 
 
 def failed(order: Order, rc: int, status: ExecStatus) -> bool:
@@ -136,13 +138,24 @@ def digests(order: Order) -> dict[str, str]:
     return found
 
 
-def lrm(node_id: str, resources: Iterable[tuple[str, AgentId, list[Entry]]]) -> str | None:
-    """Return the text of the `<lrm>` element with these resources and their entries. None without a resource.
+class LrmWriter:
+    """Writes the `<lrm>` element of a node, as text, because a tree would take three times as long.
 
-    A tree would take three times as long, and the daemon's event loop waits for this when the node joins.
+    A node that joins needs it several times, and the daemon's event loop waits. So unchanged resources keep their text.
     """
-    inner = "".join(_lrm_resource(*each) for each in resources)
-    return f"<lrm {_attributes({'id': node_id})}><lrm_resources>{inner}</lrm_resources></lrm>" if inner else None
+
+    def __init__(self, node_id: str) -> None:
+        self._head = f"<lrm {_attributes({'id': node_id})}><lrm_resources>"
+        self._written: dict[str, tuple[Recorded, str]] = {}
+
+    def text(self, resources: Iterable[Recorded]) -> str | None:
+        """Return the element with these resources. None without a resource."""
+        before, self._written = self._written, {}
+        for each in resources:
+            known = before.get(each[0])
+            self._written[each[0]] = known if known is not None and known[0] == each else (each, _lrm_resource(*each))
+        inner = "".join(text for _, text in self._written.values())
+        return f"{self._head}{inner}</lrm_resources></lrm>" if inner else None
 
 
 def _lrm_resource(resource: str, agent: AgentId, kept: list[Entry]) -> str:
@@ -156,7 +169,8 @@ def _lrm_resource(resource: str, agent: AgentId, kept: list[Entry]) -> str:
 def _attributes(values: Mapping[str, str]) -> str:
     """Return attributes as they stand in a tag. lxml writes them if a value needs escaping."""
     text = "".join(values.values())
-    if not (values and text.isascii() and text.isprintable()) or any(each in text for each in '<>&"'):
+    markup = "<" in text or ">" in text or "&" in text or '"' in text
+    if markup or not (values and text.isascii() and text.isprintable()):
         return etree.tostring(etree.Element("a", dict(values)), encoding="unicode")[len("<a ") : -len("/>")]
     return '" '.join(map('="'.join, values.items())) + '"'
 

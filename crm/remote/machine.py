@@ -27,6 +27,7 @@ from lxml import etree
 
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.cib.inventory import Inventory
 from crm.controller.types import OperationReport
 from crm.daemon import containers
 from crm.daemon.clock import epoch_s, now_ms
@@ -164,7 +165,7 @@ class Machine:
             case "forget":
                 self.executing.forget(str(frame["resource"]), frame["entry"])
             case "resources":
-                self.executing.on_configuration(etree.fromstring(frame["xml"]))
+                self.executing.on_configuration(Inventory.of(etree.fromstring(frame["xml"])))
             case "tell":
                 stream.send({**self._knowledge(), "do": "taken", "fresh": False})
             case "answer":

@@ -13,14 +13,15 @@ attribute, and not before.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final, cast
 
 from lxml import etree
 
 from agents.types import AgentId
-from crm.cib import connections, xml
+from crm.cib import xml
+from crm.cib.inventory import Inventory
 from crm.controller import properties
 from crm.controller.durations import duration_ms
 from fencing import topology
@@ -57,16 +58,19 @@ class FenceConfiguration:
 
 
 def read_configuration(
-    document: etree._Element, abilities: Mapping[AgentId, AgentAbilities], epoch_s: int
+    document: etree._Element,
+    abilities: Mapping[AgentId, AgentAbilities],
+    epoch_s: int,
+    inventory: Inventory | None = None,
 ) -> FenceConfiguration:
     """Return the fence devices, topology levels and options of a CIB.
 
     `abilities`: what each agent can do. An agent without an entry counts as one with the usual actions. `epoch_s`: the
-    time at which rules must hold.
+    time at which rules must hold. `inventory`: that of the document, if the caller has it.
     """
+    inventory = inventory or Inventory.of(document)
     listed = {node.get("uname", ""): node for node in _nodes(document)}
-    connected = frozenset(connections.remote_nodes(document))
-    remotes = connected.difference(connections.containers(document)) if connected else connected
+    connected, remotes = inventory.remote_nodes, inventory.remote_machines
     nodes = {
         name: node.get("id", "")
         for name, node in listed.items()
@@ -79,7 +83,7 @@ def read_configuration(
     devices: list[Device] = []
     problems: list[Problem | LevelProblem] = []
     agents: set[AgentId] = set()
-    for primitive in _stonith_resources(document):
+    for primitive in _enabled(document, inventory.fence_devices):
         agent = AgentId("stonith", "", _definition(document, primitive).get("type", ""))
         agents.add(agent)
         meta = values(document, primitive, "meta_attributes", epoch_s)
@@ -168,14 +172,10 @@ def _nodes(document: etree._Element) -> Iterator[etree._Element]:
     yield from xml.elements(xml.section(document, "nodes"), "node")
 
 
-def _stonith_resources(document: etree._Element) -> Iterator[etree._Element]:
-    """Yield the fence devices that are in use."""
+def _enabled(document: etree._Element, devices: Iterable[etree._Element]) -> Iterator[etree._Element]:
+    """Yield the fence devices that are not stopped by their `target-role`."""
     resources = xml.section(document, "resources")
-    if resources is None:
-        return
-    for primitive in resources.iter("primitive"):
-        if _definition(document, primitive).get("class") != "stonith":
-            continue
+    for primitive in devices:
         role = ""
         element: etree._Element | None = primitive
         while element is not None and element is not resources:

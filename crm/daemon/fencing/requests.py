@@ -26,6 +26,7 @@ from agents.types import ExecStatus, Operation, OperationResult
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.cib import xml
+from crm.cib.inventory import Inventory
 from crm.controller import properties
 from crm.controller.durations import duration_ms
 from crm.controller.effects import Fence
@@ -128,6 +129,7 @@ class Fencing:
         self._held: set[str] = set()
         """Targets that the cluster may not fence, if this was already reported."""
         self._document: etree._Element | None = None
+        self._inventory: Inventory | None = None
         self._known = FenceConfiguration()
         peers.handler("fence_execute", self._execute_for_peer)
         peers.handler("fence_confirm", self._confirm_for_peer)
@@ -160,13 +162,14 @@ class Fencing:
 
     # --- what happens ------------------------------------------------------------------------------------------------
 
-    def on_configuration(self, document: etree._Element) -> None:
+    def on_configuration(self, document: etree._Element, inventory: Inventory) -> None:
         """Use the configuration, when this process starts and after each change."""
         self._document = self.watchdogs.document = document
+        self._inventory = inventory
         reactions = (properties.option(document, name) for name in ("fencing-reaction", "fence-reaction"))
         self.news.panics = next((value for value in reactions if value), "stop") == "panic"
         able = self._agents.known
-        known = self.registered.beside(read_configuration(document, able, epoch_s()), able)
+        known = self.registered.beside(read_configuration(document, able, epoch_s(), inventory), able)
         for problem in known.problems:
             if problem not in self._known.problems:
                 _log.warning("fencing: %s", problem)
@@ -531,8 +534,8 @@ class Fencing:
 
     def _look(self) -> None:
         """Read the configuration again, after new information about agents or devices."""
-        if self._document is not None:
-            self.on_configuration(self._document)
+        if self._document is not None and self._inventory is not None:
+            self.on_configuration(self._document, self._inventory)
 
     def _answered(self, token: int, ok: bool, text: str) -> None:
         remote = self._answers.pop(token, None)

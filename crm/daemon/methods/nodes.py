@@ -27,7 +27,6 @@ from typing import Any, Final
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.api.server import Call
-from crm.cib.connections import remote_nodes
 from crm.controller import status
 from crm.daemon.methods.members import NEXT, PHASE_S, MemberMethods, config, next_file, replace_file
 from crm.daemon.methods.turn import GOING_ON, Turn
@@ -56,7 +55,7 @@ class NodesMethods(MemberMethods):
         call.only("operation", "name", "addresses", "id", "votes", "new_name", "force", "only_check")
         operation = call.text("operation", choices=("add", "remove", "rename")) or ""
         name, force = call.need_text("name"), bool(call.params.get("force", False))
-        if operation != "add" and name in remote_nodes(self.node.cib.document):
+        if operation != "add" and name in self.node.cib.inventory.remote_nodes:
             raise ApiError(
                 errors.REFUSED, f"{name} is a remote node, not a member: it goes with the resource that connects to it"
             )

@@ -13,6 +13,7 @@ from typing import Any
 from lxml import etree
 
 from crm.cib import xml
+from crm.cib.inventory import Inventory
 from crm.cib.xml import Version
 from crm.controller import status
 from crm.controller.core import Controller
@@ -48,6 +49,10 @@ Policy = Callable[[etree._Element], str]
 class Replica:
     document: etree._Element
     stands: tuple[int, int, int, int] = (0, 0, 0, 0)
+
+    @property
+    def inventory(self) -> Inventory:
+        return Inventory.of(self.document)
 
     @property
     def version(self) -> Version:

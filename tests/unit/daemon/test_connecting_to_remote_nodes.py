@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
 from types import SimpleNamespace
 from typing import Any, Final, cast
 
@@ -14,6 +15,7 @@ from agents.types import ExecStatus, Operation
 from crm.api import errors
 from crm.api.server import Call
 from crm.cib import xml
+from crm.cib.inventory import Inventory
 from crm.controller.graph import Action, ActionKind, ResourceDefinition
 from crm.controller.messages import Order
 from crm.controller.types import OperationReport
@@ -60,13 +62,22 @@ def cib(state: str = "") -> etree._Element:
     )
 
 
+@dataclass
+class Cib:
+    document: etree._Element
+
+    @property
+    def inventory(self) -> Inventory:
+        return Inventory.of(self.document)
+
+
 def node_that_reaches(reach: Reach, document: etree._Element) -> SimpleNamespace:
     """Return a stub of a member that only connects to remote nodes, by calling `reach`."""
     return SimpleNamespace(
         surroundings=SimpleNamespace(reach=reach),
         settings=SimpleNamespace(node_name="n1"),
         peers=Peers(lambda member, payload: None),
-        cib=SimpleNamespace(document=document),
+        cib=Cib(document),
         controller=SimpleNamespace(on_remote_up=lambda name, history, **known: [], synced=True),
         perform=lambda effects: None,
         broken=lambda error: pytest.fail(repr(error)),
@@ -222,7 +233,7 @@ def test_a_stopped_and_deleted_remote_node_is_no_longer_a_node(state: str, confi
     node = SimpleNamespace(
         controller=SimpleNamespace(view=None, dc=None),
         settings=SimpleNamespace(node_name="n1", node_id=1, nodes=((1, "n1"),)),
-        cib=SimpleNamespace(document=document),
+        cib=Cib(document),
     )
     names = [each["name"] for each in overview.membership(cast(Any, node))["nodes"]]
     assert names == ["n1", *(["web7"] if listed else [])]
@@ -242,8 +253,7 @@ def test_a_remote_node_receives_only_resources_that_it_can_run() -> None:
     found = etree.fromstring(outline(document)).find("configuration/resources")
     assert found is not None
     assert [dict(each.attrib) for each in found] == [
-        {"id": "shop", "class": "ocf", "provider": "heartbeat", "type": "apache"},
-        {"id": "web"},
+        {"id": "web", "class": "ocf", "provider": "heartbeat", "type": "apache"},
         {"id": "db", "class": "systemd", "type": "postgresql"},
     ]
 

@@ -16,6 +16,7 @@ from agents.metadata import Descriptions, parse
 from agents.paths import AgentPaths
 from agents.runner import Runner
 from agents.types import AgentId
+from crm.cib.inventory import Inventory
 from crm.controller.graph import Action, ActionKind, ResourceDefinition
 from crm.controller.status import pending
 from crm.daemon import agent_metadata, commands
@@ -118,9 +119,9 @@ def test_every_agent_of_the_configuration_is_asked_once(tmp_path: Path) -> None:
         thing = bench.agent()
         document = configuration(thing, thing, AgentId("lsb", "", "nginx"), AgentId("systemd", "", "nginx"))
         for _ in range(3):
-            bench.learning.on_configuration(document)
+            bench.learning.on_configuration(Inventory.of(document))
         await bench.learning.known(thing)
-        bench.learning.on_configuration(document)
+        bench.learning.on_configuration(Inventory.of(document))
         assert bench.told == [(thing, AgentTraits(("b",), ("secret",), "reload-agent"))]
         assert bench.asked() == 1
 
@@ -187,7 +188,7 @@ def test_a_missing_agent_gives_no_metadata_and_no_error(tmp_path: Path) -> None:
     async def work() -> None:
         bench = Bench(tmp_path)
         missing = AgentId("ocf", "test", "Missing")
-        bench.learning.on_configuration(configuration(missing))
+        bench.learning.on_configuration(Inventory.of(configuration(missing)))
         await bench.learning.known(missing)
         await bench.learning.close()
         assert not bench.told and not bench.broken

@@ -15,6 +15,7 @@ from lxml import etree
 
 from agents.runner import Runner
 from agents.types import ExecStatus, Operation, OperationResult
+from crm.cib.inventory import Inventory
 from crm.controller.effects import Fence
 from crm.daemon.clock import now_ms
 from crm.daemon.fencing import requests
@@ -150,7 +151,7 @@ class Cluster:
         self.here = set(members)
         for n in members:
             self.peers[n].on_view()
-            self.fencing[n].on_configuration(self.document)
+            self.fencing[n].on_configuration(self.document, Inventory.of(self.document))
             self.fencing[n].on_joined()
 
     def see(self, *members: int, life: int) -> None:
@@ -413,7 +414,8 @@ def test_a_start_that_arrives_after_the_check_of_the_storage_is_refused_too(
         if remedy == "unfenced":
             cluster.cut = set()
         else:
-            cluster.fencing[2].on_configuration(cib("power"))
+            document = cib("power")
+            cluster.fencing[2].on_configuration(document, Inventory.of(document))
         assert await cluster.fencing[2].storage.may_start()
 
     play(cib("power scsi"), scene)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from lxml import etree
 
-from crm.daemon.tiebreak_facts import addresses, weight
+from crm.daemon.tiebreak_facts import weight
 
 CIB = etree.fromstring("""
 <cib><configuration>
@@ -27,21 +27,3 @@ def test_the_weight_is_the_sum_of_the_priorities_of_active_resources() -> None:
     assert weight(CIB, ["c"]) == 0, "a negative priority counts as 0"
     assert weight(CIB, ["e:1"]) == 1, "the priority from rsc_defaults, also for an instance"
     assert weight(CIB, ["a", "b", "e:0", "unknown"]) == 16
-
-
-def test_service_addresses_come_from_the_address_agents() -> None:
-    assert addresses(CIB) == ()
-    document = etree.fromstring("""
-    <cib><configuration><resources>
-     <group id="g">
-      <primitive id="a" class="ocf" provider="heartbeat" type="IPaddr2">
-       <instance_attributes id="a-i"><nvpair id="a-ip" name="ip" value="10.0.0.9"/><nvpair id="a-n" name="nic" value="eth0"/></instance_attributes>
-      </primitive>
-      <primitive id="b" class="ocf" provider="vigil" type="IPaddr">
-       <instance_attributes id="b-i"><nvpair id="b-ip" name="ip" value="10.0.0.8/24"/></instance_attributes>
-      </primitive>
-      <primitive id="c" class="stonith" type="fence_x"><instance_attributes id="c-i"><nvpair id="c-ip" name="ip" value="10.9.9.9"/></instance_attributes></primitive>
-     </group>
-    </resources></configuration></cib>
-    """)
-    assert addresses(document) == ("10.0.0.8", "10.0.0.9")

@@ -14,7 +14,7 @@ TEXTS = st.text(st.sampled_from("ab <>&\"'\n\t\rä\U0001f600"), max_size=6)
 
 @given(TEXTS, st.lists(st.dictionaries(st.sampled_from(["id", "exit-reason"]), TEXTS, min_size=1), max_size=3))
 def test_every_value_is_read_back_unchanged(resource: str, entries: list[dict[str, str]]) -> None:
-    text = history.lrm("1", [(resource, AgentId("ocf", "vigil", "Dummy"), list(entries))])
+    text = history.LrmWriter("1").text([(resource, AgentId("ocf", "vigil", "Dummy"), list(entries))])
     assert text is not None
     lrm = etree.fromstring(text)
     assert etree.tostring(lrm, encoding="unicode") == text
@@ -23,4 +23,11 @@ def test_every_value_is_read_back_unchanged(resource: str, entries: list[dict[st
 
 
 def test_a_node_without_resources_has_no_history() -> None:
-    assert history.lrm("1", []) is None
+    assert history.LrmWriter("1").text([]) is None
+
+
+def test_the_text_follows_the_changes_of_the_history() -> None:
+    writer, dummy = history.LrmWriter("1"), AgentId("ocf", "vigil", "Dummy")
+    writer.text([("a", dummy, [{"id": "a_last_0", "rc-code": "7"}]), ("b", dummy, []), ("gone", dummy, [])])
+    later: list[history.Recorded] = [("a", dummy, [{"id": "a_last_0", "rc-code": "0"}]), ("b", dummy, [])]
+    assert writer.text(later) == history.LrmWriter("1").text(later)
