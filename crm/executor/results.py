@@ -97,4 +97,5 @@ def role_after(before: int, order: Order, result: OperationResult) -> int:
     """Return the exit code that monitors should have from now on: running, or running promoted."""
     if order.action == "monitor":
         return _SHOWN_ROLES.get(result.rc, before)
-    return _ROLES.get(order.action, before) if result.ok else before
+    # A failed promotion may have had its effect. The policy engine and the interlock assume that, too.
+    return _ROLES.get(order.action, before) if result.ok or order.action == "promote" else before

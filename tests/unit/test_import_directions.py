@@ -66,7 +66,7 @@ ALLOWED: dict[str, set[str]] = {
     "crm.remote.link": {"agents.syscalls", "crm.api", "crm.certificates", "crm.controller", "messaging"},
     "crm.remote": {
         *("agents.dataclass_cache", "crm.remote.link", "crm.api", "crm.certificates", "crm.credentials"),
-        *("crm.cib.inventory", "crm.controller", "crm.daemon", "crm.executor"),
+        *("crm.cib", "crm.controller", "crm.daemon", "crm.executor"),
         *("agents", "messaging"),
     },
     "crm.daemon": {

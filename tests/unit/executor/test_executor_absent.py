@@ -65,6 +65,19 @@ def test_a_promoted_instance_that_cannot_be_stopped_is_still_promoted(absent: Op
 
 
 @ABSENT
+@pytest.mark.parametrize("promotion", [MISSING, OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.TIMEOUT)])
+def test_an_instance_whose_promotion_has_failed_may_be_promoted(
+    promotion: OperationResult, absent: OperationResult
+) -> None:
+    """Seed 2793000540: otherwise the policy engine orders a second promotion again and again."""
+    world = World()
+    for action, result in (("start", OK), ("promote", promotion), ("demote", absent), ("stop", absent)):
+        world.order(action)
+        world.done(result)
+    assert last(world) == ("stop", OcfCode.FAILED_PROMOTED, ExecStatus.NOT_INSTALLED)
+
+
+@ABSENT
 def test_a_probe_does_not_forget_a_started_resource(absent: OperationResult) -> None:
     """The history was cleaned up after the agent's package had been removed.
 
