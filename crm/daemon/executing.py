@@ -58,6 +58,8 @@ class ExecutorHost:
     """Gets the result of every operation."""
     broken: Broken
     certify: prepare_operation.Certify
+    secrets: Path | None = None
+    """The folder in which a remote node keeps the secret parameters that members have sent."""
     record: Callable[[str, Mapping[str, Any]], object] = lambda event, fields: None
     """Writes a record to the event log."""
     load_percent: Callable[[], int] = lambda: 0
@@ -183,7 +185,7 @@ class Executing:
                 reason = "this node is cut off from its storage, and has to be unfenced first"
                 result = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.CANCELLED, reason)
             else:
-                result = await prepare_operation.run(self.runner, operation, self._host.certify)
+                result = await prepare_operation.run(self.runner, operation, self._host.certify, self._host.secrets)
                 result = self._with_advice(operation, result)
         except Exception as error:  # It must not end the crm, and with it all other resources.
             _log.exception("internal error in %s of %s", operation.action, operation.resource)

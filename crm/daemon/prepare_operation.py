@@ -30,14 +30,16 @@ Certify = Callable[[str], Awaitable[Path]]
 """Function that returns the file with the certificate for a bundle's container. It raises OSError if it cannot."""
 
 
-async def run(runner: Runner, operation: Operation, certify: Certify | None = None) -> OperationResult:
+async def run(
+    runner: Runner, operation: Operation, certify: Certify | None = None, secrets: Path | None = None
+) -> OperationResult:
     """Prepare an operation, and run its agent.
 
     The preparation inserts secret parameters, adds a certificate for a container, and applies the settings of a fence
-    device to its monitor.
+    device to its monitor. `secrets`: the folder with the values that a remote node has received.
     """
     try:
-        operation = revealed(operation)
+        operation = revealed(operation, received=secrets)
         if certify is not None and containers.has_node(operation):
             operation = containers.furnished(operation, await certify(operation.resource))
     except SecretError as error:

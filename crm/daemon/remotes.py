@@ -36,7 +36,7 @@ from crm.cib import connections
 from crm.controller import properties, remote
 from crm.controller.messages import Order
 from crm.controller.types import OperationReport
-from crm.daemon import containers
+from crm.daemon import containers, secret_parameters
 from crm.daemon.clock import epoch_s, now_ms
 from crm.daemon.tasks import Tasks
 from crm.remote.link import frames
@@ -90,6 +90,8 @@ class Held:
     """Orders without a result, sent or not yet sent."""
     sent: set[str] = field(default_factory=set)
     """Transition keys of the orders that may have reached the machine."""
+    secrets: set[tuple[str, str]] = field(default_factory=set)
+    """The secret parameters, each with its resource, that orders to the machine have needed."""
     resources: str = ""
     patience_s: float = PATIENCE_S
     leaving: bool = False
@@ -397,7 +399,20 @@ class Remotes:
     @staticmethod
     def _send(held: Held, stream: Stream, order: Order) -> None:
         held.sent.add(order.transition_key)
+        resource = "" if order.action.resource is None else order.action.resource.id.partition(":")[0]
+        for name in (name for name, value in order.action.parameters.items() if value == secret_parameters.MARK):
+            held.secrets.add((resource, name))
+            # Without the value, the machine uses an earlier one, or reports that it has none.
+            with contextlib.suppress(secret_parameters.SecretError):
+                value = secret_parameters.read_value(secret_parameters.file_of(resource, name), name)
+                stream.send(frames.secret(resource, name, value))
         stream.send(frames.order(order))
+
+    def on_secret(self, resource: str, name: str, value: str | None) -> None:
+        """Pass the new value of a secret parameter to the remote nodes that use it. None: it was deleted."""
+        for held in self._held.values():
+            if held.stream is not None and (resource, name) in held.secrets:
+                held.stream.send(frames.secret(resource, name, value))
 
     def _give_up(self, held: Held | None, order: Order) -> None:
         """Report an order as failed because it was never sent, or because its result can no longer arrive.

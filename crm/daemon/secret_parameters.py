@@ -3,6 +3,8 @@
 The layout is that of Pacemaker's `cibsecret`. Each resource has a folder with a file for each parameter. `NAME.sign`
 next to it has the MD5 sum of the value, which reveals an old or damaged copy.
 
+A remote node receives values from its member, and keeps them in the same layout. Its own files take precedence.
+
 A stop continues without a secret that cannot be read, as in Pacemaker: most agents need no password to stop, and a
 failed stop gets the node fenced.
 """
@@ -11,6 +13,7 @@ from __future__ import annotations
 
 import hashlib
 import logging
+import os
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -19,6 +22,7 @@ from agents.types import Operation
 
 FOLDER: Final = Path("/var/lib/pacemaker/lrm/secrets")
 MARK: Final = "lrm://"
+SIGN: Final = ".sign"
 
 _log = logging.getLogger("vigil.executor")
 
@@ -27,20 +31,21 @@ class SecretError(Exception):
     """A secret cannot be read. The message names the parameter and the file."""
 
 
-def revealed(operation: Operation, folder: Path | None = None) -> Operation:
-    """Return the operation with its secret values.
+def revealed(operation: Operation, folder: Path | None = None, received: Path | None = None) -> Operation:
+    """Return the operation with its secret values. `received`: the folder with the values from a member.
 
     Raise SecretError if a value cannot be read on this node, unless the operation is a stop.
     """
     hidden = [name for name, value in operation.parameters.items() if value == MARK]
     if not hidden:
         return operation
-    # Instances of a clone share the secrets of the cloned resource.
-    place = (folder or FOLDER) / operation.resource.partition(":")[0]
     found = {}
     for name in hidden:
         try:
-            found[name] = read_value(place / name, name)
+            file = file_of(operation.resource, name, folder)
+            if received is not None and not file.exists() and file_of(operation.resource, name, received).exists():
+                file = file_of(operation.resource, name, received)
+            found[name] = read_value(file, name)
         except SecretError as error:
             if operation.action != "stop":
                 raise
@@ -48,11 +53,44 @@ def revealed(operation: Operation, folder: Path | None = None) -> Operation:
     return replace(operation, parameters={**operation.parameters, **found})
 
 
+def file_of(resource: str, name: str, folder: Path | None = None) -> Path:
+    """Return the file of a secret value. Raise SecretError for a name that could lead to another folder.
+
+    Instances of a clone share the secrets of the cloned resource.
+    """
+    parts = resource.partition(":")[0], name
+    for part in parts:
+        if not part or "/" in part or part.startswith(".") or "\0" in part or part.endswith(SIGN):
+            raise SecretError(f"{part!r} cannot be the name of a resource or parameter")
+    return (folder or FOLDER).joinpath(*parts)
+
+
+def sum_of(value: str) -> str:
+    return hashlib.md5(value.encode(), usedforsecurity=False).hexdigest()
+
+
+def write_value(file: Path, value: str | None) -> None:
+    """Write a value and its sum, readable only for the owner. With None, delete both. Raise OSError if that fails."""
+    sign = file.with_name(file.name + SIGN)
+    if value is None:
+        file.unlink(missing_ok=True)
+        sign.unlink(missing_ok=True)
+        return
+    file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
+    for path, text in ((file, value), (sign, sum_of(value))):
+        fresh = path.with_name(f".{path.name}.new")
+        with os.fdopen(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="utf-8") as out:
+            out.write(f"{text}\n")
+            out.flush()
+            os.fsync(out.fileno())
+        fresh.replace(path)
+
+
 def read_value(file: Path, name: str) -> str:
     try:
         content = file.read_bytes()
         value = content.decode().rstrip("\n")
-        sign = file.with_name(file.name + ".sign").read_text(encoding="ascii").split()
+        sign = file.with_name(file.name + SIGN).read_text(encoding="ascii").split()
     except (OSError, ValueError) as error:
         raise SecretError(f"the secret value of {name} cannot be read from {file}: {error}") from None
     # Some tools make the sum from the value, others from the file with its line feed.

@@ -29,7 +29,7 @@ from crm.api import errors
 from crm.api.errors import ApiError
 from crm.cib.inventory import Inventory
 from crm.controller.types import OperationReport
-from crm.daemon import containers
+from crm.daemon import containers, secret_parameters
 from crm.daemon.clock import epoch_s, now_ms
 from crm.daemon.executing import Executing, ExecutorHost
 from crm.daemon.tasks import Broken
@@ -58,7 +58,8 @@ class Machine:
     ) -> None:
         self.name = name
         self._lonely_s = lonely_s
-        host = ExecutorHost(self._on_report, broken, self._certify)
+        self._secrets = run_dir / "secrets"
+        host = ExecutorHost(self._on_report, broken, self._certify, self._secrets)
         self.executing = Executing(self.name, self.name, run_dir, runner, boot, host)
         self._run_dir = run_dir
         self._holder_file = run_dir / "executor" / "holder"
@@ -162,6 +163,8 @@ class Machine:
                 stream.send({"do": "pong"})
             case "order":
                 self.executing.order(frames.read_order(frame))
+            case "secret":
+                self._keep_secret(str(frame["resource"]), str(frame["name"]), frame["value"])
             case "forget":
                 self.executing.forget(str(frame["resource"]), frame["entry"])
             case "resources":
@@ -174,6 +177,14 @@ class Machine:
                 pass
             case other:
                 _log.debug("a newer member says %s", other)
+
+    def _keep_secret(self, resource: str, name: str, value: object) -> None:
+        """Store a secret parameter until the next reboot. Monitors need it while no member is connected, too."""
+        try:
+            file = secret_parameters.file_of(resource, name, self._secrets)
+            secret_parameters.write_value(file, None if value is None else str(value))
+        except (OSError, secret_parameters.SecretError) as error:
+            _log.warning("the secret value of %s for %s cannot be kept: %s", name, resource, error)
 
     def _knowledge(self) -> Frame:
         core = self.executing.core

@@ -103,6 +103,26 @@ def test_a_service_goes_on_whatever_happens_to_its_connection(room: LabCluster) 
     assert "r1" not in room.fenced_since(0.0)
 
 
+def test_a_secret_parameter_reaches_only_the_machines_that_need_it(room: LabCluster) -> None:
+    def has(path: str) -> bool:
+        return cluster.run(room.lab, "r1", ["test", "-e", path]).returncode == 0
+
+    room.configure("""
+primitive there ocf:vigil:Dummy op monitor interval=1s meta target-role=Stopped
+location there-r1 there inf: r1
+primitive withheld ocf:vigil:Dummy meta target-role=Stopped
+location not-r1 withheld resource-discovery=never -inf: r1
+""")
+    for resource in ("there", "withheld"):
+        room.crm("n1", "resource", "secret", resource, "set", "state", f"/run/{resource}-first")
+        room.crm("n1", "resource", "start", resource)
+    room.wait(lambda: has("/run/there-first"), "the agent on r1 has not got the secret")
+    room.wait_idle("n1")
+    assert [each.name for each in (room.lab.run_dir("r1") / "secrets").iterdir()] == ["there"]
+    room.crm(room.other(room.place("r1")), "resource", "secret", "there", "set", "state", "/run/there-second")
+    room.wait(lambda: has("/run/there-second"), "the monitor on r1 has not got the new value")
+
+
 def test_services_of_a_machine_that_shuts_down_do_not_wait_for_it(room: LabCluster) -> None:
     """Each member tries to reconnect for a minute. The second resource of a group must not wait for that."""
     room.configure("""

@@ -11,8 +11,6 @@ between the nodes, like the whole CIB.
 from __future__ import annotations
 
 import asyncio
-import hashlib
-import os
 from pathlib import Path
 from typing import Any, Final
 
@@ -21,8 +19,8 @@ from crm.api.errors import ApiError
 from crm.api.server import Call
 from crm.daemon import secret_parameters
 from crm.daemon.methods.base import NodeMethods
+from crm.daemon.secret_parameters import SIGN, SecretError
 
-SIGN: Final = ".sign"
 MAX_BYTES: Final = 65_536
 PEER_S: Final = 10.0
 """Time for another member to write its files."""
@@ -46,7 +44,7 @@ class SecretMethods(NodeMethods):
             value, sign = await asyncio.to_thread(_read, file)
         except OSError:
             raise ApiError(errors.NOT_FOUND, f"this node has no secret value for it ({file})") from None
-        return {"value": value, "fits": sign == _sum(value)}
+        return {"value": value, "fits": sign == secret_parameters.sum_of(value)}
 
     async def sync(self, call: Call) -> dict[str, Any]:
         """Send all secret values of this node to the other members."""
@@ -55,12 +53,16 @@ class SecretMethods(NodeMethods):
         return {"count": len(found), "missing": await self._tell_others(found)}
 
     async def peer_put(self, params: dict[str, Any]) -> dict[str, Any]:
-        file = _file(str(params.get("resource")), str(params.get("name")))
-        value = params.get("value")
+        resource, name = str(params.get("resource")), str(params.get("name"))
+        file = _file(resource, name)
+        value = None if params.get("value") is None else str(params["value"])
+        if value is not None and len(value) > MAX_BYTES:
+            raise ApiError(errors.TOO_LARGE, f"a secret value may have {MAX_BYTES} characters")
         try:
-            await asyncio.to_thread(_write, file, None if value is None else str(value))
+            await asyncio.to_thread(secret_parameters.write_value, file, value)
         except OSError as error:
             raise ApiError(errors.FAILED, f"cannot write {file}: {error.strerror}") from None
+        self.node.remotes.on_secret(resource, name, value)
         return {}
 
     async def _tell_others(self, secrets: list[dict[str, Any]]) -> list[str]:
@@ -83,37 +85,15 @@ class SecretMethods(NodeMethods):
 
 def _file(resource: str, name: str) -> Path:
     """Return the file of a secret value. Raise ApiError for a name that could lead to another folder."""
-    for part in (resource, name):
-        if not part or "/" in part or part.startswith(".") or "\0" in part or part.endswith(SIGN):
-            raise ApiError(errors.BAD_REQUEST, f"{part!r} cannot be the name of a resource or parameter")
-    return secret_parameters.FOLDER / resource / name
-
-
-def _sum(value: str) -> str:
-    return hashlib.md5(value.encode(), usedforsecurity=False).hexdigest()
+    try:
+        return secret_parameters.file_of(resource, name)
+    except SecretError as error:
+        raise ApiError(errors.BAD_REQUEST, str(error)) from None
 
 
 def _read(file: Path) -> tuple[str, str]:
     sign = file.with_name(file.name + SIGN)
     return file.read_text(encoding="utf-8").rstrip("\n"), sign.read_text(encoding="ascii").strip()
-
-
-def _write(file: Path, value: str | None) -> None:
-    sign = file.with_name(file.name + SIGN)
-    if value is None:
-        file.unlink(missing_ok=True)
-        sign.unlink(missing_ok=True)
-        return
-    if len(value) > MAX_BYTES:
-        raise ApiError(errors.TOO_LARGE, f"a secret value may have {MAX_BYTES} characters")
-    file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-    for path, text in ((file, value), (sign, _sum(value))):
-        fresh = path.with_name(f".{path.name}.new")
-        with os.fdopen(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="utf-8") as out:
-            out.write(f"{text}\n")
-            out.flush()
-            os.fsync(out.fileno())
-        fresh.replace(path)
 
 
 def _all() -> list[dict[str, Any]]:

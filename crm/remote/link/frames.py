@@ -4,6 +4,7 @@ Theory of operation. Each object has a `do`. A member sends:
 
     take       member, resume: this member holds the connection from now on (`resume`: only if it was the last holder)
     order      one action of the transition, in the form that members use among themselves
+    secret     resource, name, value: a secret parameter, before an order that needs it and when it changes
     forget     a clean-up: resource, and the entry if only one is meant
     resources  the configured resources, as far as an executor needs them: ids and agents, no parameters
     tell       a request for another `taken`
@@ -72,6 +73,10 @@ def answer_limit_s(params: Mapping[str, Any]) -> float:
 
 def order(ordered: Order) -> dict[str, Any]:
     return {"do": "order", "key": ordered.transition_key, "action": encode_action(ordered.action)}
+
+
+def secret(resource: str, name: str, value: str | None) -> dict[str, Any]:
+    return {"do": "secret", "resource": resource, "name": name, "value": value}
 
 
 def read_order(frame: Mapping[str, Any]) -> Order:

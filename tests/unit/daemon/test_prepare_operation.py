@@ -93,3 +93,11 @@ def test_a_stop_runs_with_the_secrets_that_can_be_read(
     assert run(fake, "ocf:heartbeat:Dummy", "stop", user="lrm://", password="lrm://").ok
     known = "lrm://" if damage == "no folder" else "known"
     assert [operation.parameters for operation in fake.ran] == [{"user": known, "password": "lrm://"}]
+
+
+def test_an_own_file_takes_precedence_over_a_received_secret(tmp_path: Path) -> None:
+    own, received = tmp_path / "own", tmp_path / "received"
+    for folder, name in ((own, "user"), (received, "user"), (received, "password")):
+        secret_parameters.write_value(secret_parameters.file_of("db", name, folder), folder.name)
+    hidden = Operation(AgentId.parse("ocf:heartbeat:Dummy"), "start", "db:1", {"user": "lrm://", "password": "lrm://"})
+    assert secret_parameters.revealed(hidden, own, received).parameters == {"user": "own", "password": "received"}

@@ -34,6 +34,7 @@ def methods(told: list[tuple[int, dict[str, Any]]]) -> SecretMethods:
         controller=SimpleNamespace(view=SimpleNamespace(members=members)),
         settings=SimpleNamespace(nodes=[(1, "n1"), (2, "n2"), (3, "n3")], node_id=1, node_name="n1"),
         peers=SimpleNamespace(call=call),
+        remotes=SimpleNamespace(on_secret=lambda resource, name, value: None),
     )
     return SecretMethods(node)  # type: ignore[arg-type]
 

@@ -108,6 +108,19 @@ def test_a_started_resource_keeps_running_for_the_next_member(tmp_path: Path) ->
     in_room(tmp_path, story)
 
 
+def test_a_secret_cannot_be_written_outside_its_folder(tmp_path: Path) -> None:
+    async def story(room: Room) -> None:
+        member, _ = await room.take("n1")
+        for resource in ("..", "web"):
+            member.send(frames.secret(resource, "password", "s3cret"))
+        member.send({"do": "tell"})
+        await heard(member, "taken")
+
+    in_room(tmp_path, story)
+    (file,) = tmp_path.rglob("password")
+    assert (file, file.stat().st_mode & 0o777) == (tmp_path / "secrets/web/password", 0o600)
+
+
 AGENT: Final = """#!/bin/sh
 file=${OCF_RESKEY_run_opts##*-v }
 cat "${file%%:*}" > "$OCF_RESKEY_found"
