@@ -147,7 +147,8 @@ def schedule(
     `now` is in epoch seconds. `masked`: private parameters such as passwords may be hidden in this CIB. A difference in
     them alone then does not count. The cluster's own CIB hides no values. Its histories come from our own executor,
     whose digests leave out tracing. `overlapping`: the graph will be carried out while pending operations still run, so
-    it must wait for them (`actions.unfinished`). Its promotions wait for probes, too.
+    it must wait for them (`actions.unfinished`). Such a graph also has the orderings that a running cluster needs, and
+    that Pacemaker lacks (docs/conformance.md).
     """
     with without_collection():
         state = unpack(cib, now, masked)
@@ -241,6 +242,8 @@ def _plan(
     propagation.block_unrunnable()
     order_probes(plan)
     propagation.run()
+    if overlapping:
+        propagation.await_counted_collectives()
     drop_invalid(plan)
     return plan, propagation
 

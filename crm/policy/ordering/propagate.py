@@ -242,6 +242,17 @@ class Propagation:
                 return 0
         return self._apply(relation, first, then, first_node, then_node)
 
+    def await_counted_collectives(self) -> None:
+        """Let the actions after a minimum wait until the counted groups and clones have finished.
+
+        Pacemaker waits only until they have begun (spec: Minimum of instances).
+        """
+        for counter in (action for action in self.plan.actions if action.rsc is None):
+            for first in [relation.first for relation in counter.inputs if relation.bits & MIN]:
+                if first.rsc is not None and (done := self._completion(first, first.rsc)) is not first:
+                    for relation in counter.outputs:
+                        self.plan.relate(done, relation.then, ORD)
+
     def _node_of(self, action: Action) -> Node | None:
         rsc = action.rsc
         if rsc is None or rsc.kind is not Kind.GROUP or action.task != "start":
