@@ -38,6 +38,7 @@ def updates_for(
     """Return all changes of the status section that this view causes. Nodes in `patience` keep their present state."""
     updates: list[Update] = [Quorum(view.quorate, str(dc))]
     present = {str(member.node_id) for member in view.members}
+    rivals = _may_have_rivals(document, view, facts)
     for member in view.members:
         identity = str(member.node_id)
         if member.node_id in view.group:
@@ -54,11 +55,29 @@ def updates_for(
         never_seen = state.get("in_ccm") is None
         if identity not in present and not waited_for and not never_seen and not _is_remote(state):
             expected = None if state.get("expected") else _expected_of_unheard(document, view, identity)
+            if rivals and state.get("expected") == "down" and _was_fenced(state):
+                expected = "member"
             updates.append(NodeState(identity, state.get("uname", ""), False, "offline", "down", expected))
             updates += _no_longer_leaving(document, identity)
             if state.get("in_ccm") == "true" and not properties.fencing_enabled(document):
                 updates += possible_arrivals(document, identity)
     return updates
+
+
+def _may_have_rivals(document: etree._Element, view: View, facts: Mapping[int, Facts]) -> bool:
+    """Return whether nodes that were fenced have to be fenced again, because they may be at work in another partition.
+
+    With `no-quorum-policy=ignore`, two partitions may each have fenced the other. Each may go on with a node that has
+    booted meanwhile, and that the other one takes for off. So such a node fences the absent ones, as if it were alone.
+    """
+    ignores = (properties.option(document, "no-quorum-policy") or "").lower() == "ignore"
+    booted = any(not each.same_boot for each in facts.values())
+    return ignores and booted and not view.quorate and properties.fences_unseen(document)
+
+
+def _was_fenced(state: etree._Element) -> bool:
+    """Return whether a node that is off has been fenced. One that has left cleanly keeps its history."""
+    return state.find("lrm") is None
 
 
 def _without_crm(document: etree._Element, node_id: str, name: str) -> NodeState:

@@ -21,6 +21,7 @@ ONCE_FAILED = {
     "cut-off-before-it-heard-of-a-migration": 181,
     "clone-and-device-started-without-end": 390594089,
     "promoted-before-a-returning-node-was-unfenced-and-probed": 2792000075,
+    "two-partitions-that-ignore-quorum-and-have-fenced-each-other": 2796000043,
     "promoted-before-a-restarted-crm-was-probed": 161746718,
     "own-attributes-lost-while-joining-twice": 951072540,
     "a-fenced-node-back-before-the-confirmation": 304,

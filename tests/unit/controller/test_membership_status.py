@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
+from unittest.mock import Mock
+
 import pytest
 from lxml import etree
 
 from crm.cib import xml
 from crm.controller import membership, status
+from crm.controller.election import Facts
 from crm.controller.expected_members import ExpectedMembers
 from crm.controller.graph import parse
 from crm.controller.memory import Memory
-from crm.controller.status import Attributes, NodeState
+from crm.controller.status import Attributes, History, NodeState
 from crm.policy.schedule import schedule
 from messaging.types import Member, View, ViewId
 
@@ -84,6 +87,32 @@ def test_a_node_whose_crm_never_came_is_fenced_when_it_is_lost(option: str, left
     assert _fenced(document) == (["n1"] if fenced else [])
     later = View(ViewId(4, 2), both[1:], frozenset((2,)), True, "two_node")
     status.apply(document, membership.updates_for(document, later, {}, 2, ()))
+    assert _fenced(document) == (["n1"] if fenced else [])
+
+
+@pytest.mark.parametrize(
+    ("policy", "booted", "quorate", "left", "fenced"),
+    [
+        ("ignore", True, False, False, True),
+        ("ignore", True, False, True, False),
+        ("ignore", True, True, False, False),
+        ("ignore", False, False, False, False),
+        ("stop", True, False, False, False),
+    ],
+    ids=["fenced before", "left cleanly", "quorum", "nobody has booted", "quorum counts"],
+)
+def test_a_node_that_boots_into_a_partition_without_quorum_distrusts_earlier_fencing(
+    policy: str, booted: bool, quorate: bool, left: bool, fenced: bool
+) -> None:
+    """Seed 2796000043: two partitions had fenced each other, and each went on with a node that had booted since."""
+    document = _with_option(f'<nvpair id="q" name="no-quorum-policy" value="{policy}"/>')
+    status.apply(document, [NodeState("1", "n1", False, "offline", "down", "down")])
+    if left:
+        status.apply(document, [History("1", "n1", '<lrm id="1"><lrm_resources/></lrm>')])
+    view = View(ViewId(3, 2), (Member(2, "n2", 1), Member(3, "n3", 1)), frozenset((2, 3)), quorate, "2 of 4 votes")
+    facts = {n: Mock(Facts, leaving=False, same_boot=n == 2 or not booted) for n in (2, 3)}
+    status.apply(document, membership.updates_for(document, view, facts, 2, ()))
+    assert membership.is_off(document, "n1") is not fenced
     assert _fenced(document) == (["n1"] if fenced else [])
 
 
