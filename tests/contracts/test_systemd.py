@@ -335,16 +335,18 @@ def test_a_stop_includes_a_trigger_whose_start_still_waits(machine: Machine) -> 
     machine.write("/run/before-late", "")
 
 
-def test_a_takeover_notices_a_unit_that_is_still_starting(machine: Machine) -> None:
+def test_a_takeover_notices_a_unit_that_starts_or_waits_for_its_start(machine: Machine) -> None:
     """The exit code of `systemctl is-active` is the same for such a unit and for a stopped one."""
     machine.unit("starting.service", GATE)
-    ask = (sys.executable, "-c", "from crm.shell.cluster.service import may_run; print(may_run('starting'))")
-    assert machine.run(*ask).stdout == "False\n"
-    machine.run("systemctl", "start", "--no-block", "starting")
+    machine.unit("queued.service", "After=starting.service\n[Service]\nExecStart=/bin/sleep 1000\n")
+    question = "print(may_run('starting'), may_run('queued'), may_run('unknown'))"
+    ask = (sys.executable, "-c", f"from crm.shell.cluster.service import may_run; {question}")
+    assert machine.run(*ask).stdout == "False False False\n"
+    machine.run("systemctl", "start", "--no-block", "starting", "queued")
     machine.wait(lambda: machine.show("starting", "ActiveState") == {"ActiveState": "activating"}, "it does not start")
     assert machine.run("systemctl", "is-active", "starting", check=False).returncode != 0
-    assert machine.run(*ask).stdout == "True\n"
-    machine.run("systemctl", "stop", "starting")
+    assert machine.run(*ask).stdout == "True True False\n"
+    machine.run("systemctl", "stop", "queued", "starting")
 
 
 def test_a_unit_that_refuses_manual_stops_can_be_stopped(machine: Machine) -> None:

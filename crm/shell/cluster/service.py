@@ -127,8 +127,13 @@ def is_active() -> bool:
 
 
 def may_run(unit: str) -> bool:
-    """Return whether a unit runs, starts or stops. The exit code of `systemctl is-active` tells only the first."""
-    return _systemctl("is-active", unit).stdout.strip() in ("active", "reloading", "activating", "deactivating")
+    """Return whether a unit runs, starts, stops, or waits for its start.
+
+    A unit whose job waits for another unit is still `inactive` (systemctl(1), "list-jobs").
+    """
+    lines = _systemctl("show", "--property=ActiveState,Job", unit).stdout.splitlines()
+    shown = {name: value for name, _, value in (line.partition("=") for line in lines)}
+    return shown.get("ActiveState", "inactive") not in ("inactive", "failed") or bool(shown.get("Job"))
 
 
 def state() -> str:
