@@ -24,6 +24,7 @@ from crm.controller import clearing, membership, properties, records, remote, st
 from crm.controller.dc import Coordinator
 from crm.controller.effects import (
     Acknowledge,
+    ChangesAllowed,
     CibPort,
     Effect,
     ExecutorPort,
@@ -33,7 +34,6 @@ from crm.controller.effects import (
     Leave,
     Record,
     Resign,
-    Synchronised,
 )
 from crm.controller.election import Facts
 from crm.controller.fencing import (
@@ -262,7 +262,7 @@ class Controller:
             # These nodes are in both lists because they come from another view. They have not restarted.
             "stayed": [member.name for member in view.left if member in view.joined],
         }
-        effects: list[Effect] = [Record("view", fields, causal.of_view(view.view_id)), Synchronised(False)]
+        effects: list[Effect] = [Record("view", fields, causal.of_view(view.view_id)), ChangesAllowed(False)]
         if off := self._last_member.restored(view):
             self._cib.apply_status(off)
         effects += self._last_member.keep(self._cib.document, view)
@@ -370,7 +370,7 @@ class Controller:
         self._outbox.forget_all()
         self._memory.ordered.clear()  # Other members receive the results meanwhile.
         self.open = False
-        return [Synchronised(False)]
+        return [ChangesAllowed(False)]
 
     # --- joining -----------------------------------------------------------------------------------------------------
 
@@ -476,7 +476,7 @@ class Controller:
         if not told and not membership.may_change(self._cib.document, self.view, wanted, votes):
             return []
         self.open = True
-        return [Synchronised(True)]
+        return [ChangesAllowed(True)]
 
     def _remember_attributes(self) -> None:
         """Store this node's attributes before the view ends. A CIB from another member may lack them until the join is

@@ -80,7 +80,7 @@ class Joined:
 
 
 @dataclass(frozen=True, slots=True)
-class Synchronised:
+class ChangesAllowed:
     """Tell the daemon whether the CIB can be changed now.
 
     It cannot be changed while the members join a view, or if the group is too small a part of the view.
@@ -195,7 +195,7 @@ Effect = (
     | AddNodes
     | Joined
     | Resign
-    | Synchronised
+    | ChangesAllowed
     | Forget
     | KeepAttributes
     | KeepTable

@@ -30,6 +30,7 @@ from crm.controller import membership
 from crm.controller.core import Controller
 from crm.controller.effects import (
     AddNodes,
+    ChangesAllowed,
     Decide,
     Effect,
     Execute,
@@ -39,7 +40,6 @@ from crm.controller.effects import (
     Leave,
     Record,
     Resign,
-    Synchronised,
     UseFeatures,
 )
 from crm.controller.graph import Graph
@@ -349,7 +349,7 @@ class Node:
                 self._tasks.start(automatic_changes.use_features(self.cib, feature_set))
             case Joined():
                 self.fencing.on_joined()
-            case Synchronised(True):
+            case ChangesAllowed(True):
                 self._on_synchronised()
             case Forget(resource, entry_id, remote) if remote:
                 self.remotes.forget(remote, resource, entry_id)

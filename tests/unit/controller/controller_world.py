@@ -21,6 +21,7 @@ from crm.controller.effects import (
     Acknowledge,
     AddNodes,
     Answer,
+    ChangesAllowed,
     Decide,
     Effect,
     Execute,
@@ -33,7 +34,6 @@ from crm.controller.effects import (
     Multicast,
     Record,
     Refused,
-    Synchronised,
     UseFeatures,
 )
 from crm.controller.graph import parse
@@ -323,7 +323,7 @@ class World:
                     node.records.append(effect)
                 case Leave(reason):
                     node.left = reason
-                case Synchronised(now):
+                case ChangesAllowed(now):
                     node.synced = now
                 case Acknowledge(member, number) if node.node_id not in self.silent:
                     asker = self.nodes[member]
