@@ -229,8 +229,7 @@ def _plan(
         plan.unfinished = unfinished_operations(plan)
     definitions.run_deferred()
     create_probes(plan)
-    if overlapping:
-        hold_promotions(plan)
+    hold_promotions(plan, only_unseen=not overlapping)
     clear_removed(plan)
     for rsc in plan.resource_order:
         create_actions(plan, rsc)

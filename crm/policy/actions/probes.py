@@ -192,10 +192,11 @@ def _probe_leaf(plan: Plan, rsc: Primitive, node: Node) -> bool:
     return True
 
 
-def hold_promotions(plan: Plan) -> None:
+def hold_promotions(plan: Plan, *, only_unseen: bool) -> None:
     """Order each promotion after the probes that may find a promoted instance (spec: Promotions and probes).
 
     Pacemaker orders only starts after probes. An instance that already runs would be promoted beside an unknown one.
+    `only_unseen`: consider only the guests that cannot be probed, and leave Pacemaker's graph as it is otherwise.
     """
     for clone in plan.state.all_resources:
         if not isinstance(clone, Clone) or not clone.promotable:
@@ -205,9 +206,11 @@ def hold_promotions(plan: Plan) -> None:
         if isinstance(clone.parent, Bundle):
             leaves += [replica.container for replica in clone.parent.replicas]
         for action in (each for leaf in leaves for each in plan.find(leaf, "monitor")):
-            if action.node is not None and not is_off(action.node):
-                bits = ORD if promoted or action.flags & RUNNABLE else ORD | BLOCK
-                plan.declare_after_probe(action, clone, "promote", bits)
+            node = action.node
+            if node is not None and not is_off(node) and not (only_unseen and plan.online[node.index]):
+                blocks = not promoted and not action.flags & RUNNABLE
+                for then in (clone, *clone.leaves()) if blocks else (clone,):
+                    plan.declare_after_probe(action, then, "promote", ORD | BLOCK if blocks else ORD)
 
 
 def is_off(node: Node) -> bool:

@@ -62,7 +62,7 @@ class PlannedAction:
     def of(cls, action: Action) -> PlannedAction:
         node = action.node.name if action.node is not None else ""
         reason = action.reason
-        if reason is None and action.task == "start" and not action.runnable:
+        if reason is None and action.task in ("start", "promote") and not action.runnable:
             reason = _unanswered_probe(action)
         return cls(action.task, node, not action.optional, action.runnable, reason, action.cause)
 
@@ -294,12 +294,12 @@ class PlannedActions:
         return any(names.intersection(table.get(name, ())) for name in named for table in members)
 
 
-def _unanswered_probe(start: Action) -> str | None:
+def _unanswered_probe(action: Action) -> str | None:
     """Return a sentence about a probe that cannot run now, or None.
 
-    A start waits for the probes of its resource on all nodes.
+    A start or a promotion waits for the probes of its resource on all nodes.
     """
-    for relation in start.inputs:
+    for relation in action.inputs:
         probe = relation.first
         if probe.task == "monitor" and not probe.interval_ms and not probe.runnable and probe.node is not None:
             return f"whether it is active on {probe.node.name} is not known, and cannot be found out now"

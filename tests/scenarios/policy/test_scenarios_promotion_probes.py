@@ -5,8 +5,10 @@ from __future__ import annotations
 import pytest
 from history_cib import FENCING, dummy, entry, history, state, text
 from planned import Planned
-from policy_cib import clone, group, location
+from policy_cib import NOW, clone, group, location, parsed
 from policy_parts import order, remote
+
+from crm.policy.explain import explain_text
 
 PROMOTABLE = {"promotable": "true"}
 DB = dummy("db", agent="Stateful")
@@ -60,7 +62,12 @@ def test_a_promotion_does_not_wait_for_a_remote_node_that_needs_it() -> None:
     assert probes_before_promotion(cib) == []
 
 
-def test_nothing_is_promoted_while_a_guest_in_maintenance_cannot_be_probed() -> None:
+@pytest.mark.parametrize("overlapping", [True, False], ids=["DC", "preview"])
+def test_nothing_is_promoted_while_a_guest_in_maintenance_cannot_be_probed(overlapping: bool) -> None:
     cib = text([GUEST, clone("C", DB, PROMOTABLE)], [candidate(history("vm", entry("start")))])
-    assert "promote db:0 on n1" in Planned(cib).real, "as crm_simulate of Pacemaker"
-    assert "promote db:0 on n1" not in Planned(cib, overlapping=True).real
+    assert "promote db:0 on n1" not in Planned(cib, overlapping=overlapping).real
+
+
+def test_the_explanation_names_the_guest_that_holds_a_promotion() -> None:
+    cib = text([GUEST, clone("C", DB, PROMOTABLE)], [candidate(history("vm", entry("start")))])
+    assert "whether it is active on g is not known" in explain_text(parsed(cib), "C", None, NOW)
