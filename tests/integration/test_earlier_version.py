@@ -1,8 +1,8 @@
 """The stored state of an earlier version can be read, and nodes of both versions form one cluster during an upgrade.
 
 `earlier/` has the state that a node stored at commit b7690ce: two nodes, every kind of configuration, a failure, a
-move. The old code comes from the git history. Without that history (a shallow clone, an sdist), only the stored state
-is tested.
+move. The code of each release comes from the git history. Without that history (a shallow clone, an sdist), only
+the stored state is tested.
 """
 
 from __future__ import annotations
@@ -25,8 +25,8 @@ pytestmark = [pytest.mark.usefixtures("machines"), pytest.mark.integration]
 
 ROOT = Path(__file__).resolve().parents[2]
 STORED = Path(__file__).with_name("earlier")
-COMMIT = "b7690ce"
-HISTORY = subprocess.run(["git", "cat-file", "-e", f"{COMMIT}^{{commit}}"], cwd=ROOT, capture_output=True, check=False)
+RELEASES = ("b7690ce", "9a968e5")
+HISTORY = subprocess.run(["git", "rev-parse", *RELEASES, "--"], cwd=ROOT, capture_output=True, check=False)
 MOVE_LIMIT_S = 10.0
 """A planned move takes about a second. Without an answer for so long, the service was lost and recovered."""
 
@@ -82,13 +82,15 @@ def lines(shown: str) -> list[str]:
 
 if HISTORY.returncode == 0:
 
-    def test_nodes_are_upgraded_one_by_one_and_the_service_goes_on(made: LabCluster, tmp_path: Path) -> None:
+    @pytest.mark.parametrize("release", RELEASES)
+    def test_nodes_are_upgraded_one_by_one_and_the_service_goes_on(made: LabCluster, release: str) -> None:
         packed = subprocess.run(
-            ["git", "archive", COMMIT, "crm", "messaging", "agents", "fencing"],
+            ["git", "archive", release, "crm", "messaging", "agents", "fencing"],
             cwd=ROOT,
             capture_output=True,
             check=True,
         )
+        shutil.rmtree(made.lab.shared / "earlier", ignore_errors=True)
         (made.lab.shared / "earlier").mkdir()
         subprocess.run(["tar", "-xC", made.lab.shared / "earlier"], input=packed.stdout, check=True)
         stop(made)
