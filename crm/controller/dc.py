@@ -282,7 +282,8 @@ class Coordinator:
         times = self.memory.refused[refusal.what] = self.memory.refused.get(refusal.what, 0) + 1
         if times == 1:
             return []
-        updates = surprises.to_find_out(self.cib.document, self.view, refusal)
+        graph = None if self.transition is None else self.transition.graph
+        updates = surprises.to_find_out(self.cib.document, self.view, refusal, graph)
         reason = f"whether {refusal.what} is active on {', '.join(refusal.places)} has to be found out"
         return self.hands.publish(Changes(tuple(updates), (), reason, causes=causes)) if updates else []
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from lxml import etree
 
-from crm.controller import failures, membership, remote, status
+from crm.controller import failures, membership, properties, remote, status
+from crm.controller.graph import Graph
 from crm.controller.messages import Changes, Refusal
 from crm.controller.status import (
     Attributes,
@@ -24,6 +25,8 @@ def unforeseen(changes: Changes, effective: list[Update], matched: set[str]) -> 
     """Return why these updates need a new decision. None if the transition expected them."""
     for update in effective:
         match update:
+            case Operation() if update.entry.get("op-status") == str(status.PENDING_STATUS) and changes.reason:
+                return changes.reason
             case Operation():
                 if update.entry.get("transition-key") not in matched:
                     what = f"{update.entry.get('operation_key')} on {update.uname}"
@@ -89,10 +92,11 @@ def left_of_removed(document: etree._Element, transition: Transition) -> str | N
     return None if first is None else f"{first} has stopped and is not configured any more"
 
 
-def to_find_out(document: etree._Element, view: View, refusal: Refusal) -> list[Update]:
+def to_find_out(document: etree._Element, view: View, refusal: Refusal, graph: Graph | None) -> list[Update]:
     """Return the updates that make the cluster look for a resource in the places that an interlock has named.
 
-    Nodes that are present are probed again. Absent members count as lost, so they are fenced.
+    Nodes that are present are probed again. Absent members count as lost, so they are fenced. `graph`: that
+    of the refused order, if it is still carried out.
     """
     resource = refusal.what.partition(" ")[0]
     there = {member.name for member in view.members if member.node_id in view.group}
@@ -104,9 +108,24 @@ def to_find_out(document: etree._Element, view: View, refusal: Refusal) -> list[
             continue
         if name in remotes:
             # A disconnected remote node needs no update: the cluster fences it or waits for it.
-            updates += [ForgetResource(identity, resource)] if remote.is_up(document, name) else []
+            updates += _probe_again(document, identity, name, resource, graph) if remote.is_up(document, name) else []
         elif name not in there:
             updates.append(NodeState(identity, name, False, "offline", "down", "member"))
         elif not status.is_under_way(document, identity, resource):
-            updates.append(ForgetResource(identity, resource))
+            updates += _probe_again(document, identity, name, resource, graph)
     return updates
+
+
+def _probe_again(document: etree._Element, node_id: str, name: str, resource: str, graph: Graph | None) -> list[Update]:
+    """Return the updates after which a resource is probed on a node.
+
+    Without startup probes, only the deletion of a history that may be active causes a probe. So such a history is
+    written first.
+    """
+    forget = ForgetResource(node_id, resource)
+    if graph is None or properties.probes_at_startup(document):
+        return [forget]
+    defined = (synapse.action.resource for synapse in graph.synapses)
+    definition = next((each for each in defined if each is not None and each.id == resource), None)
+    entry = {"id": f"pending-{resource}_start_0", "operation": "start", "op-status": str(status.PENDING_STATUS)}
+    return [forget] if definition is None else [Operation(node_id, name, definition, entry), forget]

@@ -350,6 +350,21 @@ def test_a_repeated_refusal_leads_to_a_probe_or_to_fencing() -> None:
     assert status.lrm_resource(document, "1", "db") is None, "n1 will be probed"
 
 
+def test_a_repeated_refusal_leads_to_a_probe_without_startup_probes_too() -> None:
+    """A node that had rebooted unfenced kept its places, and had no history whose deletion would cause a probe."""
+    world = running_on_n1()
+    pair = '<cluster_property_set id="p"><nvpair id="q" name="enable-startup-probes" value="false"/></cluster_property_set>'
+    for node in world.nodes.values():
+        status.apply(node.replica.document, [status.History("1", "n1", None)])
+        node.replica.document.findall("configuration/crm_config")[0].append(etree.fromstring(pair))
+    world.policy = Whims()
+    world.policy.wanted = [graph((rsc_op(1, "start", "db", 2), ()))] * 3
+    world.perform(world.dc(), world.dc().controller.on_configuration_changed("a test wants it", world.now_ms))
+    world.pass_time(2_000)
+    emptied = status.lrm_resource(world.nodes[2].replica.document, "1", "db")
+    assert emptied is not None and len(emptied) == 0, "n1 will be probed"
+
+
 def _changes(*updates: status.Update) -> Changes:
     return Changes(tuple(updates), (), "a refresh")
 
