@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import pytest
 
+from crm.simulator.cluster import rare_options
 from crm.simulator.cluster.course import run
 
 ONCE_FAILED = {
@@ -83,6 +84,12 @@ ONCE_FAILED = {
     "a restarted crm fences before its view allows changes": 2781000124,
     "a client has replaced the options, and with them have-watchdog": 2785000123,
 }
+
+
+@pytest.fixture(autouse=True)
+def _as_they_were_found(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Leave out the rare options. With them, these seeds would take another course."""
+    monkeypatch.setattr(rare_options, "SHARE", 0)
 
 
 @pytest.mark.parametrize("seed", ONCE_FAILED.values(), ids=ONCE_FAILED)

@@ -44,6 +44,8 @@ class Configuration:
     clones: list[str] = field(default_factory=list)
     promotables: list[str] = field(default_factory=list)
     defaults: dict[str, str] = field(default_factory=dict)
+    operations: dict[str, str] = field(default_factory=dict)
+    """Rare attributes of operations, for the description. `resources` has them, too."""
     levels: list[str] = field(default_factory=list)
     barred: set[tuple[str, str]] = field(default_factory=set)
     """Fence devices and the nodes that cannot use them."""
@@ -65,7 +67,7 @@ class Configuration:
 
     def describe(self) -> str:
         return f"{' '.join(self.tops)}; {len(self.constraints)} constraints; " + " ".join(
-            f"{name}={value}" for name, value in {**self.options, **self.defaults}.items()
+            f"{name}={value}" for name, value in {**self.options, **self.defaults, **self.operations}.items()
         )
 
     def sections(self) -> dict[str, str]:

@@ -10,6 +10,7 @@ from dataclasses import dataclass, fields, replace
 from enum import StrEnum
 
 from crm.simulator import swarm as membership
+from crm.simulator.cluster import rare_options
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.configuration import (
     Configuration,
@@ -163,6 +164,8 @@ def draw(dice: Dice) -> ClusterSwarm:
     draw_dynamic_lists(configuration, broken) if Part.LIST in parts else None
     sound = bool(parts) and fencing and broken.random() < 0.25
     parts = (*parts, *draw_later(dice, sound)) if fencing else parts
+    if not sound:
+        rare_options.draw(configuration, dice.of("rare options"), fencing)
     return ClusterSwarm(
         parts=parts,
         sound=sound,

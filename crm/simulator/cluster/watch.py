@@ -11,7 +11,7 @@
 - The fencer knows all configured devices when it gets a request.
 - A resource has at most one running agent on a machine, whichever process started it.
 - A member of a group starts only after the agents of earlier members have ended, and stops only after those of later
-  ones.
+  ones. It is not stopped while a later one runs on its machine.
 - A crm that starts does not treat a running resource as inactive.
 - The DC's orders follow from the configuration that it knows. A transition without an abort can be completed.
 - A change that was confirmed to a client exists at the end. `Promise` defines this for each kind of change.
@@ -149,6 +149,9 @@ class Watch:
         cut_off = operation.action == "start" and not box.storage
         if cut_off and box.cut_in != self._world.machines[box.node_id].incarnation:
             self._fail(f"started before it was unfenced: {operation.resource} on {box.name}")
+        for later in box.running if operation.action == "stop" and operation.resource in box.running else ():
+            if (operation.resource, later) in self._world.configuration.follows:
+                self._fail(f"out of order: stop of {operation.resource} while {later} runs on {box.name}")
         for job in box.jobs:
             if job.operation.resource == operation.resource:
                 text = f"{job.operation.action} and {operation.action} of {operation.resource} on {box.name}"

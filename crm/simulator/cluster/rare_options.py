@@ -1,0 +1,69 @@
+"""Adds settings to a configuration that few clusters use. Each changes how the cluster starts, stops or recovers.
+
+None of them may break a rule of `watch`. So `on-fail=ignore` and `requires=nothing` are not among them.
+"""
+
+from __future__ import annotations
+
+import random
+import re
+from typing import Final
+
+from crm.simulator.cluster.configuration import Configuration
+
+SHARE: Final = 0.4
+"""The share of the seeds that get such settings."""
+AT_A_TIME: Final = 2
+
+_OPTIONS: Final = {
+    "shutdown-lock": ("true",),
+    "shutdown-lock-limit": ("5s",),
+    "transition-delay": ("1s",),
+    "node-action-limit": ("1",),
+    "enable-startup-probes": ("false",),
+}
+_DEFAULTS: Final = {
+    "multiple-active": ("block", "stop_only", "stop_unexpected"),
+    "ordered": ("true",),
+    "notify": ("true",),
+    "clone-max": ("2",),
+    "clone-min": ("2",),
+    "priority": ("5",),
+}
+_OPERATIONS: Final = {
+    "monitor on-fail": ("stop", "standby", "block", "fence"),
+    "start on-fail": ("standby", "block", "fence"),
+    "stop on-fail": ("block",),
+    "start record-pending": ("false",),
+    "stop record-pending": ("false",),
+    "start start-delay": ("1s",),
+    "monitor start-delay": ("1s",),
+}
+"""By the name of an operation and its attribute."""
+
+
+def draw(made: Configuration, rng: random.Random, fencing: bool) -> None:
+    """Add up to `AT_A_TIME` settings."""
+    if rng.random() >= SHARE:
+        return
+    settings = {**_OPTIONS, **_DEFAULTS, **_OPERATIONS}
+    for name in rng.sample(sorted(settings), AT_A_TIME):
+        value = rng.choice([each for each in settings[name] if fencing or each != "fence"])
+        if name in _OPTIONS:
+            made.options[name] = value
+        elif name in _DEFAULTS:
+            made.defaults[name] = value
+        else:
+            made.operations[name] = value
+            _set_in_operations(made, *name.split(), value)
+    if "shutdown-lock-limit" in made.options:
+        made.options["shutdown-lock"] = "true"
+
+
+def _set_in_operations(made: Configuration, operation: str, attribute: str, value: str) -> None:
+    """Set an attribute of an operation in all services. Connections and fence devices stay as they are."""
+    begin = re.compile(f'<op id="[^"]*" name="{operation}"')
+    made.resources = [
+        begin.sub(rf'\g<0> {attribute}="{value}"', text) if 'provider="sim"' in text else text
+        for text in made.resources
+    ]
