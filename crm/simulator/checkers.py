@@ -68,8 +68,8 @@ class Checkers:
         """Last time at which all nodes were without their network. None while they are."""
         self._quorate: dict[int, frozenset[int]] = {}
         """The members of the last view of each node, if that was quorate."""
-        self._together: dict[int, bool] = {}
-        """Whether a node has shared a view with all others since any node last reached the ping target."""
+        self._excused: set[int] = set()
+        """Nodes that have not reached the ping target since a moment in which all nodes ran and none reached it."""
         self._contents: dict[ViewId, tuple[object, ...]] = {}
         self._last_id: dict[int, ViewId] = {}
         self._last_members: dict[int, tuple[Member, ...]] = {}
@@ -198,9 +198,14 @@ class Checkers:
         self._check_goodbyes(me, view)
         self._check_quorum(machine, view, now)
         self._quorate[me] = view.member_ids if view.quorate else frozenset()
-        whole = len(view.members) == self.swarm.size
-        if whole or self._target_answers():
-            self._together[me] = whole
+
+    def probed(self, machine: Machine, holds: bool) -> None:
+        """Note what a node has found out about the ping target."""
+        everybody = self.machines.values()
+        if all(each.core is not None and not each.sees_target for each in everybody):
+            self._excused.update(self.machines)
+        elif holds:
+            self._excused.discard(machine.node_id)
 
     def _check_goodbyes(self, me: int, view: View) -> None:
         for member in self._last_members.get(me, ()):
@@ -244,8 +249,9 @@ class Checkers:
         """Check that a half has quorum only if it reaches the ping target.
 
         A target that no node reached while all were together proves nothing (`messaging.evidence.Evidence.excused`).
+        A half cannot know that the target answers the other half again.
         """
-        if not self._target_answers() and any(self._together.get(node_id) for node_id in view.member_ids):
+        if self._excused & view.member_ids:
             return
         lag_ms = max(EVIDENCE_LAG_MS, EVIDENCE_LAG_BEATS * self.swarm.timers.keepalive_ms)
         if len(view.members) == 1:
@@ -255,9 +261,6 @@ class Checkers:
             if machine.told_evidence or now - machine.no_evidence_since < lag_ms:
                 return
         raise Violation(f"quorum without evidence: {where}")
-
-    def _target_answers(self) -> bool:
-        return any(machine.sees_target for machine in self.machines.values())
 
     def _check_network(self, machine: Machine, view: View, where: str, now: int) -> None:
         """Check that a half without its network does not get the quorum while another node has its network."""

@@ -393,6 +393,7 @@ class World:
                 if machine.told_evidence and not holds:
                     machine.no_evidence_since = self.clock.now
                 machine.told_evidence = holds
+                self.checkers.probed(machine, holds)
             case _:
                 pass
         return True
