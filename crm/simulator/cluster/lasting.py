@@ -46,7 +46,9 @@ def draw(dice: Dice, size: int, configuration: Configuration, fencing: bool, rem
     # If both sides of a split may fence, a fenced node boots and goes on. Then nothing keeps resources single.
     one_side = size > 2 and configuration.options["no-quorum-policy"] != "ignore"
     kinds += [Damage.UNPLUGGED, Damage.DEAF, Damage.APART] if one_side else []
-    kinds += [Damage.NO_CRM, Damage.FULL] if fencing else []
+    # The other of two nodes may lose its quorum by fencing this one. If it is fenced for that, both begin again.
+    both_end = size == 2 and configuration.options["no-quorum-policy"] == "suicide"
+    kinds += [Damage.NO_CRM, Damage.FULL] if fencing and not both_end else []
     kinds += [Damage.REMOTE] * 3 if remotes > len(configuration.guests) else []
     return rng.choice(kinds)
 
