@@ -71,6 +71,8 @@ CONNECTING_MS: Final = 5_000
 """How long the next decision waits at most while remote nodes connect. If `CONNECTING_FACTOR` times the duration of the
 last decision is more, that is the limit."""
 CONNECTING_FACTOR: Final = 3
+HUGE: Final = 10_000
+"""Number of actions from which a transition begins in the next turn of the event loop. Both steps take long."""
 OPEN_LIMIT_MS: Final = 15_000
 """How long a new view may prevent changes of the configuration at most."""
 
@@ -120,6 +122,8 @@ class Coordinator:
     """Since when an aborted transition has been waiting only for stops, fencing or connections to remote nodes."""
     _connecting_since_ms: int = 0
     """Since when the next decision has been waiting for connections to remote nodes. 0 if it does not wait."""
+    _begin_ms: int | None = None
+    """When a huge transition begins, unless another event comes first."""
     _asked_ms: int = 0
     _decision_ms: int = 0
     """How long the last decision took."""
@@ -355,6 +359,9 @@ class Coordinator:
             effects += self._walk(self.transition, now_ms)
             if self.transition is not None:
                 self.transition.abort(INFINITY, self._need)
+        elif len(graph.synapses) >= HUGE:
+            self._begin_ms = now_ms
+            return effects
         return effects + self.pump(now_ms)
 
     def _resign(self, now_ms: int) -> list[Effect]:
@@ -481,7 +488,7 @@ class Coordinator:
         return effects + self.pump(now_ms)
 
     def next_wake_ms(self) -> int | None:
-        timers = (self._expected.next_wake_ms(), self._recheck_ms, self._fence_again_ms, self._again_ms)
+        timers = (self._expected.next_wake_ms(), self._recheck_ms, self._fence_again_ms, self._again_ms, self._begin_ms)
         times = [time for time in timers if time is not None]
         if not self.hands.open and not self._opening:
             times.append(self._open_at_ms)
@@ -498,6 +505,7 @@ class Coordinator:
 
     def pump(self, now_ms: int) -> list[Effect]:
         """Continue with everything that is possible now: the transition, or the next decision."""
+        self._begin_ms = None
         return [*self._act(now_ms), *self._open(now_ms)]
 
     def _open(self, now_ms: int) -> list[Effect]:

@@ -93,6 +93,7 @@ class Executing:
         for orphan in await self.runner.end_orphans():
             _log.warning("an operation of the previous crm was under way: %s", orphan)
         self._perform(self.core.restore(self._files.load(), now_ms(), epoch_s()))
+        self.core.history()  # The join needs this text. It is written now, while no sign of life is due.
         for connection in self.core.active_resources(CONNECTION):
             self.look_now(connection)  # resumed before the first order for a resource on that remote node arrives
 

@@ -836,3 +836,11 @@ def test_an_operation_that_begins_later_is_confirmed_but_is_no_result_in_the_eve
     assert set(entries(world.nodes[1], 2)) == {"web_last_0", "web_monitor_10000"}
     told = [(record.name, record.fields["operation"]) for record in node.records if record.name.startswith("action_")]
     assert told == [("action_result", "start"), ("action_postponed", "monitor")]
+
+
+def test_a_huge_transition_begins_in_the_next_turn_of_the_event_loop(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("crm.controller.dc.HUGE", 1)
+    world = two(start_web_on(2))
+    assert world.nodes[2].orders == []
+    world.pass_time(0)
+    assert [order.action.key for order in world.nodes[2].orders] == ["web_start_0"]
