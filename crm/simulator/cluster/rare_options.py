@@ -55,7 +55,8 @@ def draw(made: Configuration, rng: random.Random, fencing: bool) -> None:
             made.defaults[name] = value
         else:
             made.operations[name] = value
-            _set_in_operations(made, *name.split(), value)
+            operation, attribute = name.split()
+            _set_in_operations(made, operation, attribute, value)
     if "shutdown-lock-limit" in made.options:
         made.options["shutdown-lock"] = "true"
 
