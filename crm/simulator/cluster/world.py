@@ -446,7 +446,7 @@ def _left_alone(box: Box) -> set[str]:
     """
     assert box.node is not None
     state = unpack(box.node.cib.document, daemon_clock.epoch_s())
-    if any(each.maintenance for each in state.nodes if each.name == box.name):
+    if state.options.maintenance_mode or any(each.maintenance for each in state.nodes if each.name == box.name):
         return set(box.running)
     leaves = [each for each in state.all_resources if isinstance(each, Primitive)]
     unmanaged = {
