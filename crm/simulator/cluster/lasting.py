@@ -43,7 +43,7 @@ def draw(dice: Dice, size: int, configuration: Configuration, fencing: bool, rem
     if rng.random() >= SHARE:
         return None
     kinds = [Damage.BURNT] * 3
-    # If both sides of a split may fence, a fenced node boots and goes on. Then nothing keeps resources single.
+    # If both sides of a split may fence, they may take turns at it for as long as the fault lasts.
     one_side = size > 2 and configuration.options["no-quorum-policy"] != "ignore"
     kinds += [Damage.UNPLUGGED, Damage.DEAF, Damage.APART] if one_side else []
     # The other of two nodes may lose its quorum by fencing this one. If it is fenced for that, both begin again.
