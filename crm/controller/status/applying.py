@@ -240,7 +240,10 @@ def _forget(
     find: Callable[[etree._Element, str], etree._Element | None],
     probed: bool,
 ) -> bool:
-    """Delete the history of a resource. `probed`: the cluster probes all resources without a history."""
+    """Delete the history of a resource, and its shutdown lock.
+
+    `probed`: the cluster probes all resources without a history.
+    """
     changed = False
     for state in node_states(document):
         if update.node_id is not None and state.get("id") != update.node_id:
@@ -249,8 +252,9 @@ def _forget(
         if known is None:
             continue
         if known.get(live_migrations.SOURCE) is not None or not (probed or found_inactive(known)):
-            changed |= len(known) > 0
+            changed |= len(known) > 0 or LOCK in known.attrib
             del known[:]
+            known.attrib.pop(LOCK, "")
         else:
             cast("etree._Element", known.getparent()).remove(known)
             changed = True

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
 from lxml import etree
 
 from crm.cib import xml
@@ -69,6 +70,18 @@ def test_cleaning_up_and_fencing_end_it_too() -> None:
         document = _locked()
         status.apply(document, [update])
         assert _since(document) is None
+
+
+@pytest.mark.parametrize("rebooted", [False, True])
+def test_cleaning_up_ends_it_also_if_an_empty_history_stays(rebooted: bool) -> None:
+    """Seed 2805000020: without startup probes, the empty history causes a probe. It kept the lock for ever."""
+    document = _locked()
+    options = '<cluster_property_set id="o"><nvpair id="p" name="enable-startup-probes" value="false"/></cluster_property_set>'
+    next(document.iter("crm_config")).append(etree.fromstring(options))
+    status.apply(document, [History("1", "n1", None)] if rebooted else [])
+    assert status.apply(document, [ForgetResource("1", "web")])
+    assert status.lrm_resource(document, "1", "web") is not None
+    assert _since(document) is None
 
 
 def test_a_lock_survives_the_wire() -> None:
