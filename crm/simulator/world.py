@@ -195,6 +195,7 @@ class World:
         machine.disk.read_only = read_only
         if machine.refused is not None and machine.core is not None and not read_only:
             self._save(machine, machine.refused)
+            machine.disk.sync()  # Messaging has just learnt that the state is safe, so a power cut must not tear it.
 
     def set_wall_clock(self, node_id: int, off_ms: int) -> None:
         if node_id != self.wiped:
