@@ -34,6 +34,18 @@ def judged(resource: Resource, order: Order, result: OperationResult) -> Operati
 
     A failed reload is recorded as a monitor, so the same rules apply to it.
     """
+    result = _without_false_absence(resource, order, result)
+    replaces_history = order.action in ("monitor", RELOAD) and not order.interval_ms
+    shows_no_role = result.status is not ExecStatus.CANCELLED and result.rc not in _SHOWN_ROLES
+    if replaces_history and shows_no_role and resource.active and resource.role_rc == OcfCode.RUNNING_PROMOTED:
+        # Nothing has shown that it is no longer promoted, so no other instance may be promoted yet.
+        reason = result.exit_reason or OcfCode.text_of(result.rc)
+        return replace(result, rc=int(OcfCode.FAILED_PROMOTED), exit_reason=reason)
+    return result
+
+
+def _without_false_absence(resource: Resource, order: Order, result: OperationResult) -> OperationResult:
+    """Return the result of an agent that is missing or refuses its parameters. Other results stay as they are."""
     looks = order.action in ("monitor", RELOAD)
     refused = looks and result.rc == OcfCode.INVALID_PARAM
     broken = order.action == "stop" and result.rc in SHELL_FAILED
@@ -53,9 +65,7 @@ def judged(resource: Resource, order: Order, result: OperationResult) -> Operati
     if resource.active:
         came = "may have arrived here by live migration" if order.meta(ORDERED) else "was started here"
         reason = f"{result.exit_reason or OcfCode.text_of(result.rc)}, but {order.resource} {came} and may still run"
-        # Nothing has shown that it is no longer promoted, so no other instance may be promoted yet.
-        failed = OcfCode.FAILED_PROMOTED if resource.role_rc == OcfCode.RUNNING_PROMOTED else OcfCode.UNKNOWN_ERROR
-        return replace(result, rc=int(failed), status=ExecStatus.ERROR, exit_reason=reason)
+        return replace(result, rc=int(OcfCode.UNKNOWN_ERROR), status=ExecStatus.ERROR, exit_reason=reason)
     return result if refused else replace(result, rc=int(OcfCode.NOT_INSTALLED))
 
 

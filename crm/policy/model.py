@@ -186,6 +186,14 @@ class HistoryEntry:
         return self.operation == "monitor" and self.interval_ms == 0
 
     @property
+    def is_failed_probe(self) -> bool:
+        """Whether a probe has failed, so that the state of the resource is unknown.
+
+        If the agent is missing or not configured, the state is known: the resource is inactive.
+        """
+        return self.is_probe and self.rc not in (0, 2, 5, 7, 8, 190, 191)
+
+    @property
     def is_postponed(self) -> bool:
         """Whether the node's executor has accepted the operation and will run it for the first time later.
 

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 from crm.policy.actions.model import OPTIONAL, PSEUDO, RUNNABLE, Action
 from crm.policy.actions.store import ActionStore
+from crm.policy.history.entries import PENDING
 from crm.policy.model import (
     INFINITY,
     Assignment,
@@ -264,7 +265,7 @@ class Plan(ActionStore):
         index = rsc.index
         policy = "ignore" if self.state.quorate else self.options.no_quorum_policy
         if policy == "demote":
-            if self.role[index] in (Role.PROMOTED, Role.UNPROMOTED):
+            if self.role[index] in (Role.PROMOTED, Role.UNPROMOTED) and not _only_presumed_active(rsc):
                 policy = "ignore"
                 if self.next_role[index] > Role.UNPROMOTED:
                     self.next_role[index] = Role.UNPROMOTED
@@ -274,7 +275,7 @@ class Plan(ActionStore):
             action.flags &= ~RUNNABLE
             action.reason, action.cause = "no quorum", None
         elif policy == "freeze":
-            if not rsc.active_nodes or self.next_role[index] > self.role[index]:
+            if not rsc.active_nodes or _only_presumed_active(rsc) or self.next_role[index] > self.role[index]:
                 action.flags &= ~RUNNABLE
                 action.reason, action.cause = "quorum freeze", None
         else:
@@ -444,3 +445,15 @@ def _differs(stored: tuple[str | None, str | None], everything: str, secure: str
     if stored[1] is not None and secure in stored[1]:
         return False
     return stored[0] is not None
+
+
+def _only_presumed_active(rsc: Resource) -> bool:
+    """Return whether nothing but a failed probe says that a resource is active (spec: Without quorum).
+
+    It may never have run here. So a part without quorum must not restart it, because the other part may run it.
+    """
+    if not isinstance(rsc, Primitive):
+        return False
+    histories = [rsc.history[node] for node in rsc.active_nodes if node in rsc.history]
+    results = [entry for history in histories for entry in history.entries if entry.status != PENDING]
+    return bool(results) and all(entry.is_failed_probe for entry in results)

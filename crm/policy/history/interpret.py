@@ -37,6 +37,7 @@ from crm.policy.resources.meta import is_promotable
 if TYPE_CHECKING:
     from crm.policy.history.reader import Reader
 
+TIMED_OUT: Final = 2
 ERROR: Final = 4
 HARD_ERROR: Final = 5
 FATAL_ERROR: Final = 6
@@ -114,7 +115,7 @@ class Interpreter:
             due = counts.next_expiry(rsc, self.node, timeout)
             if unexpired > 0 and state.now < due:
                 state.config.changes.append(due)
-            elif unexpired == 0 and not expired and (counts.total(rsc, self.node) > 0 or _failed_probe(entry)):
+            elif unexpired == 0 and not expired and (counts.total(rsc, self.node) > 0 or entry.is_failed_probe):
                 # The count is cleared only when this entry expires, too. A failed probe has no count, and is repeated
                 # then.
                 state.config.changes.append(entry.last_rc_change + timeout)
@@ -205,9 +206,10 @@ class Interpreter:
             self._succeed(entry, rc)
             return
         reaction = on_fail(self.state, self.rsc, self.node, entry)
+        if rc == 9 and status in (TIMED_OUT, NOT_INSTALLED):
+            # The agent has not answered. The executor knows that the instance was promoted before.
+            self.rsc.role = Role.PROMOTED
         if status == NOT_INSTALLED:
-            if rc == 9:  # It was promoted when its agent disappeared, and nothing has changed that since.
-                self.rsc.role = Role.PROMOTED
             self._ban(entry, entry.operation)
             self._fail(entry, rc, OnFail.BAN if reaction is OnFail.IGNORE else reaction)
             return
@@ -353,11 +355,3 @@ class Interpreter:
         target = self.state.nodes_by_name.get(name)
         if target is not None:
             self.reader.force_stop(self.rsc, target)
-
-
-def _failed_probe(entry: HistoryEntry) -> bool:
-    """Return whether a probe failed, so that the state of the resource is unknown.
-
-    If the agent is missing or not configured, the state is known: the resource is inactive.
-    """
-    return entry.is_probe and entry.rc not in (0, 2, 5, 7, 8, 190, 191)

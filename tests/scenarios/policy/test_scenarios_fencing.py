@@ -4,6 +4,7 @@ them.
 
 from __future__ import annotations
 
+import history_cib
 import pytest
 from planned import planned
 from policy_cib import NOW, cib, clone, primitive
@@ -154,6 +155,30 @@ def test_the_effect_of_each_no_quorum_policy(policy: str, real: list[str]) -> No
     assert (
         planned(cib(primitive("A"), primitive("B"), quorate=False, options=options, active={"n1": ("A",)})).real == real
     )
+
+
+def _without_quorum(policy: str, rsc: str, name: str, *entries: str) -> list[str]:
+    """Return the real actions of n1, which has lost n2 and n3. One resource has a history."""
+    unseen = history_cib.state(in_ccm="false", crmd="offline", join="down")
+    nodes = [history_cib.state(history_cib.history(name, *entries)), unseen, unseen]
+    options = {**FENCING, **NO_PROBES, "no-quorum-policy": policy}
+    text = history_cib.text([rsc + DEVICE], nodes, options=options, quorate=False)
+    return [each for each in planned(text).real if f" {name} " in each]
+
+
+@pytest.mark.parametrize(("rc", "status"), [(1, 0), (1, 2), (1, 4), (42, 0)])
+@pytest.mark.parametrize("stopping", [False, True])
+def test_a_failed_probe_gives_a_part_without_quorum_no_right_to_start(rc: int, status: int, stopping: bool) -> None:
+    """Seed 2796000075: the part with quorum ran the resource."""
+    entries = [history_cib.entry("monitor", rc, status=status), *([history_cib.pending("stop")] if stopping else [])]
+    assert _without_quorum("freeze", primitive("A"), "A", *entries) == ["stop A on n1"]
+    unique = clone("ms", primitive("x"), {"promotable": "true", "globally-unique": "true"})
+    assert _without_quorum("demote", unique, "x:1", *entries) == ["stop x:1 on n1"]
+
+
+def test_a_frozen_part_restarts_what_it_has_run() -> None:
+    entries = history_cib.entry("start"), history_cib.entry("monitor", 1, every=10)
+    assert "start A on n1" in _without_quorum("freeze", history_cib.dummy("A", "monitor 10s"), "A", *entries)
 
 
 def test_with_the_demote_policy_promoted_instances_only_step_down() -> None:

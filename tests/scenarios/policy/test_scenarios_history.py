@@ -57,6 +57,11 @@ def test_the_results_of_a_probe(rc: int, shown: str, banned: list[str]) -> None:
     assert found.banned("r") == banned
 
 
+@pytest.mark.parametrize(("rc", "shown"), [(1, FAILED), (9, FAILED_PROMOTED)])
+def test_a_probe_that_times_out_may_carry_the_last_known_role(rc: int, shown: str) -> None:
+    assert one(entry("monitor", rc, status=2)).shown("r") == shown
+
+
 @pytest.mark.parametrize(
     ("rc", "shown", "banned"),
     [

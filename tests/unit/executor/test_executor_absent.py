@@ -117,6 +117,30 @@ def test_a_probe_without_its_agent_does_not_deny_a_promoted_instance(absent: Ope
     assert last(world)[1] == OcfCode.UNKNOWN_ERROR, "it was seen unpromoted in the meantime"
 
 
+@pytest.mark.parametrize(
+    "answer",
+    [
+        OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.TIMEOUT, "too slow"),
+        OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, "killed"),
+        OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.DONE, "no connection"),
+        OperationResult(OcfCode.NOT_CONFIGURED, ExecStatus.DONE, "no password"),
+    ],
+    ids=lambda each: each.exit_reason,
+)
+@pytest.mark.parametrize("promoted", [False, True])
+def test_a_failed_probe_does_not_hide_the_role(answer: OperationResult, promoted: bool) -> None:
+    """Seed 2796000814: the instance was in maintenance, so it was not stopped. Another one was to be promoted."""
+    world = World()
+    for action in ("start", "promote") if promoted else ("start",):
+        world.order(action)
+        world.done(OK)
+    world.take(world.executor.forget("web"))
+    world.order("monitor")
+    world.done(answer)
+    assert last(world) == ("monitor", OcfCode.FAILED_PROMOTED if promoted else answer.rc, answer.status)
+    assert world.reports[-1].text == answer.exit_reason
+
+
 @pytest.mark.parametrize("answer", [MISSING, NO_BINARY, NOT_EXECUTABLE, REFUSED], ids=lambda each: each.exit_reason)
 def test_a_reload_without_its_agent_does_not_deny_a_running_resource(answer: OperationResult) -> None:
     """Seed 910008: the history records a failed reload as a monitor.
