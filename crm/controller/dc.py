@@ -602,8 +602,10 @@ class Coordinator:
         if self._need is None and transition.counts[State.FAILED] > self._given_up:
             self._need = reason
         if outcome is Outcome.COMPLETE and self._afterwards is None:
-            self._afterwards = surprises.left_of_removed(self.cib.document, transition) or self._left_of_capacity(
-                transition
+            self._afterwards = (
+                surprises.left_of_removed(self.cib.document, transition)
+                or surprises.left_unprobed(self.cib.document, transition)
+                or self._left_of_capacity(transition)
             )
         afterwards = self._need is None and self._afterwards is not None
         self._need, self._afterwards = self._need or self._afterwards, None

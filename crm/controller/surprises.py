@@ -75,21 +75,36 @@ def found_where_it_had_failed(document: etree._Element, effective: list[Update])
 
 
 def left_of_removed(document: etree._Element, transition: Transition) -> str | None:
-    """Return why a new decision is needed after a removed resource has stopped. None if it is not needed.
+    """Return why a new decision is needed after a removed or replaced resource has stopped. None if it is not needed.
 
     The stop usually deletes the history as well. A resource that counts as failed keeps it until the next decision.
     """
     stops = [each.action for each in transition.graph.synapses if each.action.task == "stop"]
     known = {node: status.histories_by_id(document, node) for node in {action.node_id or "" for action in stops}}
-    failed = [
-        name
-        for action in stops
-        if action.resource is not None and (name := action.resource.id)
-        if status.entry_of(known[action.node_id or ""].get(name), f"{name}_last_failure_0") is not None
-    ]
+    failed = []
+    for action in stops:
+        resource = action.resource
+        history = None if resource is None else known[action.node_id or ""].get(resource.id)
+        if resource is None or history is None or status.entry_of(history, f"{resource.id}_last_failure_0") is None:
+            continue
+        agent = history.get("class"), history.get("provider"), history.get("type")
+        if agent != (resource.standard, resource.provider, resource.type):
+            return f"{resource.id} has stopped and has another agent"
+        failed.append(resource.id)
     removed = remote.not_configured(document, map(failures.base, failed)) if failed else ()
     first = next((name for name in failed if failures.base(name) in removed), None)
     return None if first is None else f"{first} has stopped and is not configured any more"
+
+
+def left_unprobed(document: etree._Element, transition: Transition) -> str | None:
+    """Return why a new decision is needed after histories were deleted. None if it is not needed.
+
+    A resource loses its histories when it gets another agent. That agent has to probe the nodes.
+    """
+    actions = (each.action for each in transition.graph.synapses)
+    deleted = {failures.base(each.resource.id) for each in actions if each.task == "delete" and each.resource}
+    replaced = deleted.difference(remote.not_configured(document, deleted)) if deleted else ()
+    return f"{min(replaced)} has another agent" if replaced else None
 
 
 def to_find_out(document: etree._Element, view: View, refusal: Refusal, graph: Graph | None) -> list[Update]:

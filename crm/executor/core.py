@@ -22,7 +22,8 @@ A resource that always fails soon after its start would be restarted hundreds of
 failure on, its first check is postponed, each time twice as long (`backoff`). It is treated like a `start-delay`:
 nothing waits for it, and the load on the node stays low.
 
-`crm.executor.results` says what the answer of an agent means for its resource.
+`crm.executor.results` says what the answer of an agent means for its resource. `crm.executor.definitions` says which
+agent and parameters apply after the configuration has changed.
 
 Fence devices are not probed by running an agent. They count as started if this executor started them.
 
@@ -39,7 +40,7 @@ from typing import Final
 
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
 from crm.cib.live_migrations import ORDERED
-from crm.executor import history, results, state
+from crm.executor import definitions, history, results, state
 from crm.executor.history import Entry
 from crm.executor.resource import UNTRIED, Job, Recurring, Repeat, Resource
 from crm.executor.types import (
@@ -141,8 +142,8 @@ class Executor:
         if len(resource.queue) >= MAX_QUEUED:
             text = f"{len(resource.queue)} operations of {resource.id} are waiting already"
             return [_report(order, OcfCode.UNKNOWN_ERROR, ExecStatus.INVALID, text=text)]
-        resource.agent = order.agent
-        order = _as_started(resource, order)
+        if resource.definition is None or not resource.active:
+            resource.agent = order.agent
         effects = []
         if order.interval_ms:
             effects += self._repeat(resource, order)
@@ -158,7 +159,8 @@ class Executor:
             text = f"begins in {delay_ms / 1000:g} s: {order.resource} failed {failures} times soon after its start"
             told = BackingOff(order.resource, failures, delay_ms)
             return [*effects, told, *self._postpone(resource, later, now_ms, text)]
-        if _forgets_device(order) and resource.running is not None and resource.running.over:
+        forgets = _forgets_device(definitions.as_started(resource, order))
+        if forgets and resource.running is not None and resource.running.over:
             # The device's monitor may hang for longer than the cluster waits for a stop. Its result is no longer
             # needed.
             forgotten = self._numbered(Job(order, now_ms), now_ms)
@@ -172,6 +174,14 @@ class Executor:
         if resource is None or resource.running is None or resource.running.call_id != call_id:
             raise InvariantBroken(f"result for call {call_id}, which is not running")
         job = resource.running
+        if job.first_answer is not None:
+            job.found_as_started = definitions.is_running(result)
+            resource.active &= (result.status, result.rc) != (ExecStatus.DONE, OcfCode.NOT_RUNNING)
+            found = definitions.after_second_look(resource, job.order, result)
+            result = found if job.found_as_started else job.first_answer
+        elif not job.over and (again := definitions.second_look(resource, job.order, result)):
+            job.first_answer = result
+            return self._send(resource, job, job.sent_ms, again)
         resource.running = None
         result = replace(result, queued_ms=max(0, job.sent_ms - job.queued_ms))
         effects = self._ended(resource, job, result, now_ms, epoch_s)
@@ -321,7 +331,7 @@ class Executor:
         effects: list[Effect] = []
         while resource.running is None and resource.queue:
             job = resource.running = resource.queue.popleft()
-            order = job.order
+            order = job.order = definitions.as_started(resource, job.order)
             probes_device = (
                 order.agent.standard == Standard.STONITH and order.action == "monitor" and not order.interval_ms
             )
@@ -345,10 +355,11 @@ class Executor:
                 effects += self._send(resource, job, now_ms)
         return effects
 
-    def _send(self, resource: Resource, job: Job, now_ms: int) -> list[Effect]:
+    def _send(self, resource: Resource, job: Job, now_ms: int, instead: Order | None = None) -> list[Effect]:
+        """Run the agent for a job's order, or for the order `instead`."""
         self._numbered(job, now_ms)
         self._by_call[job.call_id] = resource
-        order = job.order
+        order = instead or job.order
         operation = Operation(
             agent=order.agent,
             action=order.traits.reload if order.action == RELOAD else order.action,
@@ -378,6 +389,7 @@ class Executor:
         if order.action == "notify":
             # A notification only informs. Nothing may depend on the agent's answer.
             return [_report(order, order.target_rc, ExecStatus.DONE, text=result.exit_reason)]
+        takes_over = definitions.takes_over(resource, job, result)
         resource.active |= order.meta(ORDERED) is not None
         result = results.judged(resource, order, result)
         call_id = job.call_id
@@ -398,8 +410,8 @@ class Executor:
         resource.role_rc = results.role_after(resource.role_rc, order, result)
         if order.action == "start" and result.ok:
             resource.health = resource.health.watched_from(now_ms)
-        if not order.interval_ms:
-            resource.definition = order
+        if takes_over:
+            resource.definition, resource.agent = order, order.agent
         promoted = resource.role_rc == OcfCode.RUNNING_PROMOTED
         # The latest traits are used, because the agent's description may have arrived during the run.
         described = replace(order, traits=self._traits.get(order.agent, order.traits))
@@ -553,20 +565,6 @@ def _monitor(known: Order, target_rc: int, transition_key: str) -> Order:
         target_rc=int(target_rc),
         parameters=parameters,
     )
-
-
-def _as_started(resource: Resource, order: Order) -> Order:
-    """Return a stop with the parameters of the start. Other orders are returned unchanged.
-
-    The order has the parameters of the current configuration. They may have a new address, or be empty if the resource
-    was deleted.
-    """
-    known = resource.definition
-    if order.action != "stop" or known is None or not resource.active:
-        return order
-    parameters = {name: value for name, value in order.parameters.items() if name.startswith(META)}
-    parameters.update((name, value) for name, value in known.parameters.items() if not name.startswith(META))
-    return replace(order, parameters=parameters)
 
 
 def _report(

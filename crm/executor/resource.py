@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field
 from typing import Final
 
-from agents.types import AgentId, ExecStatus, OcfCode
+from agents.types import AgentId, ExecStatus, OcfCode, OperationResult
 from crm.executor import backoff
 from crm.executor.history import Entry
 from crm.executor.types import Order
@@ -29,6 +29,10 @@ class Job:
     sent_ms: int = 0
     over: bool = False
     check: bool = False
+    first_answer: OperationResult | None = None
+    """The result of a monitor with a changed definition, while it runs again with the former one."""
+    found_as_started: bool = False
+    """Whether that second run has found the resource."""
 
 
 @dataclass(slots=True)

@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 from harness import Cluster, wait_for
 
+from crm.daemon.supervisor import start_time
 from crm.lab.configuration import check
 
 pytestmark = pytest.mark.integration
@@ -135,6 +136,28 @@ def test_the_end_of_maintenance_can_be_previewed(cluster: Cluster) -> None:
     crm(cluster, "n1", "--wait resource start web")
     assert "nothing was done" in run(cluster, "n1", "crm --preview --force node fence n2").stderr
     assert cluster.fenced() == []
+
+
+@pytest.mark.parametrize("in_maintenance", [False, True])
+def test_a_resource_that_gets_another_agent_is_stopped_by_its_former_one(
+    cluster: Cluster, tmp_path: Path, in_maintenance: bool
+) -> None:
+    pid_file = tmp_path / "pid"
+    service = f"primitive swap ocf:vigil:Process params command='echo $$ > {pid_file}; exec sleep 600'\n"
+    crm(cluster, "n1", "--wait configure load update -", text=service)
+    wait_for(lambda: pid_file.exists() and pid_file.read_text().endswith("\n"), "the service to write its id")
+    process = int(pid_file.read_text())
+    if in_maintenance:
+        crm(cluster, "n1", "maintenance on")
+    crm(cluster, "n1", "--wait configure load update -", text="primitive swap ocf:vigil:Dummy\n")
+    if in_maintenance:
+        crm(cluster, "n1", "--wait resource refresh swap")
+        assert "swap still runs with its former agent ocf:vigil:Process" in run(cluster, "n1", "crm status").stdout
+        crm(cluster, "n1", "--wait --force maintenance off")
+    wait_for(lambda: len(cluster.running("swap")) == 1, "the new agent to start")
+    assert start_time(process) == "", "the former service has ended"
+    crm(cluster, "n1", "--wait resource stop swap")
+    crm(cluster, "n1", "--wait configure delete swap")
 
 
 def test_a_switch_that_would_lose_data_asks_first(cluster: Cluster) -> None:

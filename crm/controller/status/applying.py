@@ -219,6 +219,8 @@ def _record(resource: etree._Element, update: Operation) -> bool:
     definition = update.resource
     described = {"type": definition.type, "class": definition.standard, "provider": definition.provider}
     changed = set_values(resource, {name: value for name, value in described.items() if value})
+    if definition.standard and not definition.provider:
+        changed |= bool(resource.attrib.pop("provider", ""))  # It had an OCF agent before.
     key = update.entry.get("operation_key", "")
     if update.entry.get("op-status") != str(PENDING_STATUS):
         changed |= drop_entry(resource, f"pending-{key}")

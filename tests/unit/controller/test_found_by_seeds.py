@@ -132,3 +132,24 @@ def test_stopping_a_failed_and_removed_resource_triggers_another_decision(name: 
     world.perform(world.nodes[1], world.nodes[1].controller.on_configuration_changed("it is deleted", world.now_ms))
     world.finish(world.nodes[1], world.nodes[1].run(f"{name}_stop_0"))
     assert len(decided) == (1 if configured else 2)
+
+
+def test_a_history_loses_its_provider_when_its_agent_has_none() -> None:
+    """Otherwise the history would differ from the definition, and the resource would restart once more."""
+    document = xml.empty()
+    for agent in (("ocf", "heartbeat", "nginx"), ("systemd", None, "nginx")):
+        status.apply(document, [Operation("1", "n1", ResourceDefinition("web", None, *agent), {"id": "web_last_0"})])
+    history = status.lrm_resource(document, "1", "web")
+    assert history is not None
+    assert dict(history.items()) == {"id": "web", "class": "systemd", "type": "nginx"}
+
+
+def test_a_new_agent_probes_the_nodes_whose_histories_were_deleted() -> None:
+    """Seed 2820000047: the probes waited for the next recheck."""
+    plans = Plans(graph((rsc_op(1, "delete", "vm", 2), ())), graph((rsc_op(1, "monitor", "vm", 2, op_target_rc=7), ())))
+    world = two(plans)
+    resources = xml.section(world.nodes[1].replica.document, "resources")
+    assert resources is not None
+    etree.SubElement(resources, "primitive", id="vm")
+    world.finish(world.nodes[2], world.nodes[2].run("vm_delete_0"))
+    assert world.nodes[2].run("vm_monitor_0")

@@ -1,0 +1,89 @@
+"""Keeps control of a running resource whose definition has changed: its agent, or its parameters.
+
+An order has the definition of the present configuration. But another agent, or another address or directory, means
+another service. So the rule is: a resource is ended with the definition that started it. And a monitor with another
+definition cannot show that the resource has stopped. The executor then asks with the former definition, too.
+
+The new definition takes over when it starts or reloads the resource, or when its probe finds the resource running.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from agents.types import ExecStatus, OcfCode, OperationResult
+from crm.cib.digest import digested_parameters, without
+from crm.executor.resource import Job, Resource
+from crm.executor.types import META, Order
+
+_RUNNING: Final = frozenset(
+    (OcfCode.OK, OcfCode.DEGRADED, OcfCode.RUNNING_PROMOTED, OcfCode.DEGRADED_PROMOTED, OcfCode.FAILED_PROMOTED)
+)
+_OF_THE_OPERATION: Final = ("OCF_CHECK_LEVEL", "depth")
+"""Parameters that say how to check a service, not which one."""
+
+
+def as_started(resource: Resource, order: Order) -> Order:
+    """Return a stop, a demotion or a notification with the definition of the start. Other orders stay as they are.
+
+    The order's own parameters may have a new address, or be empty if the resource was deleted.
+    """
+    known = resource.definition
+    if known is None or not resource.active:
+        return order
+    if order.action == "stop" or (order.action in ("demote", "notify") and order.agent != known.agent):
+        return _with_definition(order, known)
+    if order.action == "demote":  # It keeps those parameters that only this operation has.
+        return replace(order, parameters={**order.parameters, **_with_definition(order, known).parameters})
+    return order
+
+
+def second_look(resource: Resource, order: Order, result: OperationResult) -> Order | None:
+    """Return the same monitor with the former definition, if the new one has not found the resource. Otherwise None."""
+    known = resource.definition
+    if order.action != "monitor" or known is None or not resource.active or is_running(result):
+        return None
+    return _with_definition(order, known) if _differ(order, known) else None
+
+
+def after_second_look(resource: Resource, order: Order, result: OperationResult) -> OperationResult:
+    """Return the result of a monitor when only the former definition has found the resource.
+
+    It is a failure, so the cluster stops the resource and starts it with the new definition.
+    """
+    known = resource.definition
+    former = "parameters" if known is None or known.agent == order.agent else f"agent {known.agent}"
+    reason = f"{order.resource} still runs with its former {former}"
+    promoted = result.rc not in (OcfCode.OK, OcfCode.DEGRADED)
+    return replace(result, rc=int(OcfCode.FAILED_PROMOTED if promoted else OcfCode.UNKNOWN_ERROR), exit_reason=reason)
+
+
+def takes_over(resource: Resource, job: Job, result: OperationResult) -> bool:
+    """Return whether the job's definition controls the resource after this result.
+
+    Call this before the result changes the resource.
+    """
+    order = job.order
+    if order.interval_ms or job.found_as_started:
+        return False
+    if resource.definition is None or not resource.active or order.action in ("start", "monitor", "migrate_from"):
+        return True
+    return result.ok and order.action != "migrate_to"
+
+
+def is_running(result: OperationResult) -> bool:
+    """Return whether a monitor has seen the resource."""
+    return result.status is ExecStatus.DONE and result.rc in _RUNNING
+
+
+def _differ(one: Order, other: Order) -> bool:
+    first, second = (without(digested_parameters(each.parameters), _OF_THE_OPERATION) for each in (one, other))
+    return one.agent != other.agent or first != second
+
+
+def _with_definition(order: Order, known: Order) -> Order:
+    """Return an order with its own meta-attributes, and with the agent and the parameters of another one."""
+    parameters = {name: value for name, value in order.parameters.items() if name.startswith(META)}
+    parameters.update((name, value) for name, value in known.parameters.items() if not name.startswith(META))
+    return replace(order, agent=known.agent, traits=known.traits, parameters=parameters)

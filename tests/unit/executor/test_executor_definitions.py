@@ -1,0 +1,143 @@
+"""A resource whose agent or parameters change while it runs stays under the control of its former definition."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from test_executor_core import DUMMY, FENCE, OK, STOPPED, TIMED_OUT, World
+
+from agents.types import AgentId, ExecStatus, OcfCode, OperationResult
+
+UNIT = AgentId.parse("systemd:nginx")
+MISSING = OperationResult(OcfCode.NOT_INSTALLED, ExecStatus.NOT_INSTALLED, "not installed")
+FORMER = (DUMMY, {"ip": "10.0.0.1"})
+CHANGES = pytest.mark.parametrize(
+    "new",
+    [{"agent": UNIT}, {"agent": UNIT, "ip": "10.0.0.1"}, {"ip": "10.0.0.2"}],
+    ids=["agent and parameters", "agent", "parameters"],
+)
+
+
+def started(*actions: str) -> World:
+    world = World()
+    for action in ("start", *actions):
+        world.order(action, ip="10.0.0.1")
+        world.done()
+    return world
+
+
+def at_work(world: World) -> tuple[AgentId, dict[str, str]]:
+    """Return the agent that runs, and its parameters."""
+    (run,) = world.running.values()
+    return run.operation.agent, dict(run.operation.parameters)
+
+
+@CHANGES
+def test_the_former_definition_demotes_and_stops_and_the_new_one_starts(new: dict[str, Any]) -> None:
+    world = started("promote")
+    for action in ("demote", "stop"):
+        world.order(action, **new)
+        assert at_work(world) == FORMER, action
+        world.done()
+    world.order("start", **new)
+    assert at_work(world) != FORMER
+
+
+@CHANGES
+def test_a_stop_that_waits_behind_the_start_gets_its_definition(new: dict[str, Any]) -> None:
+    world = World()
+    world.order("start", ip="10.0.0.1")
+    world.order("stop", **new)
+    world.done()
+    assert at_work(world) == FORMER
+
+
+@CHANGES
+def test_a_restarted_daemon_remembers_the_former_definition(new: dict[str, Any]) -> None:
+    world = started().restarted()
+    world.done()
+    world.order("stop", **new)
+    assert at_work(world) == FORMER
+
+
+def test_a_service_that_becomes_a_fence_device_is_really_stopped() -> None:
+    world = started()
+    world.order("stop", agent=FENCE)
+    assert at_work(world) == FORMER
+
+
+def test_a_demotion_keeps_a_parameter_of_its_own() -> None:
+    world = started("promote")
+    world.order("demote", ip="10.0.0.2", patience="5")
+    assert at_work(world) == (DUMMY, {"ip": "10.0.0.1", "patience": "5"})
+
+
+@CHANGES
+@pytest.mark.parametrize("interval_ms", [0, 5000], ids=["probe", "monitor"])
+@pytest.mark.parametrize("answer", [STOPPED, MISSING, TIMED_OUT], ids=["stopped", "missing", "timed out"])
+def test_the_new_definition_cannot_deny_what_the_former_one_finds(
+    new: dict[str, Any], interval_ms: int, answer: OperationResult
+) -> None:
+    """The definition was changed in maintenance, or together with a refresh. The resource would start a second time."""
+    world = started()
+    world.take(world.executor.forget("web"))
+    world.order("monitor", interval_ms=interval_ms, **new)
+    world.done(answer)
+    assert at_work(world) == FORMER
+    world.done(OK)
+    report = world.reports[-1]
+    assert (report.rc, report.status) == (OcfCode.UNKNOWN_ERROR, ExecStatus.DONE)
+    assert (
+        report.text == f"web still runs with its former {'agent ocf:vigil:Dummy' if 'agent' in new else 'parameters'}"
+    )
+    world.order("stop", **new)
+    assert at_work(world) == FORMER
+
+
+def test_a_promoted_instance_of_the_former_definition_counts_as_promoted() -> None:
+    world = started("promote")
+    world.order("monitor", agent=UNIT)
+    world.done(STOPPED)
+    world.done(OperationResult(OcfCode.RUNNING_PROMOTED))
+    assert world.reports[-1].rc == OcfCode.FAILED_PROMOTED
+
+
+@CHANGES
+@pytest.mark.parametrize(
+    "former", [STOPPED, MISSING, OperationResult(OcfCode.NOT_CONFIGURED)], ids=lambda each: each.rc
+)
+def test_a_former_definition_that_finds_nothing_is_forgotten(new: dict[str, Any], former: OperationResult) -> None:
+    """An administrator corrects a wrong definition, and cleans up. That must end the trouble."""
+    world = started()
+    world.order("monitor", **new)
+    world.done(STOPPED)
+    world.done(former)
+    assert world.reports[-1].rc == OcfCode.NOT_RUNNING
+    assert not world.executor.active()
+
+
+def test_a_missing_new_agent_blocks_nothing_after_the_service_has_ended() -> None:
+    world = started()
+    world.order("monitor", agent=UNIT)
+    world.done(MISSING)
+    world.done(STOPPED)
+    assert world.reports[-1].rc == OcfCode.NOT_INSTALLED
+    assert not world.executor.active()
+
+
+def test_a_new_agent_that_finds_the_service_takes_it_over() -> None:
+    """This is the way to change an agent without a restart: maintenance, edit, refresh."""
+    world = started()
+    world.order("monitor", agent=UNIT)
+    world.done(OK)
+    assert (world.running, world.reports[-1].agent) == ({}, UNIT)
+    world.order("stop", agent=UNIT)
+    assert at_work(world) == (UNIT, {})
+
+
+def test_a_deep_check_is_no_other_definition() -> None:
+    world = started()
+    world.order("monitor", interval_ms=5000, ip="10.0.0.1", OCF_CHECK_LEVEL="10", trace_ra="1")
+    world.done(STOPPED)
+    assert (world.running, world.reports[-1].rc) == ({}, OcfCode.NOT_RUNNING)
