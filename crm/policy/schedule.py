@@ -137,7 +137,7 @@ def schedule(
     now: int,
     *,
     masked: bool = True,
-    overlapping: bool = False,
+    for_dc: bool = False,
     explain: bool = False,
     show_scores: bool = False,
     show_utilization: bool = False,
@@ -146,9 +146,8 @@ def schedule(
 
     `now` is in epoch seconds. `masked`: private parameters such as passwords may be hidden in this CIB. A difference in
     them alone then does not count. The cluster's own CIB hides no values. Its histories come from our own executor,
-    whose digests leave out tracing. `overlapping`: the graph will be carried out while pending operations still run, so
-    it must wait for them (`actions.unfinished`). Such a graph also has the orderings that a running cluster needs, and
-    that Pacemaker lacks (docs/conformance.md).
+    whose digests leave out tracing. `for_dc`: a running DC will carry out the graph. So it waits for pending
+    operations (`actions.unfinished`), and has the safeguards that Pacemaker's graph lacks (docs/conformance.md).
     """
     with without_collection():
         state = unpack(cib, now, masked)
@@ -161,7 +160,7 @@ def schedule(
             show_scores=show_scores,
             show_utilization=show_utilization,
         )
-        return plan_transition(state, constraints, assignment, overlapping=overlapping)
+        return plan_transition(state, constraints, assignment, for_dc=for_dc)
 
 
 @contextmanager
@@ -185,14 +184,14 @@ _REPLANS = 3  # each new plan leaves out restarts that the previous one made poi
 
 
 def plan_transition(
-    state: ClusterState, constraints: Constraints, assignment: Assignment, *, overlapping: bool = False
+    state: ClusterState, constraints: Constraints, assignment: Assignment, *, for_dc: bool = False
 ) -> Transition:
     """Return the transition that leads to an assignment."""
     keep_running_instances(state, assignment)
     problems = list(state.problems)
     pointless: dict[tuple[str, str], None] = {}
     for _ in range(_REPLANS):
-        plan, propagation = _plan(state, constraints, assignment, pointless, problems, overlapping)
+        plan, propagation = _plan(state, constraints, assignment, pointless, problems, for_dc)
         summary = summarize(plan)
         writer = GraphWriter(plan, propagation)
         writer.collect()
@@ -213,10 +212,11 @@ def _plan(
     assignment: Assignment,
     pointless: dict[tuple[str, str], None],
     problems: list[ReportItem],
-    overlapping: bool,
+    for_dc: bool,
 ) -> tuple[Plan, Propagation]:
     """Create all actions and their relations, and decide which actions are needed and possible."""
     plan = Plan(state, assignment)
+    plan.for_dc = for_dc
     create_requested(plan)
     declare_constraints(plan, constraints.elements, constraints.references, constraints.colocations, problems)
     create_lock_deletions(plan)
@@ -225,11 +225,11 @@ def _plan(
     definitions = DefinitionCheck(plan, state.digests)
     definitions.run()
     plan.adopt(assignment)
-    if overlapping:
+    if for_dc:
         plan.unfinished = unfinished_operations(plan)
     definitions.run_deferred()
     create_probes(plan)
-    hold_promotions(plan, only_unseen=not overlapping)
+    hold_promotions(plan, only_unseen=not for_dc)
     clear_removed(plan)
     for rsc in plan.resource_order:
         create_actions(plan, rsc)
@@ -241,7 +241,7 @@ def _plan(
     propagation.block_unrunnable()
     order_probes(plan)
     propagation.run()
-    if overlapping:
+    if for_dc:
         propagation.await_counted_collectives()
     drop_invalid(plan)
     return plan, propagation

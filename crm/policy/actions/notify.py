@@ -91,7 +91,7 @@ def order_after_fencing(plan: Plan, leaf: Primitive, stop: Action, fence: Action
     assert stop.node is not None
     post, confirmed = _post_pair(plan, leaf, "stop", fence)
     values = {"notify_stop_resource": leaf.id, "notify_stop_uname": stop.node.name}
-    own = NotifySet("stop", None, None, post, confirmed, values)
+    own = NotifySet("stop", None, None, post, confirmed, values, busy=True)
     for other in leaf.top.leaves():
         _create_for_leaf(plan, other, own)
 
@@ -148,7 +148,9 @@ def _collect(plan: Plan, rsc: Clone) -> tuple[dict[str, str], dict[str, Entries]
             # A running start is in the graph although it is optional.
             if action.flags & OPTIONAL and plan.unfinished.get(leaf) != (action.task, action.node):
                 continue
-            if action.flags & RUNNABLE or (action.task == "stop" and plan.unclean[action.node.index]):
+            # An instance on a lost node that cannot be fenced may still run. Pacemaker announces its stop all the same.
+            presumed = action.task == "stop" and plan.unclean[action.node.index] and not plan.for_dc
+            if action.flags & RUNNABLE or presumed:
                 acting[action.task].append((leaf.id, action.node))
     values: dict[str, str] = {}
     for name in ("stop", "start", "demote", "promote"):
@@ -195,7 +197,7 @@ def _create_for_leaf(plan: Plan, leaf: Primitive, group: NotifySet) -> None:
         ):
             action.add_meta(group.values)
     task = group.task
-    if task != "stop" and not group.busy:
+    if not group.busy and (task != "stop" or plan.for_dc):
         return
     if task in ("stop", "demote"):
         if plan.role[leaf.index] is not Role.STOPPED:

@@ -13,10 +13,10 @@ from crm.policy.simulate import execute
 
 
 class Planned:
-    def __init__(self, text: str, now: int = NOW, *, overlapping: bool = False) -> None:
+    def __init__(self, text: str, now: int = NOW, *, for_dc: bool = False) -> None:
         self.cib = parsed(text)
         self.now = now
-        self.transition: Transition = schedule(self.cib, now, overlapping=overlapping)
+        self.transition: Transition = schedule(self.cib, now, for_dc=for_dc)
 
     @property
     def real(self) -> list[str]:

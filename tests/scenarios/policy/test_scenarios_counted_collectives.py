@@ -27,7 +27,7 @@ CASES = pytest.mark.parametrize(
 
 def decided(counted: str, constraints: str, *histories: str) -> Planned:
     resources = [counted, dummy("X"), dummy("B")]
-    return Planned(text(resources, [state(*histories)], options=NO_PROBES, constraints=constraints), overlapping=True)
+    return Planned(text(resources, [state(*histories)], options=NO_PROBES, constraints=constraints), for_dc=True)
 
 
 @CASES

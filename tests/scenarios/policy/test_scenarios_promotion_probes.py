@@ -31,12 +31,12 @@ def candidate(*others: str) -> str:
 def test_only_the_graph_of_the_dc_lets_a_promotion_wait() -> None:
     cib = text([clone("C", DB, PROMOTABLE)], [candidate(), state()], constraints=location("C", "n2", "-INFINITY"))
     assert not Planned(cib).before("monitor db:0 on n2", "promote db:0"), "as crm_simulate of Pacemaker"
-    assert Planned(cib, overlapping=True).before("monitor db:0 on n2", "promote db:0")
+    assert Planned(cib, for_dc=True).before("monitor db:0 on n2", "promote db:0")
 
 
 def probes_before_promotion(cib: str, promoted: str = "db:0") -> list[str]:
     """Return the nodes whose probes end before the promotion begins."""
-    plan = Planned(cib, overlapping=True)
+    plan = Planned(cib, for_dc=True)
     assert not plan.transition.plan.unreachable
     probes = [name for name in plan.real if name.startswith("monitor db")]
     return sorted(name.partition(" on ")[2] for name in probes if plan.before(name, f"promote {promoted}"))
@@ -62,10 +62,10 @@ def test_a_promotion_does_not_wait_for_a_remote_node_that_needs_it() -> None:
     assert probes_before_promotion(cib) == []
 
 
-@pytest.mark.parametrize("overlapping", [True, False], ids=["DC", "preview"])
-def test_nothing_is_promoted_while_a_guest_in_maintenance_cannot_be_probed(overlapping: bool) -> None:
+@pytest.mark.parametrize("for_dc", [True, False], ids=["DC", "preview"])
+def test_nothing_is_promoted_while_a_guest_in_maintenance_cannot_be_probed(for_dc: bool) -> None:
     cib = text([GUEST, clone("C", DB, PROMOTABLE)], [candidate(history("vm", entry("start")))])
-    assert "promote db:0 on n1" not in Planned(cib, overlapping=overlapping).real
+    assert "promote db:0 on n1" not in Planned(cib, for_dc=for_dc).real
 
 
 def test_the_explanation_names_the_guest_that_holds_a_promotion() -> None:

@@ -16,21 +16,21 @@ MIGRATES = {"allow-migrate": "true"}
 def test_only_the_graph_of_the_dc_has_the_running_stop() -> None:
     cib = text([dummy("A"), dummy("B")], [state(history("A", *STOPPING))], options=OPTIONS, constraints=order("A", "B"))
     assert Planned(cib).real == ["start B on n1"], "as crm_simulate of Pacemaker"
-    plan = Planned(cib, overlapping=True)
+    plan = Planned(cib, for_dc=True)
     assert plan.real == ["start A on n1", "start B on n1", "stop A on n1"]
     assert plan.before("stop A", "start A")
     assert plan.before("start A", "start B")
 
 
 def test_an_unrelated_resource_does_not_wait() -> None:
-    plan = Planned(text([dummy("A"), dummy("B")], [state(history("A", *STOPPING))], options=OPTIONS), overlapping=True)
+    plan = Planned(text([dummy("A"), dummy("B")], [state(history("A", *STOPPING))], options=OPTIONS), for_dc=True)
     assert not plan.before("stop A", "start B")
 
 
 def test_a_resource_that_is_stopping_does_not_migrate_live() -> None:
     states = [state(history("A", *STOPPING)), state()]
     cib = text([dummy("A", meta=MIGRATES)], states, options=OPTIONS, constraints=location("A", "n2", 100))
-    assert Planned(cib, overlapping=True).real == ["start A on n2", "stop A on n1"]
+    assert Planned(cib, for_dc=True).real == ["start A on n2", "stop A on n1"]
 
 
 def test_the_stop_after_a_live_migration_does_not_restart_the_resource_on_the_target() -> None:
@@ -38,12 +38,12 @@ def test_the_stop_after_a_live_migration_does_not_restart_the_resource_on_the_ta
     source = history("A", entry("migrate_to", like=ends), pending("stop"))
     states = [state(source), state(history("A", entry("migrate_from", like=ends)))]
     cib = text([dummy("A", meta=MIGRATES)], states, options=OPTIONS, constraints=location("A", "n2", 100))
-    assert Planned(cib, overlapping=True).real == []
+    assert Planned(cib, for_dc=True).real == []
 
 
 def test_maintenance_leaves_a_resource_alone_that_is_stopping() -> None:
     cib = text([dummy("A")], [state(history("A", *STOPPING))], options={**OPTIONS, "maintenance-mode": "true"})
-    assert Planned(cib, overlapping=True).real == []
+    assert Planned(cib, for_dc=True).real == []
 
 
 @pytest.mark.parametrize(
@@ -61,11 +61,11 @@ def test_maintenance_leaves_a_resource_alone_that_is_stopping() -> None:
 def test_a_resource_waits_for_a_collective_that_is_starting(first: str, step: int) -> None:
     starting = [state(history("A", pending("start")))]
     resources = [first, dummy("B")][::step]
-    plan = Planned(text(resources, starting, options=OPTIONS, constraints=order("C", "B")), overlapping=True)
+    plan = Planned(text(resources, starting, options=OPTIONS, constraints=order("C", "B")), for_dc=True)
     assert plan.before("start A" if first.startswith("<group") else "start A:0", "start B")
 
 
 def test_a_starting_instance_restarts_nothing_that_runs_after_its_clone() -> None:
     states = [state(history("A", entry("start")), history("B", entry("start"))), state(history("A", pending("start")))]
     cib = text([clone("C", dummy("A")), dummy("B")], states, options=OPTIONS, constraints=order("C", "B"))
-    assert Planned(cib, overlapping=True).real == ["start A:1 on n2"]
+    assert Planned(cib, for_dc=True).real == ["start A:1 on n2"]
