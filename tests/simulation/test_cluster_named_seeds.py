@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import pytest
 
-from crm.simulator.cluster import rare_options
+from crm.simulator.cluster import editing, rare_options
 from crm.simulator.cluster.course import run
 
 ONCE_FAILED = {
@@ -88,8 +88,9 @@ ONCE_FAILED = {
 
 @pytest.fixture(autouse=True)
 def _as_they_were_found(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Leave out the rare options. With them, these seeds would take another course."""
+    """Leave out the rare options and the edits. With them, these seeds would take another course."""
     monkeypatch.setattr(rare_options, "SHARE", 0)
+    monkeypatch.setattr(editing, "SHARE", 0)
 
 
 @pytest.mark.parametrize("seed", ONCE_FAILED.values(), ids=ONCE_FAILED)

@@ -176,8 +176,11 @@ class SimulatedRunner(Runner):
         failing = self._world.temper.fails(operation.action, rng)
         if not box.storage and operation.action in NEEDS_STORAGE:
             return _result(OcfCode.UNKNOWN_ERROR, reason="no storage")
+        if name in box.running and box.started_by.get(name, service_of(operation)) != service_of(operation):
+            return self._of_another_service(operation)
         match operation.action:
             case "start":
+                box.started_by[name] = service_of(operation)
                 lies = bool(self._world.temper.start_lies) and rng.random() < self._world.temper.start_lies
                 if not lies and (not failing or rng.random() < 0.3):
                     self._activate(name, STARTED)
@@ -185,6 +188,7 @@ class SimulatedRunner(Runner):
                 if not failing:
                     box.running.pop(name, None)
             case "promote":
+                box.started_by[name] = service_of(operation)
                 if not failing:
                     self._activate(name, PROMOTED)
             case "demote":
@@ -197,6 +201,11 @@ class SimulatedRunner(Runner):
             case _:
                 pass
         return _result(OcfCode.UNKNOWN_ERROR if failing else OcfCode.OK)
+
+    def _of_another_service(self, operation: Operation) -> OperationResult:
+        """Return the result of an operation that cannot see the service of the resource's former definition."""
+        self._world.watch.overlooked(self._box, operation)
+        return _result(OcfCode.OK if operation.action in ("stop", "notify") else OcfCode.NOT_RUNNING)
 
     def _activate(self, name: str, role: str) -> None:
         self._box.running[name] = role
@@ -217,6 +226,7 @@ class SimulatedRunner(Runner):
         self._box.running.pop(operation.resource)
         self._world.watch.moved(self._box, operation.resource)
         target.running[operation.resource] = STARTED
+        target.started_by.pop(operation.resource, None)  # The executor there does not know the definition of the start.
         target.guests.add(operation.resource)
         self._world.watch.active(target, operation.resource)
 
@@ -226,6 +236,11 @@ class SimulatedRunner(Runner):
         role = self._box.running.get(name)
         rc = {None: OcfCode.NOT_RUNNING, STARTED: OcfCode.OK, PROMOTED: OcfCode.RUNNING_PROMOTED}[role]
         return _result(rc)
+
+
+def service_of(operation: Operation) -> str:
+    """Return which service an operation controls. The agent and the parameter `fixed` decide that."""
+    return f"{operation.agent.type} {operation.parameters.get('fixed', '')}"
 
 
 def operation_changes(operation: Operation) -> bool:

@@ -65,6 +65,8 @@ class Box:
     stays_full: bool = False
     """True while its disk is full, whatever the storm does with `full_disk`."""
     running: dict[str, str] = field(default_factory=dict)
+    started_by: dict[str, str] = field(default_factory=dict)
+    """For each resource, the service that it last started here (`agents.service_of`)."""
     guests: set[str] = field(default_factory=set)
     """Running resources that arrived by live migration, and that the crm here has not noticed yet."""
     jobs: list[Job] = field(default_factory=list)

@@ -19,6 +19,7 @@ from crm.controller.messages import Changes
 from crm.daemon.methods.fencing import FencingMethods
 from crm.daemon.methods.resources import ResourceMethods
 from crm.daemon.node import Node
+from crm.simulator.cluster import editing
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.configuration import VISITOR
 from crm.simulator.cluster.loop import Process
@@ -286,12 +287,17 @@ class Clients:
         first = self._world.configuration.tops[0]
         self._apply(box, Operation(Kind.TRANSACTION, steps=steps), first)
 
+    def load(self, box: Box, steps: tuple[Operation, ...]) -> None:
+        """Replace sections of the configuration in one transaction."""
+        self._apply(box, Operation(Kind.TRANSACTION, steps=steps))
+
     def settle(self, box: Box) -> None:
-        """End all standby, maintenance, manual moves and manual stops, at the end of a run."""
+        """End all standby, maintenance, manual moves, manual stops and edits, at the end of a run."""
         self.maintenance(box, "false")
         self.unmove(box)
         boxes = self._world.boxes.values()
-        steps = [self._node_attribute(target, "standby", "off") for target in boxes]
+        steps = [*editing.replacement(self._world.configuration)] if self._world.cluster_swarm.edited else []
+        steps += [self._node_attribute(target, "standby", "off") for target in boxes]
         steps += [self._node_attribute(target, "maintenance", "false") for target in boxes]
         steps += [self._target_role(name, "Started") for name in self._world.configuration.tops]
         self._apply(box, Operation(Kind.TRANSACTION, steps=tuple(steps)))

@@ -37,6 +37,7 @@ from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.clients import Clients
 from crm.simulator.cluster.dice import Dice
+from crm.simulator.cluster.editing import Editor
 from crm.simulator.cluster.lasting import Lasting
 from crm.simulator.cluster.parts import Parts
 from crm.simulator.cluster.power import Switches
@@ -131,6 +132,7 @@ class Course:
         self.clients = Clients(world)
         self.storm = Storm(world, self.clients)
         self.parts = Parts(world, self.clients)
+        self.editor = Editor(world, self.clients)
         self.lasting = Lasting(world, self.clients)
         self.world = world
         self._rng = world.dice.of("course")
@@ -175,6 +177,7 @@ class Course:
             self.storm.begin()
             world.remotes.begin()
         self.parts.begin()
+        self.editor.begin()
         cuts = world.power.cuts
         if self._swarm.client_gap_ms:
             self._clients()
@@ -186,6 +189,7 @@ class Course:
         self.storm.end()
         world.remotes.end()
         self.parts.end()
+        self.editor.end()
         if self._swarm.sound and world.power.cuts > cuts and not world.watch.lacked_holder:
             raise Violation("a machine was fenced for one broken part")
 

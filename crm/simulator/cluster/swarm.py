@@ -10,7 +10,7 @@ from dataclasses import dataclass, fields, replace
 from enum import StrEnum
 
 from crm.simulator import swarm as membership
-from crm.simulator.cluster import rare_options
+from crm.simulator.cluster import editing, rare_options
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.configuration import (
     Configuration,
@@ -125,6 +125,8 @@ class ClusterSwarm:
     """True if nothing but `parts` breaks. No machine may be fenced then."""
     lasting: Damage | None = None
     """A fault that stays when all others end."""
+    edited: bool = False
+    """True if an administrator edits the definitions of the resources."""
 
     @property
     def size(self) -> int:
@@ -137,7 +139,8 @@ class ClusterSwarm:
             f"votes {self.messaging.votes or 'equal'}, {self.messaging.mode}, deadtime {timers.deadtime_ms}, "
             f"watchdog {self.messaging.watchdog_ms or 'none'}; {self.remotes} remote; {self.configuration.describe()}; "
             f"lasting fault {self.lasting or 'none'}; "
-            f"{'sound, ' if self.sound else ''}broken parts {','.join(self.parts) or 'none'}; "
+            f"{'edited, ' if self.edited else ''}{'sound, ' if self.sound else ''}"
+            f"broken parts {','.join(self.parts) or 'none'}; "
             f"faults {','.join(self.faults)} every {self.fault_gap_ms} ms, clients every {self.client_gap_ms} ms"
         )
 
@@ -169,6 +172,7 @@ def draw(dice: Dice) -> ClusterSwarm:
     return ClusterSwarm(
         parts=parts,
         sound=sound,
+        edited=dice.of("edited").random() < editing.SHARE,
         lasting=None if sound else draw_lasting(dice, messaging.size, configuration, fencing, remotes),
         wild=wild,
         messaging=messaging,

@@ -8,6 +8,7 @@
 - An order is carried out once. It has one report while the crm that got it lives. The DC in the view of that crm knows
   the report.
 - A node that was cut off from its storage starts nothing in its next incarnation before it was unfenced.
+- A resource does not start beside the service that its former agent or parameters have started.
 - The fencer knows all configured devices when it gets a request.
 - A resource has at most one running agent on a machine, whichever process started it.
 - A member of a group starts only after the agents of earlier members have ended, and stops only after those of later
@@ -134,6 +135,11 @@ class Watch:
             twice = [each.name for each in others if PROMOTED in _roles(each, base)]
             if twice:
                 self._fail(f"promoted twice: {name} on {box.name} and {', '.join(twice)}")
+
+    def overlooked(self, box: Box, operation: Operation) -> None:
+        """Check an operation of a resource's new definition while the service of its former one still runs."""
+        if operation.action == "start":
+            self._fail(f"started beside the service of its former definition: {operation.resource} on {box.name}")
 
     def _check_owner(self, box: Box, name: str) -> None:
         owners = self._owners.setdefault(name, {})

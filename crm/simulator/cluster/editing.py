@@ -1,0 +1,168 @@
+"""An administrator who edits the definitions of resources while they run, and during the faults.
+
+Theory of operation. The first configuration of a run is the original. Each `Edit` changes one resource of it. The
+administrator makes an edit or takes it back, and then replaces the resources and constraints, as `crm configure load
+replace` does. The cluster must settle with the edits that remain. Then the original is loaded again.
+
+No edit permits a primitive to run twice, or a clone to have two promoted instances. So all rules of `watch` hold. Only
+the order within an edited group is not checked, because it differs between the versions of the configuration.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import TYPE_CHECKING, Final
+
+from lxml import etree
+
+from crm.cib.operations import Kind, Operation
+
+if TYPE_CHECKING:
+    from crm.simulator.cluster.clients import Clients
+    from crm.simulator.cluster.configuration import Configuration
+    from crm.simulator.cluster.world import ClusterWorld
+
+SHARE: Final = 0.3
+"""The share of the seeds with such edits."""
+GAP_MS: Final = (200, 4_000)
+OTHER_AGENT: Final = "Other"
+
+Edit = Callable[[etree._Element], None]
+"""Changes the element of a resource, which is a child of `<resources>`."""
+
+
+def _set(owner: etree._Element, name: str, value: str) -> None:
+    """Set a meta-attribute."""
+    key = f"{owner.get('id')}-meta"
+    meta = owner.find("meta_attributes")
+    if meta is None:
+        meta = etree.SubElement(owner, "meta_attributes", id=key)
+    for pair in meta.findall(f"nvpair[@name='{name}']"):
+        meta.remove(pair)
+    etree.SubElement(meta, "nvpair", id=f"{key}-{name}", name=name, value=value)
+
+
+def _setting(name: str, value: str) -> Edit:
+    return lambda top: _set(top, name, value)
+
+
+def _wrap(inner: etree._Element, tag: str) -> etree._Element:
+    """Put a resource into a new group or clone, and return that."""
+    outer = etree.Element(tag, id=f"{inner.get('id')}-{tag}")
+    inner.addprevious(outer)
+    outer.append(inner)
+    return outer
+
+
+def _into_group(top: etree._Element) -> None:
+    _wrap(next(top.iter("primitive")), "group")
+
+
+def _into_clone(top: etree._Element) -> None:
+    _set(_wrap(top, "clone"), "clone-max", "1")
+
+
+def _reverse(top: etree._Element) -> None:
+    top.extend(reversed(top.findall("primitive")))
+
+
+def _release_member(top: etree._Element) -> None:
+    top.addnext(top.findall("primitive")[0])
+
+
+def _other_agent(top: etree._Element) -> None:
+    next(top.iter("primitive")).set("type", OTHER_AGENT)
+
+
+def _monitors(top: etree._Element) -> list[etree._Element]:
+    return top.findall(".//op[@name='monitor']")
+
+
+def _other_interval(top: etree._Element) -> None:
+    for number, monitor in enumerate(_monitors(top)):
+        monitor.set("interval", f"{1500 + 1000 * number}ms")
+
+
+def _disable_monitors(top: etree._Element) -> None:
+    for monitor in _monitors(top):
+        monitor.set("enabled", "false")
+
+
+def _delete(top: etree._Element) -> None:
+    """Delete a resource and its constraints."""
+    names = {each.get("id") for each in top.iter("primitive", "group", "clone")}
+    constraints = top.getroottree().findall("constraints/*")
+    for each in (top, *(each for each in constraints if names & set(each.values()))):
+        parent = each.getparent()
+        assert parent is not None
+        parent.remove(each)
+
+
+EDITS: Final[Mapping[str, tuple[str, Edit]]] = {
+    "into a group": ("pcm", _into_group),
+    "into a clone": ("pg", _into_clone),
+    "reversed": ("g", _reverse),
+    "a member released": ("g", _release_member),
+    "another agent": ("pgcm", _other_agent),
+    "another interval": ("pgcm", _other_interval),
+    "monitors disabled": ("pgcm", _disable_monitors),
+    "deleted": ("pgcm", _delete),
+    "fewer instances": ("cm", _setting("clone-max", "1")),
+    "not promotable": ("m", _setting("promotable", "false")),
+    "nothing promoted": ("m", _setting("promoted-max", "0")),
+    "unique": ("c", _setting("globally-unique", "true")),
+    "unmanaged": ("pgcm", _setting("is-managed", "false")),
+    "in maintenance": ("pgcm", _setting("maintenance", "true")),
+}
+"""By name: the first letters of the resources that an edit fits, and the edit."""
+NEED_FENCING: Final = ("unmanaged", "in maintenance")
+"""Without fencing, a node that is cut off must stop its resources. It would not stop these."""
+
+
+def replacement(configuration: Configuration, edits: Iterable[tuple[str, str]] = ()) -> tuple[Operation, ...]:
+    """Return the steps that load the resources and constraints. `edits`: pairs of a resource and an edit."""
+    sections = configuration.sections()
+    root = etree.fromstring(f"<configuration>{sections['resources']}{sections['constraints']}</configuration>")
+    for name, edit in edits:
+        EDITS[edit][1](root.findall(f"resources/*[@id='{name}']")[0])
+    return tuple(
+        Operation(Kind.REPLACE, xml=etree.tostring(each, encoding="unicode"), scope=str(each.tag)) for each in root
+    )
+
+
+class Editor:
+    """Edits the resources of a run at random times."""
+
+    def __init__(self, world: ClusterWorld, clients: Clients) -> None:
+        self._world = world
+        self._clients = clients
+        self._rng = world.dice.of("edits")
+        self._edits: dict[str, str] = {}
+        self._at_work = False
+
+    def begin(self) -> None:
+        self._at_work = self._world.cluster_swarm.edited
+        self._next()
+
+    def end(self) -> None:
+        self._at_work = False
+
+    def _next(self) -> None:
+        if self._at_work:
+            self._world.clock.after(self._rng.randint(*GAP_MS), self._edit)
+
+    def _edit(self) -> None:
+        if not self._at_work:
+            return
+        world, rng = self._world, self._rng
+        top = rng.choice(world.configuration.tops)
+        fitting = [name for name, (kinds, _) in EDITS.items() if top[0] in kinds]
+        name = rng.choice([each for each in fitting if world.cluster_swarm.fencing or each not in NEED_FENCING])
+        if self._edits.pop(top, None) is None or rng.random() < 0.5:
+            self._edits[top] = name
+        if top[0] == "g":
+            world.configuration.follows -= {pair for pair in world.configuration.follows if pair[0].startswith(top)}
+        box = rng.choice(list(world.boxes.values()))
+        world.note(f"{box.name}   administrator loads the resources; edits: {self._edits or 'none'}")
+        self._clients.load(box, replacement(world.configuration, self._edits.items()))
+        self._next()
