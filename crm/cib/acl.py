@@ -29,6 +29,7 @@ from lxml import etree
 from crm.cib import xml
 from crm.cib.editor import Editor
 from crm.cib.report import ReportItem, Severity
+from crm.cib.values import TRUE
 
 UNRESTRICTED: Final = frozenset({"", "root", "hacluster"})
 """Users to whom access control lists do not apply. The empty name stands for the cluster itself."""
@@ -37,7 +38,6 @@ _QUOTED: Final = re.compile(r"""'[^']*'|"[^"]*\"""")
 _PREDICATE: Final = re.compile(r"\[[^\[\]]*\]")
 _SEARCHES: Final = re.compile(r"(?:(?!//).)*(?://(?:[\w.-]+(?:/(?!/)[^/]*)*//)?(?:(?!//).)*)?", re.DOTALL)
 """Pattern of an XPath with at most one `//`, or with two and an element name between them."""
-_TRUE: Final = frozenset({"true", "on", "yes", "y", "1"})
 
 
 class Access(StrEnum):
@@ -200,7 +200,7 @@ def _enabled(document: etree._Element) -> bool:
     if options is None:
         return False
     values = [p.get("value", "") for p in options.iter("nvpair") if p.get("name") == "enable-acl"]
-    return bool(values) and values[0].lower() in _TRUE
+    return bool(values) and values[0].lower() in TRUE
 
 
 def _permissions(document: etree._Element, user: str, groups: tuple[str, ...]) -> Iterator[etree._Element]:

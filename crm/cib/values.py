@@ -14,7 +14,8 @@ from typing import Final
 
 from agents.durations import milliseconds
 
-_BOOLEANS: Final = frozenset({"true", "false", "on", "off", "yes", "no", "y", "n", "1", "0"})
+TRUE: Final = frozenset({"true", "on", "yes", "y", "1"})
+_BOOLEANS: Final = TRUE | {"false", "off", "no", "n", "0"}
 _INTEGER = re.compile(r"[+-]?[0-9]+\Z")
 _NUMBER = re.compile(r"[0-9]+\Z")
 _SCORE = re.compile(r"(?:[+-]?INFINITY|[+-]?[0-9]+)\Z")

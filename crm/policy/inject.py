@@ -11,9 +11,10 @@ from dataclasses import dataclass
 
 from lxml.etree import SubElement, _Element
 
+from crm.cib.clones import is_unique
 from crm.cib.live_migrations import SOURCE
 from crm.policy.graph import FEATURE_SET
-from crm.policy.values import parse_integer, to_integer, truthy
+from crm.policy.values import parse_integer, to_integer
 
 _NOT_RUNNING = 7
 NO_UUID = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"
@@ -207,11 +208,7 @@ def _definition(cib: _Element, name: str) -> _Element | None:
 
 def _is_unique_instance(element: _Element) -> bool:
     """Return whether the resource belongs to a globally unique clone."""
-    return any(
-        pair.get("name") == "globally-unique" and truthy(pair.get("value"))
-        for clone in element.iterancestors("clone", "master")
-        for pair in clone.iterfind("meta_attributes/nvpair")
-    )
+    return any(map(is_unique, element.iterancestors("clone", "master")))
 
 
 def count_failure(state: _Element, resource: str, task: str, interval_ms: int, now: int) -> list[str]:

@@ -1,8 +1,8 @@
 """Resolves the ids in constraints: to a resource, the members of a tag, or the resources made from a template.
 
-Theory of operation. A resource is found by its id, or by the name that a clone instance has in the history. In the
-second case, the result is the whole clone. So a constraint can name the primitive inside an anonymous clone only when
-an instance has history under that name. If a template and a tag have the same id, the template is used.
+Theory of operation. A resource is found by its id. The id of a primitive inside an anonymous clone or a bundle stands
+for the whole clone or bundle. Pacemaker ignores such a constraint until an instance has a history, so the first start
+would break it. If a template and a tag have the same id, the template is used.
 
 Spec: Tags, templates and sets in constraints; Resources in constraints.
 """
@@ -27,9 +27,12 @@ class Lookup:
             self._found.setdefault(rsc.id, rsc)
             if isinstance(rsc, Primitive) and rsc.history_name is not None:
                 self._found.setdefault(rsc.history_name, rsc)
+        for rsc in state.all_resources:
+            if isinstance(rsc, Primitive) and not rsc.unique:
+                self._found.setdefault(rsc.config_id, rsc)
 
     def resource(self, wanted: str) -> Resource | None:
-        """Return the resource with an id. If the id is a clone instance's name in the history, return the clone."""
+        """Return the resource with an id. If the id belongs to the instances of a clone, return the clone."""
         rsc = self._found.get(wanted)
         return rsc if rsc is None or rsc.id == wanted else rsc.top
 

@@ -30,10 +30,11 @@ BOTH_HOLD = "An optional and a mandatory ordering both hold"
 GUESTS = "Guests are places of their own"
 LEFT_BEHIND = "The monitor of what leaves a guest is not resumed"
 NOT_OVER = "Nothing is started over an instance that is left alone"
+INSIDE = "A constraint on the primitive of a clone always holds"
 CLEANLY_DOWN = "A node in maintenance that is cleanly down is not fenced"
 
 DELIBERATE = {
-    "cases": {},
+    "cases": {"promoted-ordering": INSIDE},
     "reduced": {
         "deliberate-clone-min-of-groups": MINIMUM,
         "deliberate-guests-one-place": GUESTS,

@@ -1,6 +1,7 @@
 """Find valid settings that have no effect. The cluster would ignore them silently.
 
 - a location constraint, or a rule about `#uname`, for a node that does not exist
+- a constraint on a group inside a clone, or on a resource inside a unique clone
 - a meta-attribute or a cluster option with underscores (`target_role`, `maintenance_mode`)
 - a time with a fraction (`0.5s`): only the digits before the point count
 - more instances of a clone than the cluster runs
@@ -16,6 +17,7 @@ from typing import Final
 from lxml import etree
 
 from crm.cib import xml
+from crm.cib.clones import is_unique
 from crm.cib.options import CLONE_META, CLUSTER_PROPERTIES, OPERATION_META, RESOURCE_META, known
 from crm.cib.report import ReportItem, Severity
 from crm.editing.review.values import values
@@ -32,7 +34,7 @@ _REPLICA: Final = re.compile(r"(.+)-\d+\Z")
 
 
 def overlooked(root: etree._Element) -> list[ReportItem]:
-    return [*_nodes(root), *_underscores(root), *_fractions(root), *_too_many_instances(root)]
+    return [*_nodes(root), *_inside_clones(root), *_underscores(root), *_fractions(root), *_too_many_instances(root)]
 
 
 def _nodes(root: etree._Element) -> Iterator[ReportItem]:
@@ -57,6 +59,21 @@ def _nodes(root: etree._Element) -> Iterator[ReportItem]:
 
 def _is_name(expression: etree._Element) -> bool:
     return expression.get("attribute") == "#uname" and expression.get("operation") == "eq"
+
+
+def _inside_clones(root: etree._Element) -> Iterator[ReportItem]:
+    hidden = {
+        inner.get("id"): clone.get("id")
+        for clone in root.iterfind("configuration/resources/clone")
+        for inner in (clone.iter("group", "primitive") if is_unique(clone) else clone.iter("group"))
+    }
+    for constraint in xml.elements(xml.section(root, "constraints")) if hidden else ():
+        references = [(key, constraint.get(key)) for key in ("rsc", "with-rsc", "first", "then")]
+        references += [("id", each.get("id")) for each in constraint.iter("resource_ref")]
+        for key, name in references:
+            if name in hidden:
+                clone = hidden[name]
+                yield _item(constraint, f"it has no effect, because {name} is inside a clone; expected {clone}", key)
 
 
 def _underscores(root: etree._Element) -> Iterator[ReportItem]:
