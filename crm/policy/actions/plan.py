@@ -266,7 +266,7 @@ class Plan(ActionStore):
         index = rsc.index
         policy = "ignore" if self.state.quorate else self.options.no_quorum_policy
         if policy == "demote":
-            if self.role[index] in (Role.PROMOTED, Role.UNPROMOTED) and not _only_presumed_active(rsc):
+            if self.role[index] in (Role.PROMOTED, Role.UNPROMOTED) and not self._may_be_in_other_part(rsc):
                 policy = "ignore"
                 if self.next_role[index] > Role.UNPROMOTED:
                     self.next_role[index] = Role.UNPROMOTED
@@ -276,11 +276,31 @@ class Plan(ActionStore):
             action.flags &= ~RUNNABLE
             action.reason, action.cause = "no quorum", None
         elif policy == "freeze":
-            if not rsc.active_nodes or _only_presumed_active(rsc) or self.next_role[index] > self.role[index]:
+            if not rsc.active_nodes or self._may_be_in_other_part(rsc) or self.next_role[index] > self.role[index]:
                 action.flags &= ~RUNNABLE
                 action.reason, action.cause = "quorum freeze", None
         else:
             action.flags |= RUNNABLE
+
+    def _may_be_in_other_part(self, rsc: Resource) -> bool:
+        """Return whether a resource counts as active here although it may run in the part with quorum.
+
+        Either nothing but a failed probe says that it is here, or it has migrated live to a node that is now lost. A
+        part without quorum must not restart it (spec: Without quorum).
+        """
+        if not isinstance(rsc, Primitive):
+            return False
+        histories = [rsc.history[node].entries for node in rsc.active_nodes if node in rsc.history]
+        results = [entry for entries in histories for entry in entries if entry.status != PENDING]
+        if results and all(entry.is_failed_probe for entry in results):
+            return True
+        for entries in histories:
+            arrivals = [each for each in entries if each.operation in ("start", "migrate_from", "migrate_to")]
+            if arrivals and arrivals[-1].operation == "migrate_to":
+                target = self.state.nodes_by_name.get(arrivals[-1].xml.get("migrate_target", "").lower())
+                if target is not None and target.unclean:
+                    return True
+        return False
 
     @staticmethod
     def give_reason(action: Action, reason: str, cause: Action | None = None, overwrite: bool = False) -> None:
@@ -446,15 +466,3 @@ def _differs(stored: tuple[str | None, str | None], everything: str, secure: str
     if stored[1] is not None and secure in stored[1]:
         return False
     return stored[0] is not None
-
-
-def _only_presumed_active(rsc: Resource) -> bool:
-    """Return whether nothing but a failed probe says that a resource is active (spec: Without quorum).
-
-    It may never have run here. So a part without quorum must not restart it, because the other part may run it.
-    """
-    if not isinstance(rsc, Primitive):
-        return False
-    histories = [rsc.history[node] for node in rsc.active_nodes if node in rsc.history]
-    results = [entry for history in histories for entry in history.entries if entry.status != PENDING]
-    return bool(results) and all(entry.is_failed_probe for entry in results)

@@ -7,7 +7,7 @@ from __future__ import annotations
 import history_cib
 import pytest
 from planned import planned
-from policy_cib import NOW, cib, clone, primitive
+from policy_cib import NOW, cib, clone, group, primitive
 from policy_parts import DEVICE, FENCING, GONE, LOST, NO_PROBES, OFF, ban, transient, with_status
 
 UNFENCING_DEVICE = (
@@ -161,7 +161,7 @@ def _without_quorum(policy: str, rsc: str, name: str, *entries: str) -> list[str
     """Return the real actions of n1, which has lost n2 and n3. One resource has a history."""
     unseen = history_cib.state(in_ccm="false", crmd="offline", join="down")
     nodes = [history_cib.state(history_cib.history(name, *entries)), unseen, unseen]
-    options = {**FENCING, **NO_PROBES, "no-quorum-policy": policy}
+    options = {**history_cib.FENCING, **NO_PROBES, "no-quorum-policy": policy}
     text = history_cib.text([rsc + DEVICE], nodes, options=options, quorate=False)
     return [each for each in planned(text).real if f" {name} " in each]
 
@@ -174,6 +174,14 @@ def test_a_failed_probe_gives_a_part_without_quorum_no_right_to_start(rc: int, s
     assert _without_quorum("freeze", primitive("A"), "A", *entries) == ["stop A on n1"]
     unique = clone("ms", primitive("x"), {"promotable": "true", "globally-unique": "true"})
     assert _without_quorum("demote", unique, "x:1", *entries) == ["stop x:1 on n1"]
+
+
+@pytest.mark.parametrize("rc", [0, 1])
+def test_a_frozen_part_does_not_restart_what_it_has_sent_to_a_lost_node(rc: int) -> None:
+    """Seed 2821001165: only the interlock refused the start."""
+    ends = {"migrate_source": "n1", "migrate_target": "n2"}
+    entries = history_cib.entry("start"), history_cib.entry("migrate_to", rc, like=ends)
+    assert _without_quorum("freeze", primitive("A", {"allow-migrate": "true"}), "A", *entries) == ["stop A on n1"]
 
 
 def test_a_frozen_part_restarts_what_it_has_run() -> None:
@@ -205,6 +213,25 @@ def ticket(policy: str, role: str = "", rsc: str = "A") -> str:
 def state_of_ticket(text: str, **state: str) -> str:
     more = "".join(f' {name}="{value}"' for name, value in state.items())
     return with_status(text, f'<tickets><ticket_state id="site"{more}/></tickets>')
+
+
+@pytest.mark.parametrize("inner", [primitive("A"), group("G", primitive("A"))], ids=["primitive", "member of a group"])
+@pytest.mark.parametrize(
+    ("constraint", "nodes"),
+    [
+        (ticket("fence"), []),
+        (ban("A", "n1"), ["n2"]),
+        ('<rsc_order id="o" first="B" then="A"/>', []),
+        ('<rsc_colocation id="k" rsc="A" with-rsc="B" score="INFINITY"/>', []),
+    ],
+    ids=["ticket", "location", "order", "colocation"],
+)
+def test_a_constraint_on_the_primitive_of_a_clone_holds_at_its_first_start(
+    inner: str, constraint: str, nodes: list[str]
+) -> None:
+    """Seed 2821000622: the clone started without its ticket, and its node was fenced for that."""
+    text = cib(clone("C", inner), primitive("B", STOPPED), nodes=2, constraints=(constraint,), options=NO_PROBES)
+    assert [each.rpartition(" ")[2] for each in planned(text).real] == nodes
 
 
 def test_a_resource_that_needs_a_ticket_starts_only_when_it_is_granted() -> None:
