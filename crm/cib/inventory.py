@@ -11,13 +11,15 @@ from dataclasses import dataclass
 from lxml import etree
 
 from crm.cib import connections
+from crm.cib.clones import is_unique
 
 
 @dataclass(frozen=True, slots=True)
 class Inventory:
     """The resources of one version of the configuration. A primitive counts with the agent of its template."""
 
-    primitives: frozenset[str]
+    histories: frozenset[str]
+    """The names under which the cluster probes the primitives. `ID:` stands for the instances of a unique clone."""
     agents: tuple[connections.Agent, ...]
     """The agents in use, each once."""
     fence_devices: tuple[etree._Element, ...]
@@ -43,8 +45,11 @@ class Inventory:
                 devices.append(primitive)
         containers = connections.containers(document)
         machines = frozenset(each.get("id", "") for each in by_agent.get(connections.REMOTE_AGENT, ()))
+        primitives = {each.get("id", "") for found in by_agent.values() for each in found}
+        unique_clones = filter(is_unique, document.iterfind("configuration/resources/clone"))
+        unique = {each.get("id", "") for clone in unique_clones for each in clone.iter("primitive")}
         return cls(
-            primitives=frozenset(each.get("id", "") for found in by_agent.values() for each in found),
+            histories=frozenset(primitives - unique).union(f"{name}:" for name in unique),
             agents=tuple(by_agent),
             fence_devices=tuple(devices),
             addresses=_addresses(by_agent),

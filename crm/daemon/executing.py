@@ -100,7 +100,7 @@ class Executing:
     def on_configuration(self, inventory: Inventory) -> None:
         """Read the metadata of new agents, and find resources that were removed from the configuration."""
         self._learning.on_configuration(inventory)
-        self._configured = inventory.primitives
+        self._configured = inventory.histories
         self._perform(self.core.find_removed(self._configured, now_ms(), epoch_s()))
 
     def order(self, order: messages.Order) -> None:

@@ -175,10 +175,11 @@ class Executor:
             raise InvariantBroken(f"result for call {call_id}, which is not running")
         job = resource.running
         if job.first_answer is not None:
-            job.found_as_started = definitions.is_running(result)
+            job.found_as_started = definitions.may_still_run(resource, job.order, result)
             resource.active &= (result.status, result.rc) != (ExecStatus.DONE, OcfCode.NOT_RUNNING)
-            found = definitions.after_second_look(resource, job.order, result)
-            result = found if job.found_as_started else job.first_answer
+            result = (
+                definitions.after_second_look(resource, job.order, result) if job.found_as_started else job.first_answer
+            )
         elif not job.over and (again := definitions.second_look(resource, job.order, result)):
             job.first_answer = result
             return self._send(resource, job, job.sent_ms, again)
@@ -235,12 +236,15 @@ class Executor:
     def find_removed(self, configured: Container[str], now_ms: int, epoch_s: int) -> list[Effect]:
         """Probe running resources that were forgotten and are no longer in the configuration. The cluster does not
         probe them.
+
+        `configured`: as `Inventory.histories`. The instances of a clone get other names when it becomes unique.
         """
         effects: list[Effect] = []
         for resource in list(self._resources.values()):
             told = resource.entries or resource.running is not None or resource.queue
             fence_device = resource.agent.standard == Standard.STONITH
-            if resource.active and not (told or fence_device or resource.id.partition(":")[0] in configured):
+            name, colon, _ = resource.id.partition(":")
+            if resource.active and not (told or fence_device or name + colon in configured):
                 effects += self._probe(resource, resource.definition, now_ms, epoch_s)
         return effects
 

@@ -17,9 +17,8 @@ from crm.cib.digest import digested_parameters, without
 from crm.executor.resource import Job, Resource
 from crm.executor.types import META, Order
 
-_RUNNING: Final = frozenset(
-    (OcfCode.OK, OcfCode.DEGRADED, OcfCode.RUNNING_PROMOTED, OcfCode.DEGRADED_PROMOTED, OcfCode.FAILED_PROMOTED)
-)
+_PROMOTED: Final = frozenset((OcfCode.RUNNING_PROMOTED, OcfCode.DEGRADED_PROMOTED, OcfCode.FAILED_PROMOTED))
+_RUNNING: Final = _PROMOTED | {OcfCode.OK, OcfCode.DEGRADED}
 _OF_THE_OPERATION: Final = ("OCF_CHECK_LEVEL", "depth")
 """Parameters that say how to check a service, not which one."""
 
@@ -42,21 +41,31 @@ def as_started(resource: Resource, order: Order) -> Order:
 def second_look(resource: Resource, order: Order, result: OperationResult) -> Order | None:
     """Return the same monitor with the former definition, if the new one has not found the resource. Otherwise None."""
     known = resource.definition
-    if order.action != "monitor" or known is None or not resource.active or is_running(result):
+    if order.action != "monitor" or known is None or not resource.active or _is_running(result):
         return None
     return _with_definition(order, known) if _differ(order, known) else None
 
 
-def after_second_look(resource: Resource, order: Order, result: OperationResult) -> OperationResult:
-    """Return the result of a monitor when only the former definition has found the resource.
+def may_still_run(resource: Resource, order: Order, former: OperationResult) -> bool:
+    """Return whether the second look has found the resource, or could not look because its agent is gone.
+
+    Other failures do not count. The former definition may have been wrong, and the administrator has corrected it.
+    """
+    return _is_running(former) or (former.status is ExecStatus.NOT_INSTALLED and order.agent != resource.agent)
+
+
+def after_second_look(resource: Resource, order: Order, former: OperationResult) -> OperationResult:
+    """Return the result of a monitor when the resource may still run with its former definition.
 
     It is a failure, so the cluster stops the resource and starts it with the new definition.
     """
-    known = resource.definition
-    former = "parameters" if known is None or known.agent == order.agent else f"agent {known.agent}"
-    reason = f"{order.resource} still runs with its former {former}"
-    promoted = result.rc not in (OcfCode.OK, OcfCode.DEGRADED)
-    return replace(result, rc=int(OcfCode.FAILED_PROMOTED if promoted else OcfCode.UNKNOWN_ERROR), exit_reason=reason)
+    if _is_running(former):
+        what = "parameters" if order.agent == resource.agent else f"agent {resource.agent}"
+        reason = f"{order.resource} still runs with its former {what}"
+    else:
+        reason = f"{order.resource} may still run, and its former agent {resource.agent} is not installed"
+    failed = OcfCode.FAILED_PROMOTED if former.rc in _PROMOTED else OcfCode.UNKNOWN_ERROR
+    return replace(former, rc=int(failed), status=ExecStatus.DONE, exit_reason=reason)
 
 
 def takes_over(resource: Resource, job: Job, result: OperationResult) -> bool:
@@ -72,7 +81,7 @@ def takes_over(resource: Resource, job: Job, result: OperationResult) -> bool:
     return result.ok and order.action != "migrate_to"
 
 
-def is_running(result: OperationResult) -> bool:
+def _is_running(result: OperationResult) -> bool:
     """Return whether a monitor has seen the resource."""
     return result.status is ExecStatus.DONE and result.rc in _RUNNING
 

@@ -32,7 +32,7 @@ class Job:
     first_answer: OperationResult | None = None
     """The result of a monitor with a changed definition, while it runs again with the former one."""
     found_as_started: bool = False
-    """Whether that second run has found the resource."""
+    """Whether the resource may still run, according to that second run."""
 
 
 @dataclass(slots=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from lxml import etree
 
 from crm.cib import xml
@@ -43,6 +44,23 @@ def test_a_primitive_has_the_agent_of_its_template() -> None:
     assert inventory.remote_nodes == {"r1", "g1"}
 
 
+@pytest.mark.parametrize(
+    ("meta", "history"),
+    [
+        ({}, "p"),
+        ({"globally-unique": "Yes"}, "p:"),
+        ({"clone-node-max": "2"}, "p:"),
+        ({"clone-node-max": "1"}, "p"),
+        ({"clone-node-max": "2", "globally-unique": "false"}, "p"),
+    ],
+)
+def test_the_instances_of_a_unique_clone_have_histories_of_their_own(meta: dict[str, str], history: str) -> None:
+    pairs = "".join(f'<nvpair name="{name}" value="{value}"/>' for name, value in meta.items())
+    clone = f'<clone id="c"><meta_attributes>{pairs}</meta_attributes><group id="g"><primitive id="p"/></group></clone>'
+    cib = etree.fromstring(f"<cib><configuration><resources>{clone}</resources></configuration></cib>")
+    assert Inventory.of(cib).histories == {history}
+
+
 def test_a_replica_reads_the_resources_again_only_after_a_change_of_the_configuration() -> None:
     replica = CibReplica(1, "session", xml.empty("test"))
     replica.on_view(GroupView(1, 1, frozenset({1}), True, frozenset()))
@@ -54,8 +72,8 @@ def test_a_replica_reads_the_resources_again_only_after_a_change_of_the_configur
         replica.on_delivered(number, 1, sent.payload)
         return replica.inventory
 
-    assert not replica.inventory.primitives
+    assert not replica.inventory.histories
     first = change(1, "resources", '<primitive id="a" class="ocf" provider="vigil" type="Dummy"/>')
-    assert first.primitives == {"a"}
+    assert first.histories == {"a"}
     assert change(2, "status", '<node_state id="1" uname="n1"/>') is first
     assert replica.document.find("status/node_state") is not None

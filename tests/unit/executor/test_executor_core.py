@@ -434,6 +434,22 @@ def test_an_interrupted_stop_is_probed_after_a_restart_without_an_order(world: W
     assert not world.executor.active()
 
 
+@pytest.mark.parametrize(
+    ("running", "configured", "probed"),
+    [("web:0", "web", True), ("web", "web:", True), ("web:0", "web:", False)],
+    ids=["no longer unique", "now unique", "still unique"],
+)
+def test_a_forgotten_instance_is_probed_if_its_name_is_gone(
+    world: World, running: str, configured: str, probed: bool
+) -> None:
+    """Seed 2821000074: a clone was edited in maintenance, and then refreshed."""
+    world.order("start", running)
+    world.done(resource=running)
+    world.take(world.executor.forget(running))
+    world.take(world.executor.find_removed({configured}, world.now, 0))
+    assert bool(world.running) is probed
+
+
 def test_a_removed_and_forgotten_resource_is_probed_without_an_order(world: World) -> None:
     """Seed 213533530: all resources were refreshed a moment after one had been taken out of the configuration."""
     world.order("start")

@@ -105,7 +105,9 @@ def test_a_promoted_instance_of_the_former_definition_counts_as_promoted() -> No
 
 @CHANGES
 @pytest.mark.parametrize(
-    "former", [STOPPED, MISSING, OperationResult(OcfCode.NOT_CONFIGURED)], ids=lambda each: each.rc
+    "former",
+    [STOPPED, OperationResult(OcfCode.NOT_INSTALLED), OperationResult(OcfCode.NOT_CONFIGURED)],
+    ids=lambda each: each.rc,
 )
 def test_a_former_definition_that_finds_nothing_is_forgotten(new: dict[str, Any], former: OperationResult) -> None:
     """An administrator corrects a wrong definition, and cleans up. That must end the trouble."""
@@ -115,6 +117,15 @@ def test_a_former_definition_that_finds_nothing_is_forgotten(new: dict[str, Any]
     world.done(former)
     assert world.reports[-1].rc == OcfCode.NOT_RUNNING
     assert not world.executor.active()
+
+
+def test_a_former_agent_that_is_gone_cannot_show_that_its_service_has_ended() -> None:
+    world = started()
+    world.order("monitor", agent=UNIT)
+    world.done(STOPPED)
+    world.done(MISSING)
+    assert world.reports[-1].text == "web may still run, and its former agent ocf:vigil:Dummy is not installed"
+    assert world.executor.active()
 
 
 def test_a_missing_new_agent_blocks_nothing_after_the_service_has_ended() -> None:
