@@ -41,8 +41,6 @@ from crm.controller.fencing import (
     changes_when_cut_off,
     changes_when_let_in,
     changes_when_off,
-    incarnation_in,
-    still_true,
 )
 from crm.controller.graph import Action, ActionKind, Graph
 from crm.controller.guard import Guard
@@ -70,7 +68,6 @@ from crm.controller.silence import Silence
 from crm.controller.status import (
     Attributes,
     EraseNode,
-    ForgetResource,
     NodeState,
     Update,
 )
@@ -109,11 +106,6 @@ class Controller:
         """Ids of nodes that have left the group since the last synchronised view, even if they are back."""
         self.open = False
         self._fencing = FencingRequests(self.settings)
-        self._ended_lives: dict[str, int | None] = {}
-        """By node name: the incarnation that ended when the node was confirmed to be off. None if it was in no view."""
-        self._to_settle: dict[str, int] = {}
-        """By node name: the incarnation of a member that was fenced. If it is still running, `_settle_fenced` clears
-        its failures."""
         self._silence = Silence()
 
     def relist(
@@ -411,7 +403,8 @@ class Controller:
         effects: list[Effect] = [Record("dc", fields, causal.of_view(view.view_id)), Joined()]
         effects += self._open_if_allowed()
         self._note_startup(agreement, view, now_ms)
-        effects += self._settle_fenced(view)
+        for changes in self._fencing.survivors(self._cib.document, view):
+            effects += self.publish(changes)
         if agreement.dc == self.me.node_id:
             self.coordinator = Coordinator(
                 me=self.me.node_id,
@@ -433,26 +426,6 @@ class Controller:
         told = self._attributes.for_newcomers(view, is_dc, now_ms)
         effects += [] if told is None else self.publish(told)
         return effects + self._resume_promises(agreement)
-
-    def _settle_fenced(self, view: View) -> list[Effect]:
-        """Clear the failures of members that were fenced but kept running, because only their storage was cut off.
-
-        Such a member sends its history again, with the failure that led to the fencing. Without this, it would be
-        fenced again and again.
-        """
-        effects: list[Effect] = []
-        for member in view.members:
-            if member.node_id not in view.group or self._to_settle.get(member.name) != member.incarnation:
-                continue
-            del self._to_settle[member.name]
-            identity = str(member.node_id)
-            history = status.history_of(self._cib.document, identity)
-            known = () if history is None else [each.get("id", "") for each in history.iter("lrm_resource")]
-            updates = tuple(ForgetResource(identity, each) for each in known)
-            if updates:
-                reason = f"{member.name} was fenced by its storage; what it runs is looked at again"
-                effects += self.publish(Changes(updates, (), reason))
-        return effects
 
     def _note_startup(self, agreement: Agreement, view: View, now_ms: int) -> None:
         """Store how long to wait for the other members after a cold start.
@@ -644,7 +617,7 @@ class Controller:
         view = self.view
         if view is None or not self.synced:
             return []
-        return self._outbox.flush(lambda changes: still_true(changes, view, self._ended_lives))
+        return self._outbox.flush(lambda changes: self._fencing.still_true(changes, view))
 
     # --- fencing -----------------------------------------------------------------------------------------------------
 
@@ -667,8 +640,7 @@ class Controller:
         job = self._fencing.ended(token)
         if job is None:
             return []
-        here = incarnation_in(self.view, job.target) is not None or remote.is_up(self._cib.document, job.target)
-        if ok and not job.lets_in and job.outlived and not here:
+        if ok and job.is_outdated(self._cib.document, self.view):
             ok, text = False, f"{job.target} came back after that ({text}), and has gone again since"
         fields = {"target": job.target, "action": job.action, "text": text}
         effects: list[Effect] = [Record("fenced" if ok else "fence_failed", fields, job.cause)]
@@ -697,9 +669,7 @@ class Controller:
         The node was fenced, or an operator has confirmed that it is off. `outlived`: see `changes_when_off`.
         """
         document, view = self._cib.document, self.view
-        self._ended_lives[target] = incarnation
-        if incarnation is not None:
-            self._to_settle[target] = incarnation
+        self._fencing.note_off(target, incarnation)
         return self.publish(
             changes_when_off(document, view, target, action, transition_key, incarnation, causes, outlived)
         )

@@ -19,11 +19,11 @@ from typing import Final
 
 from lxml import etree
 
-from crm.controller import membership, remote
+from crm.controller import membership, remote, status
 from crm.controller.effects import Effect, Fence, Record
 from crm.controller.graph import Action
 from crm.controller.messages import Changes, Result
-from crm.controller.status import Attributes, EraseNode, NodeState, Update
+from crm.controller.status import Attributes, EraseNode, ForgetResource, NodeState, Update
 from crm.controller.types import Identity, Settings
 from crm.events.causes import Causes
 from messaging.types import View
@@ -59,6 +59,11 @@ class FencingJob:
     def lets_in(self) -> bool:
         return self.action == "on"
 
+    def is_outdated(self, document: etree._Element, view: View | None) -> bool:
+        """Return whether the target has come back after the device acted, and has gone again. It is not fenced then."""
+        here = incarnation_in(view, self.target) is not None or remote.is_up(document, self.target)
+        return self.outlived and not (self.lets_in or here)
+
 
 class FencingRequests:
     """The requests to this node's fencer, and the changes of the status section after a success."""
@@ -68,6 +73,10 @@ class FencingRequests:
         self._jobs: dict[tuple[str, bool], FencingJob] = {}
         """By target, and by whether the request is to unfence it."""
         self._tokens = 0
+        self._ended_lives: dict[str, int | None] = {}
+        """By node name: the incarnation that ended when the node was confirmed to be off. None if it was in no view."""
+        self._to_settle: dict[str, int] = {}
+        """By node name: the incarnation of a member that was fenced. It may still run (`survivors`)."""
 
     def use(self, settings: Settings) -> None:
         """Use new settings, because the nodes of the cluster have changed."""
@@ -129,6 +138,35 @@ class FencingRequests:
         if job is not None:
             del self._jobs[job.target, job.lets_in]
         return job
+
+    def note_off(self, target: str, incarnation: int | None) -> None:
+        """Note which incarnation of a node was fenced, or was confirmed to be off."""
+        self._ended_lives[target] = incarnation
+        if incarnation is not None:
+            self._to_settle[target] = incarnation
+
+    def survivors(self, document: etree._Element, view: View) -> list[Changes]:
+        """Return the changes that clear the failures of members that were fenced but kept running.
+
+        Only their storage was cut off. Such a member sends its history again, with the failure that led to the fencing.
+        Without this, it would be fenced again and again.
+        """
+        found = []
+        for member in view.members:
+            if member.node_id not in view.group or self._to_settle.get(member.name) != member.incarnation:
+                continue
+            del self._to_settle[member.name]
+            identity = str(member.node_id)
+            history = status.history_of(document, identity)
+            known = () if history is None else history.iter("lrm_resource")
+            if updates := tuple(ForgetResource(identity, each.get("id", "")) for each in known):
+                reason = f"{member.name} was fenced by its storage; what it runs is looked at again"
+                found.append(Changes(updates, (), reason))
+        return found
+
+    def still_true(self, changes: Changes, view: View) -> Changes:
+        """Return the part of undelivered changes that is still valid in the next view."""
+        return still_true(changes, view, self._ended_lives)
 
     def _begin(self, job: FencingJob, reason: str, delay_ms: int, asked: bool = False) -> list[Effect]:
         self._tokens += 1
