@@ -36,8 +36,8 @@ def read_status(state: ClusterState, builder: Builder, status: _Element) -> Read
     done: set[Node] = set()
     progress = True
     while progress:
-        progress = _read_round(reader, waiting, done, everything=False)
-    _read_round(reader, waiting, done, everything=state.options.fencing_enabled)
+        progress = _read_round(reader, waiting, done, last=False)
+    _read_round(reader, waiting, done, last=True)
     for element in waiting:
         if find_node(state, element.get("id")) is None and find_node(state, element.get("uname")) is None:
             message = f"there is no node {element.get('uname')}; its status is ignored"
@@ -50,7 +50,7 @@ def read_status(state: ClusterState, builder: Builder, status: _Element) -> Read
     return reader
 
 
-def _read_round(reader: Reader, waiting: list[_Element], done: set[Node], everything: bool) -> bool:
+def _read_round(reader: Reader, waiting: list[_Element], done: set[Node], last: bool) -> bool:
     """Read the histories of the nodes whose state is known by now. Return False if there were none."""
     state = reader.state
     left: list[_Element] = []
@@ -59,7 +59,7 @@ def _read_round(reader: Reader, waiting: list[_Element], done: set[Node], everyt
         if node is None:
             left.append(element)
         elif node not in done:
-            if everything or _may_read(state, node):
+            if _may_read(state, node) or (last and _matters_offline(state, node)):
                 done.add(node)
                 _read_history(reader, node, element)
             else:
@@ -100,8 +100,17 @@ def _may_read(state: ClusterState, node: Node) -> bool:
         )
     options = state.options
     if node.kind is NodeKind.REMOTE:
-        return connection is not None and (connection.role is Role.STARTED or options.shutdown_lock)
+        return connection is not None and connection.role is Role.STARTED
     return options.fencing_enabled or options.shutdown_lock or node.online
+
+
+def _matters_offline(state: ClusterState, node: Node) -> bool:
+    """Return whether a history is read although its node is offline.
+
+    It is read last. A remote node would otherwise count as offline if its member comes later in the status section.
+    """
+    may_be_locked = state.options.shutdown_lock and node.kind is NodeKind.REMOTE and node.connection is not None
+    return state.options.fencing_enabled or may_be_locked
 
 
 def _read_history(reader: Reader, node: Node, element: _Element) -> None:

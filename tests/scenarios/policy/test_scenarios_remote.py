@@ -247,3 +247,15 @@ def test_a_clone_runs_on_remote_nodes_and_guests_too_and_not_inside_bundles() ->
         "n1",
         "r",
     ]
+
+
+@pytest.mark.parametrize("locks", ["true", "false"])
+def test_a_remote_node_may_come_before_its_member_in_the_status_section(locks: str) -> None:
+    """Seed 2822000129: with shutdown locks it counted as unclean, and its monitors were ordered again and again."""
+    options = {**FENCING, **NO_PROBES, "shutdown-lock": locks}
+    text = cib(remote("r"), primitive("A"), DEVICE, options=options, constraints=(ON_R,), active={"n1": ("r",)})
+    document = etree.fromstring(active(connected(text), "r", ("A",)))
+    status = document.findall("status")[0]
+    status.insert(0, status[-1])
+    node = planned(etree.tostring(document, encoding="unicode")).transition.state.nodes_by_name["r"]
+    assert (node.online, node.unclean) == (True, False)
