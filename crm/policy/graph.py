@@ -256,13 +256,25 @@ class GraphWriter:
         For a clone instance, it contains the instance's name in the history, if there is one (spec: Synapse).
         """
         rsc = action.rsc
-        if isinstance(rsc, Primitive) and rsc.history_name is not None and rsc.history_name != rsc.id:
-            return history_key(action, rsc.history_name)
-        return action.key
+        if not isinstance(rsc, Primitive):
+            return action.key
+        name = self._numbered_name(rsc) or rsc.history_name
+        return action.key if name is None or name == rsc.id else history_key(action, name)
 
-    @staticmethod
-    def primitive_ids(rsc: Primitive) -> tuple[str, str | None]:
+    def _numbered_name(self, rsc: Primitive) -> str | None:
+        """Return the name `ID:NUMBER` of an anonymous instance that was started while its clone was unique.
+
+        The executor and the agent know it only by this name. So it keeps the name until it has stopped.
+        """
+        if rsc.unique or not self.plan.for_dc:
+            return None
+        names = (rsc.history[node].id for node in rsc.active_nodes if node in rsc.history)
+        return next((name for name in names if ":" in name), None)
+
+    def primitive_ids(self, rsc: Primitive) -> tuple[str, str | None]:
         """Return `id` and `long-id` of a primitive in the graph."""
+        if numbered := self._numbered_name(rsc):
+            return numbered, rsc.id
         name = rsc.history_name
         if rsc.removed and name is not None:
             return name, rsc.id

@@ -19,7 +19,7 @@ from crm.cib.digest import digested_parameters
 from crm.cib.live_migrations import SOURCE
 from crm.policy.actions.model import PSEUDO, Action
 from crm.policy.digests import attribute_digest
-from crm.policy.graph import FEATURE_SET, GraphWriter
+from crm.policy.graph import FEATURE_SET
 from crm.policy.inject import NO_UUID, OperationSpec, child, count_failure
 from crm.policy.model import INFINITY, Primitive
 from crm.policy.schedule import Transition
@@ -145,7 +145,7 @@ class _Simulation:
 
     def _ids(self, action: Action) -> tuple[str, str | None]:
         assert isinstance(action.rsc, Primitive)
-        return GraphWriter.primitive_ids(action.rsc)
+        return self.transition.writer.primitive_ids(action.rsc)
 
     def _primitive_id(self, action: Action) -> str:
         return self._ids(action)[0]

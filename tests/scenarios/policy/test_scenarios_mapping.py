@@ -4,9 +4,12 @@ history to resources; Shutdown locks).
 
 from __future__ import annotations
 
-from history_cib import DEVICE, FENCING, OFFLINE, Cluster, dummy, entry, history, read, state
+import pytest
+from history_cib import DEVICE, FENCING, OFFLINE, Cluster, dummy, entry, history, read, state, text
+from planned import Planned
 from policy_cib import NOW, clone, group
 
+from crm.controller.graph import ActionKind, parse
 from crm.policy.model import Bundle, DeleteHistory, Discovery, NodeKind, Primitive
 
 START = entry("start", call=1)
@@ -263,3 +266,13 @@ def test_a_lock_ends_when_its_time_is_over() -> None:
     over = locked(NOW - 61, **limit)
     assert over.requests(DeleteHistory) == ["r n1"]
     assert over.shown("r") == "Stopped"
+
+
+@pytest.mark.parametrize("name", ["db:0", "db:1"])
+def test_an_instance_keeps_its_numbered_name_after_its_clone_has_become_anonymous(name: str) -> None:
+    """Seed 2822000185: the stop went to `db`, which nothing had started. The clone restarted without end."""
+    stopped = clone("c", dummy("db"), {"target-role": "Stopped"})
+    cib = text([stopped], [state(history(name, entry("start")))], options={"enable-startup-probes": "false"})
+    graph = parse(Planned(cib, for_dc=True).transition.to_xml().encode())
+    stops = [each.action for each in graph.synapses if each.action.kind is ActionKind.RESOURCE]
+    assert [(each.task, each.resource and each.resource.id) for each in stops] == [("stop", name)]
