@@ -56,11 +56,13 @@ class Configuration:
     """Names of the guest nodes that are containers of a bundle."""
     follows: set[tuple[str, str]] = field(default_factory=set)
     """Pairs of a member of a group and a later member."""
+    multiplied: set[str] = field(default_factory=set)
+    """Primitives and groups that an administrator has cloned to every node during the run."""
     storage: bool = False
     """Whether a fence device cuts nodes off from their storage, and unfences them later."""
 
     def runs_once(self, name: str) -> bool:
-        return name in self.primitives or name == VISITOR
+        return (name in self.primitives and not name.startswith(tuple(self.multiplied))) or name == VISITOR
 
     def is_promotable(self, name: str) -> bool:
         return name.partition(":")[0] in self.promotables

@@ -251,7 +251,8 @@ class Course:
             # In maintenance, the cluster does not repair a lost connection to a remote node, so the administrator must
             # help. The same is true if one of two nodes must be fenced, and the other cannot use the fence device.
             lonely = bool(world.configuration.barred) and len(self.lasting.survivors) <= 2
-            helped = (lonely or bool(world.remotes.boxes)) and world.now - began > HELP_MS
+            needs_help = lonely or bool(world.remotes.boxes) or self.editor.needs_help
+            helped = needs_help and world.now - began > HELP_MS
             if (not pending or helped) and asked < began:
                 asked = world.now
                 self.clients.settle(self.lasting.survivors[0])
@@ -364,7 +365,9 @@ class Course:
                 raise Violation(f"no report on {box.name} for {lost[:5]}")
         for remote in self.world.remotes.boxes.values():
             known = set(remote.machine.executing.core.active_resources()) if remote.machine is not None else set()
-            if known != set(remote.running):
+            # A stop that has failed during the last refresh is reported after it, and blocks the resource.
+            counts = status.transient_attributes(first.cib.document, remote.name)
+            if any(f"fail-count-{name}#stop_0" not in counts for name in known ^ set(remote.running)):
                 raise Violation(f"{remote.name} believes {known} and runs {sorted(remote.running)}")
         for entry in first.cib.document.iter("lrm_rsc_op"):
             if entry.get("op-status") == "-1":

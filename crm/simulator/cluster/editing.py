@@ -4,8 +4,8 @@ Theory of operation. The first configuration of a run is the original. Each `Edi
 administrator makes an edit or takes it back, and then replaces the resources and constraints, as `crm configure load
 replace` does. The cluster must settle with the edits that remain. Then the original is loaded again.
 
-No edit permits a primitive to run twice, or a clone to have two promoted instances. So all rules of `watch` hold. Only
-the order within an edited group is not checked, because it differs between the versions of the configuration.
+The rules of `watch` hold, with two exceptions. The order within an edited group is not checked, because it differs
+between the versions of the configuration. And a resource that was once cloned to every node may run twice from then on.
 """
 
 from __future__ import annotations
@@ -62,6 +62,10 @@ def _into_clone(top: etree._Element) -> None:
     _set(_wrap(top, "clone"), "clone-max", "1")
 
 
+def _multiply(top: etree._Element) -> None:
+    _set(_wrap(top, "clone"), "notify", "true")
+
+
 def _reverse(top: etree._Element) -> None:
     top.extend(reversed(top.findall("primitive")))
 
@@ -98,23 +102,56 @@ def _delete(top: etree._Element) -> None:
         parent.remove(each)
 
 
+def _parameter(name: str, value: str) -> Edit:
+    def edit(top: etree._Element) -> None:
+        holder = top.findall("instance_attributes")[0]
+        for pair in holder.findall(f"nvpair[@name='{name}']"):
+            holder.remove(pair)
+        etree.SubElement(holder, "nvpair", id=f"{top.get('id')}-{name}", name=name, value=value)
+
+    return edit
+
+
+def _container(name: str, value: str) -> Edit:
+    return lambda top: top.findall("podman")[0].set(name, value)
+
+
+def _no_guest(top: etree._Element) -> None:
+    top.remove(top.findall("meta_attributes")[0])
+
+
 EDITS: Final[Mapping[str, tuple[str, Edit]]] = {
     "into a group": ("pcm", _into_group),
     "into a clone": ("pg", _into_clone),
+    "on every node": ("pg", _multiply),
     "reversed": ("g", _reverse),
     "a member released": ("g", _release_member),
-    "another agent": ("pgcm", _other_agent),
-    "another interval": ("pgcm", _other_interval),
+    "another agent": ("pgcmvb", _other_agent),
+    "another interval": ("pgcmrvb", _other_interval),
     "monitors disabled": ("pgcm", _disable_monitors),
-    "deleted": ("pgcm", _delete),
+    "deleted": ("pgcmrvb", _delete),
     "fewer instances": ("cm", _setting("clone-max", "1")),
+    "two on a node": ("c", _setting("clone-node-max", "2")),
+    "ordered": ("cm", _setting("ordered", "true")),
+    "only unpromoted": ("m", _setting("target-role", "Unpromoted")),
     "not promotable": ("m", _setting("promotable", "false")),
     "nothing promoted": ("m", _setting("promoted-max", "0")),
-    "unique": ("c", _setting("globally-unique", "true")),
-    "unmanaged": ("pgcm", _setting("is-managed", "false")),
-    "in maintenance": ("pgcm", _setting("maintenance", "true")),
+    "unique": ("cm", _setting("globally-unique", "true")),
+    "stopped": ("frvb", _setting("target-role", "Stopped")),
+    "a delay": ("fs", _parameter("pcmk_delay_base", "1s")),
+    "slower to reconnect": ("r", _parameter("reconnect_interval", "7s")),
+    "another port": ("r", _parameter("port", "3122")),
+    "no guest": ("v", _no_guest),
+    "one container": ("b", _container("replicas", "1")),
+    "another image": ("b", _container("image", "other")),
+    "unmanaged": ("pgcmfrvb", _setting("is-managed", "false")),
+    "in maintenance": ("pgcmfrvb", _setting("maintenance", "true")),
 }
-"""By name: the first letters of the resources that an edit fits, and the edit."""
+"""By name: the first letters of the resources that an edit fits, and the edit.
+
+The letters stand for primitive, group, clone, promotable clone (m), fence device, storage device, remote node, virtual
+machine and bundle.
+"""
 NEED_FENCING: Final = ("unmanaged", "in maintenance")
 """Without fencing, a node that is cut off must stop its resources. It would not stop these."""
 
@@ -139,6 +176,11 @@ class Editor:
         self._rng = world.dice.of("edits")
         self._edits: dict[str, str] = {}
         self._at_work = False
+        self.needs_help = False
+        """Whether the cluster may not settle until the original is loaded again.
+
+        A stopped device fences nothing. A changed storage device that is in maintenance unfences at every decision.
+        """
 
     def begin(self) -> None:
         self._at_work = self._world.cluster_swarm.edited
@@ -155,11 +197,17 @@ class Editor:
         if not self._at_work:
             return
         world, rng = self._world, self._rng
-        top = rng.choice(world.configuration.tops)
+        top = rng.choice([etree.fromstring(text).get("id", "") for text in world.configuration.resources])
         fitting = [name for name, (kinds, _) in EDITS.items() if top[0] in kinds]
-        name = rng.choice([each for each in fitting if world.cluster_swarm.fencing or each not in NEED_FENCING])
+        barred = {*(() if world.cluster_swarm.fencing else NEED_FENCING)}
+        if world.configuration.tickets:
+            barred.add("a member released")  # It would start without the ticket, and get its node fenced later.
+        name = rng.choice([each for each in fitting if each not in barred])
         if self._edits.pop(top, None) is None or rng.random() < 0.5:
             self._edits[top] = name
+        self.needs_help |= (top[0], name) in (("f", "stopped"), ("s", "a delay"))
+        if name == "on every node":
+            world.configuration.multiplied.add(top)
         if top[0] == "g":
             world.configuration.follows -= {pair for pair in world.configuration.follows if pair[0].startswith(top)}
         box = rng.choice(list(world.boxes.values()))
