@@ -65,7 +65,7 @@ def after_second_look(resource: Resource, order: Order, former: OperationResult)
     else:
         reason = f"{order.resource} may still run, and its former agent {resource.agent} is not installed"
     failed = OcfCode.FAILED_PROMOTED if former.rc in _PROMOTED else OcfCode.UNKNOWN_ERROR
-    return replace(former, rc=int(failed), status=ExecStatus.DONE, exit_reason=reason)
+    return replace(former, rc=int(failed), status=ExecStatus.ERROR, exit_reason=reason)
 
 
 def takes_over(resource: Resource, job: Job, result: OperationResult) -> bool:

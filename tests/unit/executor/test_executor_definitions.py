@@ -87,7 +87,7 @@ def test_the_new_definition_cannot_deny_what_the_former_one_finds(
     assert at_work(world) == FORMER
     world.done(OK)
     report = world.reports[-1]
-    assert (report.rc, report.status) == (OcfCode.UNKNOWN_ERROR, ExecStatus.DONE)
+    assert (report.rc, report.status) == (OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR)
     assert (
         report.text == f"web still runs with its former {'agent ocf:vigil:Dummy' if 'agent' in new else 'parameters'}"
     )
