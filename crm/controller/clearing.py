@@ -4,7 +4,8 @@ Theory of operation. A resource without a history is probed, so its state is fou
 their history until then: the connection to a remote node, and the resource that contains a guest. Without it, the node
 behind them would count as lost, and its resources would start elsewhere. So while that node is connected, these
 resources lose only their failures and their recurring monitors. The cluster then orders the monitors again, and they
-run at once.
+run at once. A connection that was removed from the configuration keeps its whole history while resources may run on its
+node. Nothing else makes that node known, so it would not be fenced.
 
 If the cluster makes no startup probes (`enable-startup-probes=false`), it still probes each resource whose history was
 deleted while it might run. `crm.controller.status` keeps an empty history for that.
@@ -12,7 +13,8 @@ deleted while it might run. `crm.controller.status` keeps an empty history for t
 An absent node cannot be probed. It may have left in maintenance, with running resources. Only their history keeps these
 resources from starting elsewhere. So the history stays, and only their fail counts are deleted. A failed operation
 proves nothing: the resource may have run on after a monitor or a stop that timed out. When an operator has confirmed
-that the node is off (`crm node clearstate`), the whole history goes.
+that the node is off (`crm node clearstate`), the whole history goes. A remote node counts as absent if its connection
+does not work, or was removed.
 
 A node can leave while a refresh is on its way. So each member looks again at the nodes of the view when it receives the
 changes (`without_absent`).
@@ -61,13 +63,16 @@ def clear(
     `wanted` has the ids of primitives, `node` a name or an id. `task` and `interval_ms` select the fail counts of one
     operation. `only_failed`: skip resources for which this operation has not failed.
     """
-    carriers = _carriers(document)
+    configured = frozenset(connections.remote_nodes(document))
+    carriers = _carriers(document, configured)
+    reachable = configured.intersection(_working_connections(document)) if configured else configured
     for state in xml.elements(xml.section(document, xml.STATUS), "node_state"):
         name, identity = state.get("uname", ""), state.get("id", "")
         if node is not None and node not in (name, identity):
             continue
         attributes = status.transient_attributes(document, identity)
-        absent = state.get("in_ccm") == "false" or state.get("crmd") == "offline"
+        unreachable = state.get("remote_node") == "true" and name not in reachable
+        absent = unreachable or state.get("in_ccm") == "false" or state.get("crmd") == "offline"
         for history in state.iterfind(_HISTORIES):
             resource = history.get("id", "")
             if wanted is not None and failures.base(resource) not in wanted:
@@ -76,7 +81,7 @@ def clear(
             if only_failed and not counts and not _has_failure(history, task, interval_ms):
                 continue
             updates: list[Update] = [Attributes(identity, name, counts)] if counts else []
-            if absent and _may_run(history):
+            if (absent and _may_run(history)) or (resource not in configured and _leads_to_services(document, history)):
                 if counts:
                     yield Cleared(state, history, counts, tuple(updates))
                 continue
@@ -127,14 +132,35 @@ def _leaves(document: etree._Element, state: etree._Element) -> bool:
     return state.get("expected") == "down" and SHUTDOWN in status.transient_attributes(document, state.get("id", ""))
 
 
-def _carriers(document: etree._Element) -> frozenset[str]:
+def _carriers(document: etree._Element, remote_nodes: Iterable[str]) -> frozenset[str]:
     """Return the ids of the connections to connected remote nodes, and of the resources that contain connected guests.
 
     Without the history of these resources, the node would count as lost.
     """
-    connected = {name for name in connections.remote_nodes(document) if remote.is_up(document, name)}
+    connected = {name for name in remote_nodes if remote.is_up(document, name)}
     inside = connections.containers(document)
     return frozenset(connected | {inside[name] for name in connected & inside.keys()})
+
+
+def _working_connections(document: etree._Element) -> Iterator[str]:
+    """Yield the remote nodes to which a member is connected, as the histories of the members say."""
+    for state in xml.elements(xml.section(document, xml.STATUS), "node_state"):
+        for history in state.iterfind(_HISTORIES) if state.get("crmd") == "online" else ():
+            if connections.is_remote(history):
+                results = (each for each in history.iterchildren("lrm_rsc_op") if each.get("op-status") != "-1")
+                last = max(results, key=_newest_with_failures_last, default=None)
+                if last is not None and last.get("operation") != "stop" and last.get("rc-code") == "0":
+                    yield history.get("id", "")
+
+
+def _newest_with_failures_last(entry: etree._Element) -> tuple[int, bool]:
+    """Sort by age. A failed monitor has the call id of its last success, and counts as newer."""
+    return status.recency(entry), _is_failure(entry)
+
+
+def _leads_to_services(document: etree._Element, history: etree._Element) -> bool:
+    """Return whether this is the history of a connection to a remote node on which resources may still run."""
+    return connections.is_remote(history) and bool(may_run_on(document, history.get("id", "")))
 
 
 def _to_look_again(history: etree._Element) -> Iterator[str]:

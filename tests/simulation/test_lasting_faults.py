@@ -17,6 +17,7 @@ from crm.simulator.cluster.clients import ROOT
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
 from crm.simulator.cluster.crm import SimulatedPolicy
+from crm.simulator.cluster.editing import replacement
 from crm.simulator.cluster.moment import Moment
 from crm.simulator.cluster.world import ClusterWorld
 from crm.verbs.status.read import read
@@ -253,3 +254,59 @@ def test_the_services_of_a_node_that_dies_in_maintenance_start_right_after_its_f
         assert place(world, "p0") == "n2"
 
     assert told(story)["fenced"] == 1
+
+
+@pytest.mark.parametrize("noticed_ms", [0, 5_500, 9_000], ids=["unnoticed", "just noticed", "being fenced"])
+@pytest.mark.parametrize("helps", [False, True], ids=["the device recovers", "an operator confirms"])
+def test_a_lost_remote_node_that_is_deleted_is_not_forgotten(noticed_ms: int, helps: bool) -> None:
+    """Seed 2823000030: its services started elsewhere before it was fenced."""
+
+    async def delete(node: Node) -> None:
+        await node.cib.request(Operation(Kind.DELETE, xpath='//primitive[@id="r1"]'))
+
+    def story(run: Course) -> None:
+        world = run.world
+        (remote,) = world.remotes.boxes.values()
+        assert place(world, "p0") == "r1"
+        world.power.dead_until = world.now + 1_000_000
+        remote.burnt_out = True
+        world.cut_power(remote.node_id)
+        world.run_for(noticed_ms)
+        run.clients.ask(world.boxes[2], delete)
+        world.run_for(30_000)
+        run.clients.cleanup(world.boxes[2])
+        world.run_for(10_000)
+        assert place(world, "p0") == "", "nobody knows that r1 is off"
+        if helps:
+            run.clients.confirm_off(world.boxes[2], "r1")
+            world.watch.fencing_confirmed(remote)
+        else:
+            world.power.dead_until = 0
+            run.clients.recheck(next(box for box in world.boxes.values() if box.node.controller.coordinator))
+        world.run_for(30_000)
+        assert place(world, "p0") == "n2"
+
+    told(story, home="r1", remotes=1)
+
+
+def test_a_refresh_does_not_forget_the_services_of_a_remote_node_that_nobody_may_connect_to() -> None:
+    """Seed 2823000173: the node was in maintenance and had lost its member. Only the interlock refused the start."""
+
+    async def maintain(node: Node) -> None:
+        pair = '<meta_attributes id="r1-meta"><nvpair id="r1-m" name="maintenance" value="true"/></meta_attributes>'
+        text = f'<primitive id="r1">{pair}</primitive>'
+        await node.cib.request(Operation(Kind.MODIFY, xml=text, scope="resources", allow_create=True))
+
+    def story(run: Course) -> None:
+        world = run.world
+        run.clients.ask(world.boxes[2], maintain)
+        world.run_for(2_000)
+        holder = next(box for box in world.boxes.values() if "r1" in box.node.executing.core.active_resources())
+        world.cut_power(holder.node_id)
+        world.run_for(10_000)
+        run.clients.cleanup(next(box for box in world.boxes.values() if box is not holder))
+        world.run_for(10_000)
+        assert (place(world, "p0"), world.watch.refused) == ("r1", [])
+        run.clients.load(world.boxes[2], replacement(world.configuration))
+
+    told(story, home="r1", remotes=1)

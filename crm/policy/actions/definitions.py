@@ -67,7 +67,7 @@ class DefinitionCheck:
     def _check_resource(self, rsc: Primitive, lrm: LrmResource) -> None:
         plan, node = self.plan, lrm.node
         if rsc.removed:
-            if not _is_extra_instance(rsc):
+            if not (_is_extra_instance(rsc) or _leads_to_lost_services(plan, rsc)):
                 _clean_up(plan, rsc, node)
             return
         replaced = _is_replaced(rsc, lrm)
@@ -176,6 +176,15 @@ def _is_extra_instance(rsc: Primitive) -> bool:
             return True
         parent = parent.parent
     return False
+
+
+def _leads_to_lost_services(plan: Plan, rsc: Primitive) -> bool:
+    """Return whether this is the connection to an offline remote node on which resources may still run.
+
+    Only its history makes the node known after the connection was removed. So it stays until the node is fenced.
+    """
+    node = rsc.remote_node
+    return node is not None and not node.online and any(node in each.active_nodes for each in plan.state.all_resources)
 
 
 def _clean_up(plan: Plan, rsc: Primitive, node: Node) -> None:
