@@ -204,7 +204,9 @@ def back(shell: Shell, folder: Path) -> list[str]:
     """
     state = _state(folder, missing={"tickets": {}, "attributes": {}})
     known = Carried(state["tickets"], state["attributes"])
-    if service.is_known() and service.is_active():
+    if service.is_known() and service.may_run(service.NAME):
+        if not service.is_active():  # It would start beside Pacemaker, also after it has been disabled.
+            raise ShellError("vigild is starting; wait for it, or end it:  systemctl stop vigild")
         cib = shell.session.query_cib()
         options = {pair.get("name"): pair.get("value") for pair in cib.iterfind("configuration/crm_config//nvpair")}
         if options.get("maintenance-mode") != "true" and cib.find("configuration/resources/*") is not None:
