@@ -203,15 +203,15 @@ class Coordinator:
             if self.transition is not None:
                 self.transition.pools.node_limits = self._node_limits()
         for result in changes.results:
-            number = self._dispatch.ended(result.transition_key)
-            if number is None or self.transition is None:
-                continue
-            if result.ok:
-                self.transition.confirm(number)
-            else:
-                self.transition.fail(number, result.text)
-                self._setback = max(self._setback, 1)
-            matched.add(result.transition_key)
+            for number in self._dispatch.ended(result.transition_key):
+                if self.transition is None:
+                    continue
+                if result.ok:
+                    self.transition.confirm(number)
+                else:
+                    self.transition.fail(number, result.text)
+                    self._setback = max(self._setback, 1)
+                matched.add(result.transition_key)
         if self.transition is not None and surprises.found_where_it_had_failed(self.cib.document, effective):
             self._afterwards = "a resource with a fail count was probed"
         for refusal in changes.refused:
@@ -421,9 +421,9 @@ class Coordinator:
             return []
         attempts = self.memory.fencing_failures.get(target, 0) + 1
         self.memory.fencing_failures[target] = attempts
-        number = self._dispatch.ended(transition_key)
-        if number is not None and self.transition is not None:
-            self.transition.fail(number, text)
+        for number in self._dispatch.ended(transition_key):
+            if self.transition is not None:
+                self.transition.fail(number, text)
         if attempts >= properties.fencing_max_attempts(self.cib.document):
             # This failure alone must not cause a new decision. Any change causes one, and so does the end of the pause.
             self._given_up += 1
@@ -447,9 +447,9 @@ class Coordinator:
         self._dispatch.busy = False
         for order in orders.orders:
             self.memory.forget(order.transition_key)
-            number = self._dispatch.ended(order.transition_key)
-            if number is not None and self.transition is not None:
-                self.transition.not_sent(number, "the view changed")
+            for number in self._dispatch.ended(order.transition_key):
+                if self.transition is not None:
+                    self.transition.not_sent(number, "the view changed")
         return self.pump(now_ms)
 
     def on_cut_off(self, node_id: int, now_ms: int) -> list[Effect]:

@@ -56,12 +56,15 @@ class Dispatch:
     hands: Hands
     busy: bool = False
     """Whether orders are on their way. Actions that become ready meanwhile are ordered together in the next message."""
-    _bound: dict[str, int] = field(default_factory=dict)
-    """By transition key: the id of the action that ends with the result for this key."""
+    _bound: dict[str, list[int]] = field(default_factory=dict)
+    """By transition key: the ids of the actions that end with the result for this key.
 
-    def ended(self, transition_key: str) -> int | None:
-        """Return the id of the action that waits for the result with this key, and forget it. None if there is none."""
-        return self._bound.pop(transition_key, None)
+    Instances of an anonymous clone share their history on a node, so several actions can mean the same operation.
+    """
+
+    def ended(self, transition_key: str) -> list[int]:
+        """Return the ids of the actions that wait for the result with this key, and forget them."""
+        return self._bound.pop(transition_key, [])
 
     def forget_all(self) -> None:
         """Forget the actions that have begun, because their transition has ended."""
@@ -78,10 +81,10 @@ class Dispatch:
             if action.kind is ActionKind.RESOURCE:
                 under_way = self._under_way(action)
                 if under_way is not None:
-                    self._bound[under_way] = action.id
+                    self._bound.setdefault(under_way, []).append(action.id)
                     continue
             if not action.no_wait:
-                self._bound[key] = action.id
+                self._bound[key] = [action.id]
             if action.kind is ActionKind.PSEUDO:
                 gone = remote.changes_when_off(action.node or "")
                 effects += self.hands.publish(Changes(gone, (Result(key, True),), f"{action.node} is gone", True))
@@ -135,7 +138,7 @@ class Dispatch:
             return []
         key = transition.key_of(action)
         # The action may be waiting for an order of an earlier transition.
-        for bound in [bound for bound, number in self._bound.items() if number == action.id]:
+        for bound in [bound for bound, numbers in self._bound.items() if action.id in numbers]:
             self.memory.forget(bound)
             del self._bound[bound]
         causes = transition.causes

@@ -17,6 +17,7 @@ orders only from the member that is connected now.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from typing import Final
 
@@ -349,9 +350,10 @@ def _steps(order: Order) -> Iterator[Step]:
             yield Step(key, what, action.node, shared_with=action.meta("migrate_source") or "")
         case "migrate_to":
             target = action.meta("migrate_target") or ""
-            yield Step(key, _arrival(what), target)
-            yield Step(key, what, target, shared_with=action.node)
-            yield Step(key, what, action.node, shared_with=target)
+            limit = 1 if action.meta("clone") is None else sys.maxsize  # Other instances have the same name.
+            yield Step(key, _arrival(what), target, limit)
+            yield Step(key, what, target, limit, shared_with=action.node)
+            yield Step(key, what, action.node, limit, shared_with=target)
         case "promote":
             yield Step(key, _promoted(what), action.node, _promoted_max(action))
 

@@ -153,3 +153,11 @@ def test_a_new_agent_probes_the_nodes_whose_histories_were_deleted() -> None:
     etree.SubElement(resources, "primitive", id="vm")
     world.finish(world.nodes[2], world.nodes[2].run("vm_delete_0"))
     assert world.nodes[2].run("vm_monitor_0")
+
+
+def test_one_result_ends_all_actions_that_mean_the_same_operation() -> None:
+    """Seed 2824000427: each instance of a clone with a new agent deletes the same history. The clone never started."""
+    deletions = [(rsc_op(number, "delete", "vm", 2), ()) for number in (1, 2, 3)]
+    world = two(Plans(graph(*deletions, (rsc_op(4, "start", "vm", 2), (1, 2, 3)))))
+    world.finish(world.nodes[2], world.nodes[2].run("vm_delete_0"))
+    assert world.nodes[2].run("vm_start_0")

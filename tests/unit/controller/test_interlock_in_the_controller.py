@@ -303,6 +303,14 @@ def test_instances_of_a_clone_may_be_anywhere() -> None:
     assert len(world.nodes[1].orders) == len(world.nodes[2].orders) == 1
 
 
+def test_an_instance_of_a_clone_may_migrate_while_another_one_runs() -> None:
+    """Seed 2824000038: the migration was refused for as long as the clone ran."""
+    world = running_on_n1()
+    order(world, rsc_op(1, "migrate_to", "db", 2, clone=1, migrate_source="n2", migrate_target="r1"))
+    assert refusals(world.nodes[2]) == []
+    assert world.nodes[2].run("db_migrate_to_0")
+
+
 def test_a_live_migration_is_let_through_and_seen() -> None:
     world = running_on_n1()
     ends = {"migrate_source": "n1", "migrate_target": "n2"}
