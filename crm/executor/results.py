@@ -49,8 +49,12 @@ def _without_false_absence(resource: Resource, order: Order, result: OperationRe
     looks = order.action in ("monitor", RELOAD)
     refused = looks and result.rc == OcfCode.INVALID_PARAM
     broken = order.action == "stop" and result.rc in SHELL_FAILED
-    if not (_absent(result) or refused or broken) or order.interval_ms:
+    if not (_absent(result) or refused or broken):
         return result
+    if order.interval_ms:
+        # A failed monitor of the role Stopped would count as a second active copy, and restart the real one.
+        stays_stopped = order.target_rc == OcfCode.NOT_RUNNING and not resource.active
+        return replace(result, rc=int(OcfCode.NOT_RUNNING), status=ExecStatus.DONE) if stays_stopped else result
     if order.action == "stop" and not resource.active and resource.definition is not None:
         return replace(result, rc=int(OcfCode.OK), status=ExecStatus.DONE, exit_reason="")
     if order.action == "stop":

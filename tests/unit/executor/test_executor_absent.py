@@ -235,3 +235,13 @@ def test_a_probe_with_invalid_parameters_leaves_an_uninvolved_node_inactive() ->
     world.done(REFUSED)
     assert last(world) == ("monitor", OcfCode.INVALID_PARAM, ExecStatus.DONE)
     assert not world.executor.active()
+
+
+@pytest.mark.parametrize("answer", [MISSING, NO_BINARY, NOT_EXECUTABLE, REFUSED], ids=lambda each: each.exit_reason)
+def test_a_monitor_of_the_role_stopped_needs_no_agent_where_nothing_ran(answer: OperationResult) -> None:
+    """Seed 2824000359: the resource counted as active on this node, and the node was fenced for a lost ticket."""
+    world = World()
+    world.order("monitor", interval_ms=5000, target_rc=OcfCode.NOT_RUNNING)
+    world.done(answer)
+    assert last(world) == ("monitor", OcfCode.NOT_RUNNING, ExecStatus.DONE)
+    assert world.reports[-1].failure_entry is None
