@@ -45,6 +45,8 @@ class DefinitionCheck:
             node = lrm.node
             if node in looked_at:
                 for rsc in by_name.get(lrm.id, nobody):
+                    if self.plan.for_dc and _is_outdated_name(rsc, lrm):
+                        continue
                     if node in rsc.active_nodes or rsc.removed or _is_replaced(rsc, lrm):
                         self._check_resource(rsc, lrm)
 
@@ -163,6 +165,15 @@ def _is_replaced(rsc: Primitive, lrm: LrmResource) -> bool:
         or rsc.standard != (get("class") or "")
         or (rsc.provider or "") != (get("provider") or "")
     )
+
+
+def _is_outdated_name(rsc: Primitive, lrm: LrmResource) -> bool:
+    """Return whether an inactive history is from the time when an anonymous clone was unique.
+
+    It says nothing about the instance that has the same number now.
+    """
+    is_current = lrm.node in rsc.active_nodes and rsc.history.get(lrm.node) is lrm
+    return not rsc.unique and ":" in lrm.id and not is_current
 
 
 def _is_extra_instance(rsc: Primitive) -> bool:

@@ -276,3 +276,11 @@ def test_an_instance_keeps_its_numbered_name_after_its_clone_has_become_anonymou
     graph = parse(Planned(cib, for_dc=True).transition.to_xml().encode())
     stops = [each.action for each in graph.synapses if each.action.kind is ActionKind.RESOURCE]
     assert [(each.task, each.resource and each.resource.id) for each in stops] == [("stop", name)]
+
+
+@pytest.mark.parametrize("step", [1, -1], ids=["before", "after"])
+def test_an_inactive_numbered_history_does_not_restart_an_anonymous_instance(step: int) -> None:
+    """Seed 2824000427: that history had the former agent, and nothing ever deleted it."""
+    histories = [history("db:0", entry("stop"), agent="Former"), history("db", entry("start"))][::step]
+    cib = text([clone("c", dummy("db"))], [state(*histories)], options={"enable-startup-probes": "false"})
+    assert Planned(cib, for_dc=True).real == []
