@@ -27,6 +27,8 @@ OPTIONS: Final = {
 SCORES: Final = ("INFINITY", "INFINITY", "-INFINITY", "100", "-100")
 VISITOR: Final = "visitor"
 """A primitive that clients add, and remove again while it runs."""
+DEPENDENT: Final = "after-"
+"""How the name of a primitive begins that an administrator adds after another resource."""
 
 
 @dataclass(slots=True)
@@ -62,7 +64,9 @@ class Configuration:
     """Whether a fence device cuts nodes off from their storage, and unfences them later."""
 
     def runs_once(self, name: str) -> bool:
-        return (name in self.primitives and not name.startswith(tuple(self.multiplied))) or name == VISITOR
+        if name.startswith((VISITOR, DEPENDENT)):
+            return True
+        return name in self.primitives and not name.startswith(tuple(self.multiplied))
 
     def is_promotable(self, name: str) -> bool:
         return name.partition(":")[0] in self.promotables

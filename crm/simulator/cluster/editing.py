@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Final
 from lxml import etree
 
 from crm.cib.operations import Kind, Operation
+from crm.simulator.cluster.configuration import DEPENDENT
 
 if TYPE_CHECKING:
     from crm.simulator.cluster.clients import Clients
@@ -92,6 +93,32 @@ def _disable_monitors(top: etree._Element) -> None:
         monitor.set("enabled", "false")
 
 
+def _second_monitor(**attributes: str) -> Edit:
+    def edit(top: etree._Element) -> None:
+        for holder in top.iter("operations"):
+            identity = f"{holder[0].get('id')}-second"
+            etree.SubElement(holder, "op", attributes, id=identity, name="monitor", interval="3500ms", timeout="2s")
+
+    return edit
+
+
+def _demote_on_failure(top: etree._Element) -> None:
+    for operation in (*top.findall(".//op[@name='promote']"), *top.findall(".//op[@role='Promoted']")):
+        operation.set("on-fail", "demote")
+
+
+def _with_dependent(top: etree._Element) -> None:
+    """Add a service that needs this resource on its node, as a file system needs the promoted instance of DRBD."""
+    first, promotable = top.get("id", ""), top.get("id", "").startswith("m")
+    then = DEPENDENT + first
+    top.addnext(etree.Element("primitive", {"id": then, "class": "ocf", "provider": "sim", "type": "Dummy"}))
+    constraints = top.getroottree().findall("constraints")[0]
+    action = {"first-action": "promote", "then-action": "start"} if promotable else {}
+    etree.SubElement(constraints, "rsc_order", action, id=f"{then}-order", first=first, then=then)
+    place = {"with-rsc": first, **({"with-rsc-role": "Promoted"} if promotable else {})}
+    etree.SubElement(constraints, "rsc_colocation", place, id=f"{then}-place", rsc=then, score="INFINITY")
+
+
 def _delete(top: etree._Element) -> None:
     """Delete a resource and its constraints."""
     names = {each.get("id") for each in top.iter("primitive", "group", "clone")}
@@ -129,7 +156,13 @@ EDITS: Final[Mapping[str, tuple[str, Edit]]] = {
     "another agent": ("pgcmvb", _other_agent),
     "another interval": ("pgcmrvb", _other_interval),
     "monitors disabled": ("pgcm", _disable_monitors),
-    "deleted": ("pgcmrvb", _delete),
+    "a second monitor": ("pgcmrv", _second_monitor()),
+    "monitored while stopped": ("pgcm", _second_monitor(role="Stopped")),
+    "demoted after a failure": ("m", _demote_on_failure),
+    "migrates live": ("pgcv", _setting("allow-migrate", "true")),
+    "does not migrate": ("pr", _setting("allow-migrate", "false")),
+    "with a dependent": ("pgcmvb", _with_dependent),
+    "deleted": ("pgcmvb", _delete),  # After a restart of all members, nobody would know a deleted remote node.
     "fewer instances": ("cm", _setting("clone-max", "1")),
     "two on a node": ("c", _setting("clone-node-max", "2")),
     "ordered": ("cm", _setting("ordered", "true")),

@@ -42,7 +42,7 @@ _OPERATIONS: Final = {
 """By the name of an operation and its attribute."""
 
 
-def draw(made: Configuration, rng: random.Random, fencing: bool) -> None:
+def draw(made: Configuration, rng: random.Random, fencing: bool, remotes: int) -> None:
     """Add up to `AT_A_TIME` settings."""
     if rng.random() >= SHARE:
         return
@@ -57,6 +57,8 @@ def draw(made: Configuration, rng: random.Random, fencing: bool) -> None:
             made.operations[name] = value
             operation, attribute = name.split()
             _set_in_operations(made, operation, attribute, value)
+    if remotes:  # A remote node runs on when all members restart. Only probes find its services before they start.
+        made.options.pop("enable-startup-probes", None)
     if "shutdown-lock-limit" in made.options:
         made.options["shutdown-lock"] = "true"
 

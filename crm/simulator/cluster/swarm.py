@@ -168,7 +168,7 @@ def draw(dice: Dice) -> ClusterSwarm:
     sound = bool(parts) and fencing and broken.random() < 0.25
     parts = (*parts, *draw_later(dice, sound)) if fencing else parts
     if not sound:
-        rare_options.draw(configuration, dice.of("rare options"), fencing)
+        rare_options.draw(configuration, dice.of("rare options"), fencing, remotes)
     return ClusterSwarm(
         parts=parts,
         sound=sound,
