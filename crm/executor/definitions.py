@@ -76,7 +76,7 @@ def takes_over(resource: Resource, job: Job, result: OperationResult) -> bool:
     order = job.order
     if order.interval_ms or job.found_as_started:
         return False
-    if resource.definition is None or not resource.active or order.action in ("start", "monitor", "migrate_from"):
+    if resource.definition is None or not resource.active or order.action == "monitor":
         return True
     return result.ok and order.action != "migrate_to"
 

@@ -61,6 +61,16 @@ def test_a_restarted_daemon_remembers_the_former_definition(new: dict[str, Any])
     assert at_work(world) == FORMER
 
 
+@CHANGES
+@pytest.mark.parametrize("action", ["start", "promote", "reload-agent"])
+def test_a_failed_action_does_not_take_a_running_service_over(new: dict[str, Any], action: str) -> None:
+    world = started()
+    world.order(action, **new)
+    world.done(TIMED_OUT)
+    world.order("stop", **new)
+    assert at_work(world) == FORMER
+
+
 def test_a_service_that_becomes_a_fence_device_is_really_stopped() -> None:
     world = started()
     world.order("stop", agent=FENCE)
