@@ -7,7 +7,7 @@ from __future__ import annotations
 import pytest
 
 from crm.interlock.table import Interlock
-from crm.simulator.cluster import mutants
+from crm.simulator.cluster import editing, mutants
 from crm.simulator.cluster.course import Course, run
 from crm.simulator.cluster.dice import Dice
 from crm.simulator.cluster.swarm import draw
@@ -28,6 +28,7 @@ def careless(monkeypatch: pytest.MonkeyPatch) -> None:
             fail(world, text)
 
     monkeypatch.setattr(ClusterWorld, "fail", mind)
+    monkeypatch.setattr(editing, "SHARE", 0)  # An edit may clone a primitive. The interlock does not count instances.
     monkeypatch.setattr(Course, "liveness", lambda course: 0)
 
 
