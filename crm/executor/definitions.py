@@ -74,8 +74,10 @@ def takes_over(resource: Resource, job: Job, result: OperationResult) -> bool:
     Call this before the result changes the resource.
     """
     order = job.order
-    if order.interval_ms or job.found_as_started:
+    if job.found_as_started:
         return False
+    if order.interval_ms:  # A monitor of the role Stopped may find a resource that somebody has started by hand.
+        return not resource.active and _is_running(result)
     if resource.definition is None or not resource.active or order.action == "monitor":
         return True
     return result.ok and order.action != "migrate_to"

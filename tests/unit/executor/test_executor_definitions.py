@@ -157,6 +157,14 @@ def test_a_new_agent_that_finds_the_service_takes_it_over() -> None:
     assert at_work(world) == (UNIT, {})
 
 
+def test_a_service_that_a_monitor_of_the_role_stopped_finds_belongs_to_its_definition() -> None:
+    world = started("stop")
+    world.order("monitor", interval_ms=5000, target_rc=OcfCode.NOT_RUNNING, ip="10.0.0.2")
+    world.done(OK)
+    world.order("stop", ip="10.0.0.3")
+    assert at_work(world) == (DUMMY, {"ip": "10.0.0.2"})
+
+
 def test_a_deep_check_is_no_other_definition() -> None:
     world = started()
     world.order("monitor", interval_ms=5000, ip="10.0.0.1", OCF_CHECK_LEVEL="10", trace_ra="1")
