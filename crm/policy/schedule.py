@@ -25,6 +25,7 @@ from crm.policy.actions.plan import Plan
 from crm.policy.actions.probes import create_probes, hold_promotions
 from crm.policy.actions.remote import order_remote
 from crm.policy.actions.requested import create_lock_deletions, create_requested
+from crm.policy.actions.successors import await_removed
 from crm.policy.actions.unfinished import show_running_starts, unfinished_operations
 from crm.policy.assign import assign
 from crm.policy.assign.identity import keep_running_instances
@@ -233,6 +234,8 @@ def _plan(
     clear_removed(plan)
     for rsc in plan.resource_order:
         create_actions(plan, rsc)
+    if for_dc:
+        await_removed(plan)
     order_remote(plan)
     create_fencing(plan)
     apply_orderings(plan)

@@ -1,0 +1,43 @@
+"""Lets new resources wait until removed ones have stopped (spec: Removed and new resources).
+
+One change may replace a resource by another one with a new name, for the same address or device. No constraint can
+relate the two, because one of them is gone. Without this ordering, both would be active for a moment. Or the probe of
+the new one would find the service of the old one just before it stops.
+
+A resource is new while it has no history. So its probes wait, too, and it stays new in later decisions. Resources that
+the cluster already knows do not wait.
+"""
+
+from __future__ import annotations
+
+from crm.policy.actions.model import OPTIONAL, ORD, RUNNABLE
+from crm.policy.actions.plan import Plan
+from crm.policy.model import Primitive
+from crm.policy.values import base_name
+
+
+def await_removed(plan: Plan) -> None:
+    """Order the probes and starts of new resources after the stops of removed ones."""
+    services = [rsc for rsc in plan.state.all_resources if isinstance(rsc, Primitive) and _is_service(rsc)]
+    # A surplus instance of a clone counts as removed, too. It has a parent, which orders its stop.
+    leaving = [rsc for rsc in services if rsc.removed and rsc.parent is None and rsc.active_nodes]
+    if not leaving:
+        return
+    # The instances of a clone change their names when it becomes unique, and an earlier history may still exist.
+    known = {rsc.config_id for rsc in services if rsc.history} - {base_name(rsc.id) for rsc in leaving}
+    new = [rsc for rsc in services if not rsc.removed and rsc.config_id not in known]
+    stops = [each for rsc in leaving for each in plan.find(rsc, "stop") if not each.flags & OPTIONAL]
+    waiting = [each for rsc in new for task in ("monitor", "start") for each in plan.find(rsc, task)]
+    if not stops or not waiting:
+        return
+    stopped = plan.loose_pseudo("removed_stopped", optional=False)
+    stopped.flags |= RUNNABLE
+    for stop in stops:
+        plan.relate(stop, stopped, ORD)
+    for action in waiting:
+        plan.relate(stopped, action, ORD)
+
+
+def _is_service(rsc: Primitive) -> bool:
+    """Return whether a resource is neither a fence device nor a connection. A stop may need these."""
+    return not rsc.is_connection and rsc.standard.lower() != "stonith"

@@ -1,0 +1,55 @@
+"""A running DC starts a new resource only after the resources that the same change has removed have stopped."""
+
+from __future__ import annotations
+
+import pytest
+from history_cib import DEVICE, dummy, entry, history, pending, state, text
+from planned import Planned
+from policy_cib import clone, group
+
+RUNS = entry("start")
+PROBES = pytest.mark.parametrize("probes", ["true", "false"])
+
+
+def plan_of(resources: list[str], *states: str, probes: str = "true") -> Planned:
+    return Planned(text(resources, states, options={"enable-startup-probes": probes}), for_dc=True)
+
+
+@PROBES
+@pytest.mark.parametrize("new", [dummy("new"), group("g", dummy("new"))], ids=["primitive", "group"])
+def test_a_renamed_resource_is_never_active_twice(new: str, probes: str) -> None:
+    plan = plan_of([new], state(), state(history("old", RUNS)), probes=probes)
+    later = [name for name in plan.real if " new " in name]
+    assert "start new on n1" in later
+    assert all(plan.before("stop old on n2", name) for name in later)
+
+
+def test_it_still_waits_when_the_dc_decides_again_during_the_stop() -> None:
+    plan = plan_of([dummy("new")], state(), state(history("old", RUNS, pending("stop"))))
+    assert plan.before("stop old on n2", "start new on n1")
+
+
+@PROBES
+def test_a_clone_that_becomes_unique_is_not_promoted_beside_its_former_instance(probes: str) -> None:
+    unique = clone("c", dummy("db"), {"promotable": "true", "globally-unique": "true"})
+    nodes = state(transient={"master-db:0": "10"}), state(history("db", entry("promote")))
+    assert plan_of([unique], *nodes, probes=probes).before("stop db on n2", "promote db:0 on n1")
+
+
+def test_a_primitive_waits_for_the_instances_of_its_former_unique_clone() -> None:
+    earlier = history("db", entry("monitor", 7))
+    plan = plan_of([dummy("db")], state(earlier), state(earlier, history("db:0", RUNS)))
+    assert plan.before("stop db:0 on n2", "start db on n1")
+
+
+def test_known_resources_and_new_fence_devices_do_not_wait() -> None:
+    stopped = history("web", entry("monitor", 7))
+    plan = plan_of([dummy("web"), DEVICE], state(stopped), state(stopped, history("old", RUNS)))
+    starts = [name for name in plan.real if name.startswith("start")]
+    assert len(starts) == 2
+    assert not any(plan.before("stop old on n2", name) for name in starts)
+
+
+def test_a_removed_resource_that_cannot_be_stopped_holds_up_nothing() -> None:
+    plan = plan_of([dummy("new")], state(), state(history("old", RUNS, entry("stop", 1))))
+    assert "start new on n1" in plan.real
