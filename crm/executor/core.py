@@ -175,11 +175,7 @@ class Executor:
             raise InvariantBroken(f"result for call {call_id}, which is not running")
         job = resource.running
         if job.first_answer is not None:
-            job.found_as_started = definitions.may_still_run(resource, job.order, result)
-            resource.active &= (result.status, result.rc) != (ExecStatus.DONE, OcfCode.NOT_RUNNING)
-            result = (
-                definitions.after_second_look(resource, job.order, result) if job.found_as_started else job.first_answer
-            )
+            result = self._looked_twice(resource, job, job.first_answer, result)
         elif not job.over and (again := definitions.second_look(resource, job.order, result)):
             job.first_answer = result
             return self._send(resource, job, job.sent_ms, again)
@@ -382,6 +378,16 @@ class Executor:
         self._last_call += 1
         job.call_id = self._last_call
         return job
+
+    @staticmethod
+    def _looked_twice(resource: Resource, job: Job, new: OperationResult, former: OperationResult) -> OperationResult:
+        """Return the result of a monitor that has run with the new definition, and then with the former one."""
+        job.found_as_started = definitions.may_still_run(resource, job.order, former)
+        if job.found_as_started:
+            return definitions.after_second_look(resource, job.order, former)
+        if former.status is ExecStatus.DONE and former.rc == OcfCode.NOT_RUNNING:
+            resource.active = False  # So a new agent that is missing blocks nothing.
+        return new
 
     def _ended(self, resource: Resource, job: Job, result: OperationResult, now_ms: int, epoch_s: int) -> list[Effect]:
         order = job.order
