@@ -148,6 +148,8 @@ def _collect(plan: Plan, rsc: Clone) -> tuple[dict[str, str], dict[str, Entries]
             # A running start is in the graph although it is optional.
             if action.flags & OPTIONAL and plan.unfinished.get(leaf) != (action.task, action.node):
                 continue
+            if plan.for_dc and not (plan.managed[leaf.index] or action.flags & PSEUDO):
+                continue  # The graph leaves this action out. Pacemaker announces it at every decision.
             # An instance on a lost node that cannot be fenced may still run. Pacemaker announces its stop all the same.
             presumed = action.task == "stop" and plan.unclean[action.node.index] and not plan.for_dc
             if action.flags & RUNNABLE or presumed:

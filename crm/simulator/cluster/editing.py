@@ -213,6 +213,7 @@ class Editor:
         """Whether the cluster may not settle until the original is loaded again.
 
         A stopped device fences nothing. A changed storage device that is in maintenance unfences at every decision.
+        An unmanaged resource keeps a failure with outdated parameters, so its monitor is ordered at every decision.
         """
 
     def begin(self) -> None:
@@ -235,10 +236,12 @@ class Editor:
         barred = {*(() if world.cluster_swarm.fencing else NEED_FENCING)}
         if world.configuration.tickets:
             barred.add("a member released")  # It would start without the ticket, and get its node fenced later.
+        if world.cluster_swarm.sound:
+            barred.add("stopped")  # A remote node that leaves while an agent is missing is fenced, and rightly so.
         name = rng.choice([each for each in fitting if each not in barred])
         if self._edits.pop(top, None) is None or rng.random() < 0.5:
             self._edits[top] = name
-        self.needs_help |= (top[0], name) in (("f", "stopped"), ("s", "a delay"))
+        self.needs_help |= name in NEED_FENCING or (top[0], name) in (("f", "stopped"), ("s", "a delay"))
         if name == "on every node":
             world.configuration.multiplied.add(top)
         if top[0] == "g":

@@ -1,11 +1,11 @@
-"""A running DC tells the instances of a clone only of stops that happen."""
+"""A running DC tells the instances of a clone only of actions that happen."""
 
 from __future__ import annotations
 
 import pytest
 from history_cib import DEVICE, FENCING, dummy, entry, history, state, text
 from planned import Planned
-from policy_cib import clone
+from policy_cib import clone, pairs
 
 LOST = {"in_ccm": "false", "crmd": "offline", "join": "down"}
 
@@ -32,3 +32,15 @@ def test_a_stop_by_fencing_is_announced(promotable: bool) -> None:
     told = notifications(quorate=True, for_dc=True, promotable=promotable)
     assert "db:0_post_notify_stop_0" in told
     assert told == notifications(quorate=True, for_dc=False, promotable=promotable)
+
+
+def test_nobody_hears_of_the_restart_of_a_failed_instance_that_is_in_maintenance() -> None:
+    """Seed 2825000243: the other instances were told at every decision that it had started."""
+    db = clone("c", dummy("db"), {"notify": "true", "promotable": "true"})
+    nodes = [state(history("db", entry("monitor", 9))), state(history("db", entry("start")))]
+    cib = text([db], nodes).replace(
+        '<node id="1" uname="n1">',
+        f'<node id="1" uname="n1">{pairs("instance_attributes", "m", {"maintenance": "true"})}',
+    )
+    assert Planned(cib, for_dc=True).real == []
+    assert Planned(cib).real != [], "as crm_simulate of Pacemaker"
