@@ -123,6 +123,7 @@ if HISTORY.returncode == 0:
             running[lost].wait(timeout=60)
             made.wait(lambda lost=lost, cut=cut: lost in made.fenced_since(cut), f"{lost} is not fenced")
             made.first_answer(time.time(), by=other)
+            made.wait_idle(other)  # The cluster asks the switch again. A node that is on by then is fenced once more.
             made.ask("power-on", node=lost)
             made.wait_formed()
             made.wait_idle(other)
