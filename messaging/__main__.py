@@ -55,7 +55,7 @@ def _run(config: MessagingConfig) -> int:
 def _start_log(config: MessagingConfig) -> None:
 
     try:
-        logs.start("messaging", config.log_file, config.log_level)
+        logs.start("messaging", config.log_file, config.log_level, realtime=not config.corosync)
     except OSError as error:
         raise SetupError(f"cannot write the log file {config.log_file}: {error.strerror}") from None
 

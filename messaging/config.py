@@ -109,6 +109,11 @@ class Timers:
     initdead_ms: int
     vouch_ms: int
 
+    @property
+    def disk_wait_ms(self) -> int:
+        """The time for which heartbeats wait for a write of the node's state. One view change may need several."""
+        return self.deadtime_ms // 8
+
 
 @dataclass(frozen=True, slots=True)
 class HeuristicConfig:

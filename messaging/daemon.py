@@ -2,8 +2,9 @@
 
 It passes events to `Node.handle`, and performs the effects in their order. There is one asyncio loop with one timer,
 set to `Node.due_ms`; nothing polls. A write to stable storage blocks the loop on purpose, because later effects must
-not happen before it. If the core breaks one of its own rules (`InvariantBroken`), the daemon ends at once. A silent
-node is better than one that sends wrong messages.
+not happen before it. After `Timers.disk_wait_ms` the write counts as failed, and the node goes on. If the core breaks
+one of its own rules (`InvariantBroken`), the daemon ends at once. A silent node is better than one that sends wrong
+messages.
 
 After SIGTERM the daemon says goodbye to the members and ends. After SIGHUP it reads the key file again.
 """
@@ -20,6 +21,7 @@ from typing import Any
 from messaging import answers, electorate_requests, keyring, reload
 from messaging.clock import now_ms, wall_ms
 from messaging.config import MessagingConfig, TieBreakerType
+from messaging.disk_thread import DiskThread
 from messaging.effects import (
     AskTieBreaker,
     CloseStream,
@@ -92,7 +94,8 @@ class Daemon:
         )
         self._network = Network(config, self._frames, incarnation, self._handle, self._on_control)
         self._network.on_outlived = self._on_outlived
-        self._keys = KeyKeeper(config, self._network)
+        self._disk = DiskThread("state", realtime=True)
+        self._keys = KeyKeeper(config, self._network, self._disk)
         me = config.node(config.node_id)
         welcome = {
             "node_id": me.node_id,
@@ -109,11 +112,10 @@ class Daemon:
         self._watchdog = (
             Watchdog(config, self._health, self._node.announce_watchdog) if config.watchdog.device else None
         )
-        self._last_quorum_file = LastQuorumFile(config.state_dir)
-        self._last_quorum = LastQuorum(config.node_id, self._last_quorum_file.read())
+        self._last_quorum = LastQuorum(config.node_id, LastQuorumFile(config.state_dir).read())
         self._greetings = Greetings(config, self._network, self._last_quorum)
         self._timing = reload.TimingChange(self._network, self._use_timing)
-        self._writer = StateWriter(self._store, config.state_dir, self._node.disk_has)
+        self._writer = StateWriter(self._store, config.state_dir, self._disk, self._node.disk_has)
         self._feeding: asyncio.TimerHandle | None = None
         self._timer: asyncio.TimerHandle | None = None
         self._done: asyncio.Future[int] | None = None
@@ -177,6 +179,7 @@ class Daemon:
             self._probe.close()
         self._network.shut()
         self._local.shut()
+        self._disk.end(None)  # the next incarnation needs the newest state
 
     # --- events
 
@@ -201,7 +204,7 @@ class Daemon:
             max(0, newest - wall_ms()) // 1000,
         )
         self._store.incarnation = newest
-        self._store.save(self._store.durable)
+        self._disk.call(lambda: self._store.save_lasting(self._store.durable))
         self._finish(1)
 
     def _handle(self, event: Event) -> None:
@@ -278,10 +281,10 @@ class Daemon:
             case Report(level, text):
                 log.log(level, text)
             case Persist(durable):
-                self._writer.save(durable)
+                self._writer.save(durable, self._config.timers.disk_wait_ms)
             case Installed(view):
                 if self._last_quorum.installed(view, wall_ms()):
-                    self._save_last_quorum()
+                    self._save_last_quorum(self._config.timers.disk_wait_ms)
             case OpenStream(peer):
                 self._network.streams.open(peer)
             case CloseStream(peer):
@@ -303,16 +306,13 @@ class Daemon:
                     self._watchdog.close(goodbye=True)
                 self._finish(0)
 
-    def _save_last_quorum(self) -> None:
-        """Write the record of the last quorate view. If the node cannot write it, it continues without."""
+    def _save_last_quorum(self, limit_ms: int = 0) -> None:
+        """Write the record of the last quorate view if it has changed, and wait for the disk up to a limit."""
         if not self._last_quorum.unsaved or self._last_quorum.own is None:
             return
         self._last_quorum.unsaved = False
         self._greetings.renew()
-        try:
-            self._last_quorum_file.write(self._last_quorum.own)
-        except OSError as error:
-            log.warning("cannot write who was together with quorum: %s", error.strerror)
+        self._writer.save_record(self._last_quorum.own, limit_ms)
 
     def _finish(self, code: int) -> None:
         if self._done is not None and not self._done.done():
@@ -452,6 +452,7 @@ class Daemon:
         """Use other timers and links from now on."""
         self._config = config
         self._network.retime(config.timers)
+        self._keys.retime(config.timers)
         if self._probe is not None:
             self._probe.relist(config)
         if self._tie_breaker is not None and config.quorum.tie_breaker.kind is TieBreakerType.PING:

@@ -197,7 +197,7 @@ class Durable:
 
 @dataclass(frozen=True, slots=True)
 class Persist:
-    """Write state to stable storage before the next effect."""
+    """Write state to stable storage before the next effect. If that fails or takes too long, call `Node.disk_has`."""
 
     durable: Durable
 

@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import errno
 import json
 import logging
 import os
 import time
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from messaging import keyring
-from messaging.config import MessagingConfig
+from messaging.config import MessagingConfig, Timers
+from messaging.disk_thread import DiskThread
 from messaging.errors import SetupError
 from messaging.keyring import Key
 from messaging.links.network import Network
@@ -28,9 +31,11 @@ def _now_ms() -> int:
 class KeyKeeper:
     """The key file of a running node. `messaging.rotation` decides the steps of a key rotation."""
 
-    def __init__(self, config: MessagingConfig, network: Network) -> None:
+    def __init__(self, config: MessagingConfig, network: Network, disk: DiskThread) -> None:
         self._path: Path = config.key_file
         self._network = network
+        self._disk = disk
+        self._timers = config.timers
         names = {node.node_id: node.name for node in config.nodes}
         self._rotation = KeyRotation(config.node_id, names, network.frames.keyring)
         self._peers = frozenset(names) - {config.node_id}
@@ -54,6 +59,10 @@ class KeyKeeper:
         names = {node.node_id: node.name for node in config.nodes}
         self._peers = frozenset(names) - {config.node_id}
         self._perform(self._rotation.relist(names, _now_ms()))
+
+    def retime(self, timers: Timers) -> None:
+        """Use other timers from now on."""
+        self._timers = timers
 
     def rotate(self) -> dict[str, Any]:
         """Begin a key rotation, or finish an interrupted one. Raise ValueError with the reason if this fails."""
@@ -89,9 +98,15 @@ class KeyKeeper:
                 return
 
     def _adopt(self, keys: tuple[Key, ...]) -> str:
-        """Write the key file, and use its keys. Return the problem, if there is one."""
+        """Write the key file, and use its keys. Return the problem, if there is one.
+
+        A write that ends too late does no harm: the node is then one step ahead after a restart, as after a crash.
+        """
+        write = self._disk.call(partial(keyring.write, self._path, keys))
         try:
-            keyring.write(self._path, keys)
+            if not self._disk.wait(self._timers.deadtime_ms // 2):  # the heartbeats wait meanwhile
+                raise OSError(errno.ETIMEDOUT, "the disk does not answer in time")
+            write.result()
         except OSError as error:
             log.error("cannot write the key file %s: %s", self._path, error.strerror)
             return str(error.strerror)

@@ -16,10 +16,16 @@ PLAIN = "%(asctime)s.%(msecs)03d {name} %(levelname)s %(message)s"
 _PRIORITIES = {logging.DEBUG: 7, logging.INFO: 6, logging.WARNING: 4, logging.ERROR: 3, logging.CRITICAL: 2}
 
 
-def start(name: str, file: Path | None, level: str) -> None:
-    """Begin to write the log. Raise OSError if the file cannot be written."""
+def start(name: str, file: Path | None, level: str, *, realtime: bool = False) -> None:
+    """Begin to write the log. Raise OSError if the file cannot be written. `realtime`: the daemon has that priority."""
     journal = file is None and is_journal(2, os.environ)
-    handler = logging.StreamHandler() if file is None else LogFile(file)
+    handler: logging.Handler
+    if file is None:
+        handler = logging.StreamHandler()
+    else:
+        from messaging.log_file import LogFile  # most nodes use the journal, and save the memory
+
+        handler = LogFile(file, realtime=realtime)
     handler.setFormatter(JournalFormatter(name) if journal else plain(name))
     logging.basicConfig(level=level.upper(), handlers=[handler])
     logging.logThreads = logging.logProcesses = logging.logMultiprocessing = False
@@ -27,32 +33,6 @@ def start(name: str, file: Path | None, level: str) -> None:
 
 def plain(name: str) -> logging.Formatter:
     return logging.Formatter(PLAIN.format(name=name), datefmt="%Y-%m-%dT%H:%M:%S")
-
-
-class LogFile(logging.FileHandler):
-    """A log file that is created again after it was moved or removed (logrotate).
-
-    If this fails, the old file stays in use: a log never stops a daemon.
-    """
-
-    def emit(self, record: logging.LogRecord) -> None:
-        stream = self.stream
-        if stream is not None and self._is_elsewhere(stream.fileno()):
-            try:
-                fresh = self._open()
-            except OSError:
-                pass
-            else:
-                stream.close()
-                self.stream = fresh
-        super().emit(record)
-
-    def _is_elsewhere(self, descriptor: int) -> bool:
-        try:
-            there, ours = Path(self.baseFilename).stat(), os.fstat(descriptor)
-        except OSError:
-            return True
-        return (there.st_dev, there.st_ino) != (ours.st_dev, ours.st_ino)
 
 
 class JournalFormatter(logging.Formatter):

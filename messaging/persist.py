@@ -126,8 +126,16 @@ class StateStore:
 
     def save(self, durable: Durable) -> None:
         """Save the state, and return when it is on the disk. Raise OSError if that fails."""
+        self.save_boot(durable)
+        self.save_lasting(durable)
+
+    def save_boot(self, durable: Durable) -> None:
+        """Save the part of the state that is valid until the next boot. Raise OSError if that fails."""
         if durable.seen_all != self._read_seen_all():
             self._write(self._boot, {"boot_id": self._machine.boot_id(), "seen_all": durable.seen_all})
+
+    def save_lasting(self, durable: Durable) -> None:
+        """Save the part of the state that survives a reboot. Raise OSError if that fails."""
         document: dict[str, Any] = {"incarnation": self.incarnation, "sequence_ceiling": durable.sequence_ceiling}
         if durable.roll is not None:
             document["roll"] = roll_document(durable.roll)

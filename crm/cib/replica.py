@@ -16,10 +16,10 @@ and call `synchronised()` at the same place in the total order on all members. U
 afterwards they are applied to the agreed document. If the view changes before that, all members drop the waiting
 changes, and each one sends its own again.
 
-*A disk that cannot be written* (read-only, or full beyond what `crm.cib.store` can do) stops no service. The member
-stays, and reports this to all others (`Unsaved`). A change then takes effect, but its client does not get "ok": the
-answer names the member that cannot save it. Only a member that has just taken over another one's configuration must
-leave, because its disk would lack changes that were confirmed without it.
+*A disk that cannot be written* (read-only, hanging, or full beyond what `crm.cib.store` can do) stops no service. The
+member stays, and reports this to all others (`Unsaved`). A change then takes effect, but its client does not get "ok":
+the answer names the member that cannot save it. A member must leave only if its disk refuses a configuration that it
+has just taken over from another one, because the disk would lack changes that were confirmed without it.
 
 *Without quorum* changes are accepted, because an administrator must be able to repair this side. Their clients are
 warned (`PROVISIONAL`).
@@ -98,6 +98,8 @@ class _Writing:
     digest: str
     askers: frozenset[int]
     taken: bool
+    late: str = ""
+    """The text for people, if the write takes too long."""
 
 
 class CibReplica:
@@ -357,10 +359,12 @@ class CibReplica:
 
     def flush(self) -> list[Effect]:
         """Write what has changed, unless a write is in progress. Call this whenever there is no more input."""
-        if not self._dirty or self._writing is not None:
+        if not self._dirty:
             return []
+        if self._writing is not None:
+            return self._complain(self._writing.late) if self._writing.late else []
         if self._disk_refuses:
-            return self._complain()
+            return [] if self._taken else self._complain(self._disk_refuses)
         self._tickets += 1
         document = durable_bytes(self._document)
         digest = xml.digest(document)
@@ -373,9 +377,7 @@ class CibReplica:
 
     def on_persisted(self, ticket: int) -> list[Effect]:
         """Tell the other members that the document of this ticket is on stable storage."""
-        writing = self._writing
-        if writing is None or writing.ticket != ticket:
-            raise ValueError(f"no write with ticket {ticket} is under way")
+        writing = self._write_of(ticket)
         self._writing = None
         effects: list[Effect] = []
         if writing.mark is not None:
@@ -391,22 +393,26 @@ class CibReplica:
         Nothing is written until `disk_again`. Call that after a while, and before this node joins again. `reason`
         names the node and the error.
         """
-        writing = self._writing
-        if writing is None or writing.ticket != ticket:
-            raise ValueError(f"no write with ticket {ticket} is under way")
+        writing = self._write_of(ticket)
         self._writing = None
         self._dirty = True
         self._askers |= writing.askers
         self._taken |= writing.taken
         self._disk_refuses = reason
-        return [Withdraw(reason)] if self._taken else self._complain()
+        return [Withdraw(reason)] if self._taken else self._complain(reason)
+
+    def on_persist_late(self, ticket: int, reason: str) -> list[Effect]:
+        """Tell the others that they need not wait for this member's disk. The write goes on."""
+        self._write_of(ticket).late = reason
+        self._dirty = True  # the next write tells all members that the disk works again
+        return self._complain(reason)
 
     def on_disk_refuses(self, reason: str) -> list[Effect]:
         """Tell the others that the disk refuses writes, although there is nothing to write now."""
         if self._writing is not None or self._disk_refuses:
             return []
         self._dirty, self._disk_refuses = True, reason
-        return self._complain()
+        return [] if self._taken else self._complain(reason)
 
     def disk_again(self) -> list[Effect]:
         """Try the disk again."""
@@ -414,6 +420,11 @@ class CibReplica:
         return self.flush()
 
     # Parts
+
+    def _write_of(self, ticket: int) -> _Writing:
+        if self._writing is None or self._writing.ticket != ticket:
+            raise ValueError(f"no write with ticket {ticket} is under way")
+        return self._writing
 
     def _in_group(self, node: int) -> bool:
         return self._view is not None and node in self._view.group
@@ -454,9 +465,9 @@ class CibReplica:
         if self._view is not None and not automatic:
             self._lineage = self._lineage.recorded((self._view.sequence, self._view.leader), self._view.quorate)
 
-    def _complain(self) -> list[Effect]:
+    def _complain(self, reason: str) -> list[Effect]:
         """Tell all members, once for each new change, that this member's disk refuses it."""
-        if self._view is None or self._taken:
+        if self._view is None:
             return []
         if self._mark is None:
             self._mark = Mark(self._view.sequence, self._view.leader, 0)
@@ -464,7 +475,7 @@ class CibReplica:
         if known is not None and known.mark == self._mark:
             return []
         self._askers |= self._view.group  # they get a message when the disk works again
-        message = Unsaved(self._mark, self._disk_refuses)
+        message = Unsaved(self._mark, reason)
         payload = wire.encode(message)
         told: list[Effect] = [Send(node, payload) for node in sorted(self._view.group - {self._me})]
         return told + self._requests.refused_by_disk(self._me, message)

@@ -58,6 +58,8 @@ DISK_CHECK_S: Final = 0.5
 """Time for which a join waits for the check of the disk. A disk that hangs must not stop the other members."""
 DISK_RETRY_S: Final = 1.0
 """Pause after a failed write, before the next attempt."""
+DISK_LATE_S: Final = 10.0
+"""Time after which clients no longer wait for a write. Agents change the configuration, too, and have timeouts."""
 
 _log = logging.getLogger("vigil.cib")
 _CODES = {
@@ -296,9 +298,10 @@ class Replication:
 
         Wait before that until the tasks in `first` have stored copies of documents that this one replaces.
         """
-        if first and not all([await task for task in first]):
-            return  # this process is ending, and the document on the disk still has everything
+        late = asyncio.get_running_loop().call_later(DISK_LATE_S, self._late, effect.ticket)
         try:
+            if first and not all([await task for task in first]):
+                return  # this process is ending, and the document on the disk still has everything
             await asyncio.to_thread(self.store.save, effect.document, effect.version, effect.digest, effect.lineage)
         except OSError as error:
             self.perform(self.replica.on_persist_failed(effect.ticket, self._refused(error)))
@@ -307,6 +310,16 @@ class Replication:
                 _log.warning("%s can be written again", self.store.folder)
             self.writable.set()
             self.perform(self.replica.on_persisted(effect.ticket))
+        finally:
+            late.cancel()
+
+    def _late(self, ticket: int) -> None:
+        reason = self._cannot_save("the disk does not answer")
+        _log.error("%s; services that run on this node go on", reason)
+        self.perform(self.replica.on_persist_late(ticket, reason))
+
+    def _cannot_save(self, why: object) -> str:
+        return f"the configuration cannot be saved on {self._name} ({self.store.folder}: {why})"
 
     async def try_disk(self) -> None:
         """Check whether the disk accepts writes, and inform the other members if it does not."""
@@ -318,7 +331,7 @@ class Replication:
 
     def _refused(self, error: OSError) -> str:
         """Note that the disk refuses writes, and try it again later. Return the reason for people."""
-        reason = f"the configuration cannot be saved on {self._name} ({self.store.folder}: {error.strerror or error})"
+        reason = self._cannot_save(error.strerror or error)
         if self.writable.is_set():
             _log.error("%s; services that run on this node go on", reason)
         self.writable.clear()

@@ -31,7 +31,7 @@ WALL_MS = 1_800_000_000_000
 class Disk:
     """The files of a machine, like `messaging.persist.Machine`.
 
-    The daemon waits for its writes: between `begin` and `sync`, one set of them is under way. If the power fails, the
+    The daemon writes in order: between `begin` and `sync`, one set of writes is under way. If the power fails, the
     first ones are complete, the next one is torn or missing, and the rest is missing. If only the daemon is killed, the
     kernel completes them all. RUN_DIR is in memory, or on the disk. On the disk, only the boot id shows that it is
     outdated.
@@ -56,7 +56,7 @@ class Disk:
     def replace(self, path: Path, data: bytes) -> None:
         if self.read_only and path.parent == STATE_DIR:
             raise OSError(30, "Read-only file system", str(path))
-        if self._under_way is None:
+        if self._under_way is None or path.parent == RUN_DIR:
             self._files[path] = data
         else:
             self._under_way.append((path, data))
@@ -147,8 +147,13 @@ class Machine:
     life: int = 0
     paused_until: int = 0
     writing: bool = False
+    """Whether the daemon waits for its disk."""
+    late: deque[Durable] = field(default_factory=deque)
+    """States for which the daemon has stopped waiting. The first one is being written."""
+    stored: Durable = field(default=Durable(0, False))
+    """The last state whose write has ended."""
     refused: Durable | None = None
-    """The state that could not be written to the machine's disk."""
+    """The newest state, if the machine's disk has refused it or is late with it."""
     timer_due: int | None = None
     link_check_ms: int = 0
     inbox: deque[Event] = field(default_factory=deque)

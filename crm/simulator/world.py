@@ -18,6 +18,7 @@ from crm.simulator.keys import STAGES, frames
 from crm.simulator.machine import MAX_UNREAD_DATAGRAMS, RUN_DIR, STATE_DIR, WALL_MS, Disk, Machine, Session
 from crm.simulator.network import Network
 from crm.simulator.quorum_disk import SharedDisk
+from crm.simulator.saving import Saving
 from crm.simulator.swarm import Mode, Swarm
 from messaging.effects import (
     AskTieBreaker,
@@ -29,7 +30,6 @@ from messaging.effects import (
     CrmVouched,
     DatagramReceived,
     DropCrm,
-    Durable,
     Effect,
     Event,
     EvidenceChanged,
@@ -90,6 +90,7 @@ class World:
         if swarm.mode is Mode.ARBITER:
             give, note = self.give, self.note
             self.arbiter = NetworkArbiter(self.clock, rng, self.machines, swarm.config, give, note, swarm.codec)
+        self._saving = Saving(self.clock, rng, swarm.timers.disk_wait_ms)
         self.log: list[str] = []
         self.multicasts = 0
         self.key_stage = dict.fromkeys(self.machines, 0)
@@ -137,6 +138,8 @@ class World:
         machine.life += 1
         machine.inbox.clear()
         machine.todo.clear()
+        machine.late.clear()
+        machine.stored = store.durable
         machine.newest.clear()
         machine.datagrams_waiting = machine.paused_until = 0
         machine.writing = machine.leaving = machine.told_evidence = False
@@ -193,9 +196,8 @@ class World:
             return
         self.note(f"n{node_id} disk is {'read-only' if read_only else 'repaired'}")
         machine.disk.read_only = read_only
-        if machine.refused is not None and machine.core is not None and not read_only:
-            self._save(machine, machine.refused)
-            machine.disk.sync()  # Messaging has just learnt that the state is safe, so a power cut must not tear it.
+        if not read_only:
+            self._saving.retry(machine)
 
     def set_wall_clock(self, node_id: int, off_ms: int) -> None:
         if node_id != self.wiped:
@@ -265,7 +267,9 @@ class World:
     def multicast(self, node_id: int) -> None:
         machine = self.machines[node_id]
         session = machine.session
-        if machine.core is None or session is None or session.view is None or self.clock.now < machine.paused_until:
+        if machine.core is None or session is None or session.view is None:
+            return
+        if self.clock.now <= machine.paused_until:  # also in the last millisecond: messaging must notice its stop first
             return
         self._token += 1
         self.multicasts += 1
@@ -399,31 +403,16 @@ class World:
                 pass
         return True
 
-    def _save(self, machine: Machine, durable: Durable) -> None:
-        """Save the state of messaging as the daemon does. If the disk refuses the write, messaging continues."""
-        assert machine.core is not None
-        try:
-            machine.store.save(durable)
-        except OSError:
-            machine.refused = durable
-            machine.core.disk_has(machine.store.durable)
-        else:
-            machine.refused = None
-            machine.core.disk_has(None)
-
     def _work(self, machine: Machine) -> None:
         """Perform the waiting effects, up to the next write to disk."""
         while machine.todo:
             effect = machine.todo.popleft()
             if isinstance(effect, Persist):
-                machine.disk.begin()
-                self._save(machine, effect.durable)
-                delay = self.rng.choice([0, 0, 1, 4]) + self.rng.randint(0, machine.disk.slow_ms)
-                if delay:
+                if wait_ms := self._saving.save(machine, effect.durable):
                     machine.writing = True
-                    self.clock.after(delay, self._written, machine, machine.life)
+                    self.clock.after(wait_ms, self._written, machine, machine.life)
                     return
-                machine.disk.sync()
+                self._saving.waited(machine)
             elif isinstance(effect, Installed):
                 machine.installed = effect.view
                 self.checkers.installed(machine, effect.view, self.clock.now)
@@ -435,7 +424,7 @@ class World:
     def _written(self, machine: Machine, life: int) -> None:
         if machine.life != life:
             return
-        machine.disk.sync()
+        self._saving.waited(machine)
         machine.writing = False
         self._work(machine)
         self._go_on(machine, life)

@@ -20,19 +20,18 @@ import errno
 import logging
 import mmap
 import os
-import queue
 import stat
-import threading
 import time
 import uuid
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from messaging.clock import now_ms
 from messaging.config import MessagingConfig
 from messaging.devices import leads_elsewhere
+from messaging.disk_thread import DiskThread, result_of
 from messaging.errors import SetupError
 from messaging.tiebreak import Surroundings, Tell
 from messaging.tiebreak.heuristics import Heuristics
@@ -64,7 +63,6 @@ from messaging.tiebreak.qdisk_core import (
 from messaging.types import Member
 
 log = logging.getLogger("messaging.qdisk")
-T = TypeVar("T")
 
 MAX_LABEL = 64
 HAND_OVER_INTERVALS = 6
@@ -226,45 +224,6 @@ def perform(disk: Disk, cycle: Cycle) -> Outcome:
         return Outcome(began_ms, written_ms, error=f"{disk.path}: {error.strerror or error}")
 
 
-class _Thread:
-    """Executes calls one after the other. It is a daemon thread, so a disk that hangs cannot keep the process alive."""
-
-    def __init__(self) -> None:
-        self._jobs: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
-        self._loop = asyncio.get_running_loop()
-        threading.Thread(target=self._run, name="quorum-disk", daemon=True).start()
-
-    def call(self, job: Callable[[], T]) -> asyncio.Future[T]:
-        future: asyncio.Future[T] = self._loop.create_future()
-
-        def settle(result: T | None, error: Exception | None) -> None:
-            if future.cancelled():
-                return
-            if error is not None:
-                future.set_exception(error)
-            else:
-                future.set_result(result)  # type: ignore[arg-type]
-
-        def work() -> None:
-            result, failed = None, None
-            try:
-                result = job()
-            except Exception as error:  # the caller that waits for the result handles it
-                failed = error
-            with contextlib.suppress(RuntimeError):  # the loop has ended
-                self._loop.call_soon_threadsafe(settle, result, failed)
-
-        self._jobs.put(work)
-        return future
-
-    def _run(self) -> None:
-        while (job := self._jobs.get()) is not None:
-            job()
-
-    def end(self) -> None:
-        self._jobs.put(None)
-
-
 class QuorumDisk:
     """The quorum disk as tie-breaker. `on_evicted` gets the name of the node that has continued without this one."""
 
@@ -284,7 +243,7 @@ class QuorumDisk:
         self._core: QuorumDiskCore | None = None
         self._label: Label | None = None
         self._disk: Disk | None = None
-        self._thread: _Thread | None = None
+        self._thread: DiskThread | None = None
         self._task: asyncio.Task[None] | None = None
         self._heuristics = Heuristics(self._rules.heuristics, self._rules.min_score)
         self._trouble = ""
@@ -301,7 +260,7 @@ class QuorumDisk:
         """Check that the disk belongs to this cluster. Raise SetupError if not. A disk that does not answer yet only
         counts as absent.
         """
-        self._thread = _Thread()
+        self._thread = DiskThread("quorum-disk", realtime=True)
         try:
             async with asyncio.timeout(self._config.timers.deadtime_ms / 1000):
                 await self._open()
@@ -396,7 +355,7 @@ class QuorumDisk:
                 disk.close()
                 raise
 
-        disk, label, left = await thread.call(look)
+        disk, label, left = await result_of(thread.call(look))
         earlier = unpack_state(left, label.uuid, self._me.node_id)
         self._was_master = earlier is not None and earlier.claim is not Claim.NONE
         self._disk, self._label = disk, label
@@ -481,7 +440,7 @@ class QuorumDisk:
         may_win = around.may_win and not self._resigning and self._heuristics.fit()
         effects, cycle = core.begin(replace(around, may_win=may_win), now_ms())
         self._emit(effects)
-        job = self._thread.call(lambda: (perform(disk, cycle), disk.moved))
+        job = asyncio.ensure_future(result_of(self._thread.call(lambda: (perform(disk, cycle), disk.moved))))
         done, _ = await asyncio.wait([job], timeout=core.hold_ms / 1000)
         if not done:
             self._absent(f"has not answered for {core.hold_ms} ms")

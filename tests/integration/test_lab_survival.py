@@ -7,7 +7,9 @@ address does.
 
 from __future__ import annotations
 
+import fcntl
 import itertools
+import os
 import subprocess
 import time
 from collections.abc import Callable, Iterator
@@ -24,6 +26,8 @@ PATIENT = Timers(keepalive_ms=500, warntime_ms=6000, deadtime_ms=15_000, initdea
 RESTART_GRACE = "60s"
 """A daemon that was killed should be back before its node counts as dead or lost, also on a busy machine."""
 OVERLAP_WINDOW_S = 0.1
+FIFREEZE, FITHAW = 0xC0045877, 0xC0045878
+"""The requests that fsfreeze(8) sends, from linux/fs.h."""
 pytestmark = pytest.mark.usefixtures("machines")
 MakeLab = Callable[..., LabCluster]
 
@@ -207,6 +211,46 @@ def test_a_failed_service_is_restarted_in_place(web: LabCluster) -> None:
     assert "web" in web.crm(node, "status").stdout
     counted = web.crm(node, "resource", "failcount", "web", "show", node)
     assert "name=fail-count-web value=1" in counted.stdout
+
+
+@contextmanager
+def frozen_state_folder(made: LabCluster, node: str) -> Iterator[None]:
+    """Move the state folder of a node to a file system of its own, and freeze that as a hypervisor does."""
+    state, image = made.lab.state_dir(node), made.lab.node_folder(node) / "state.img"
+    move = (
+        f"truncate -s 32M {image} && mkfs.ext4 -q {image} && mkdir /run/frozen && mount -o loop {image} /run/frozen && "
+        f"cp -a {state}/. /run/frozen && mount --bind /run/frozen {state}"
+    )
+    cluster.run(made.lab, node, ["sh", "-c", move]).check_returncode()
+    # This descriptor can thaw the file system even if the node has been fenced.
+    folder = os.open(f"/proc/{made.pids_of(node)['vigild'][0]}/root/run/frozen", os.O_RDONLY)
+    assert os.fstatvfs(folder).f_blocks * os.fstatvfs(folder).f_frsize <= 32 << 20, "this is another file system"
+    fcntl.ioctl(folder, FIFREEZE, 0)
+    try:
+        yield
+    finally:
+        fcntl.ioctl(folder, FITHAW, 0)
+        os.close(folder)
+
+
+def test_a_node_whose_disk_is_frozen_stays_and_blocks_no_change(web: LabCluster) -> None:
+    frozen = web.server()
+    other = web.other(frozen)
+    began = time.time()
+    with frozen_state_folder(web, frozen):
+        web.ask("power-off", node=other)
+        web.wait(lambda: cluster.status(web.lab, other) is None, f"{other} does not end")
+        web.ask("power-on", node=other)
+        web.wait_formed()
+        changed = web.crm(other, "configure", "primitive", "extra", "ocf:vigil:Dummy", check=False)
+        assert changed.returncode == 1
+        assert f"cannot be saved on {frozen}" in changed.stdout + changed.stderr
+        assert f"cannot be saved on {frozen}" in web.crm(other, "status").stdout
+        web.wait(lambda: bool(web.place("extra")), "the change takes no effect")
+    web.wait(lambda: "cannot be saved" not in web.crm(other, "status").stdout, "the warning stays")
+    web.crm(other, "resource", "stop", "extra")
+    assert web.server() == frozen
+    assert not web.fenced_since(began)
 
 
 def test_ten_percent_packet_loss_kills_no_node(web: LabCluster) -> None:

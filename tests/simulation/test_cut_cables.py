@@ -121,7 +121,7 @@ def test_the_operator_can_say_that_the_other_is_off() -> None:
 def test_the_next_incarnation_knows_what_a_killed_daemon_was_saving() -> None:
     """Seed 700058: three nodes share a view for a moment, and one is killed while it saves that."""
     world = World(5, 3, None)
-    world.machines[2].disk.slow_ms = 400
+    world.machines[2].disk.slow_ms = world.swarm.timers.disk_wait_ms - 5
     for node_id in (1, 2, 3):
         world.boot(node_id)
     machine = world.machines[2]

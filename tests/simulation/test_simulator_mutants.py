@@ -11,11 +11,11 @@ from messaging.membership import Membership
 
 FOUND = {
     "dead-vote": (1, "quorum by 1 of 3 votes"),
-    "ignore-wait-for-all": (243, "quorum before all nodes were seen"),
+    "ignore-wait-for-all": (17, "quorum before all nodes were seen"),
     "evidence-always": (277, "quorum without evidence"),
     "any-tie-node": (28, "half without the node that decides"),
     "cut-off-claims": (49, "has quorum without its network"),
-    "old-look": (137, "has quorum without its network"),
+    "old-look": (284, "has quorum without its network"),
     "no-settling": (25, "may fence the others"),
     "own-verdict": (84, "view agreement"),
     "old-ballot": (206, "go back"),

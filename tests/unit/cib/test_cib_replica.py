@@ -167,6 +167,31 @@ def test_a_member_with_a_failing_disk_stays_and_clients_are_warned_until_it_work
     assert one.unsaved == two.unsaved == ()
 
 
+def test_no_client_waits_for_a_disk_that_hangs_and_the_warning_ends_with_the_hang() -> None:
+    one, two = _replica(1, 1, 2), _replica(2, 1, 2)
+    hanging: Persist | None = None
+    for number in (7, 8):
+        payload = _payload(one.request(number, _create(f"r{number}")))
+        for replica in (one, two):
+            replica.on_delivered(number, 1, payload)
+        assert _persist(one) == []
+        effects = two.flush()
+        if hanging is None:
+            (hanging,) = _only(effects, Persist)
+            effects = two.on_persist_late(hanging.ticket, "n2 hangs")
+        (told,) = _only(effects, Send)
+        (reply,) = _only(one.on_direct(2, told.payload), Reply)
+        assert (reply.request, reply.error) == (number, "unsaved")
+        assert two.flush() == []
+    assert hanging is not None
+    (newest,) = _only(two.on_persisted(hanging.ticket), Persist)
+    assert b'id="r8"' in newest.document
+    assert one.unsaved == two.unsaved == ("n2 hangs",)
+    (told,) = _only(two.on_persisted(newest.ticket), Send)
+    assert one.on_direct(2, told.payload) == []
+    assert one.unsaved == two.unsaved == ()
+
+
 def test_a_member_that_cannot_save_the_configuration_of_another_one_withdraws() -> None:
     """Changes that were confirmed without this member would not be on its disk."""
     two = _replica(2, 2)

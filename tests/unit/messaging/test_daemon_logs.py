@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from messaging import logs
+from messaging import log_file, logs
 from messaging.journalstream import is_journal
 
 
@@ -49,10 +49,11 @@ def test_the_journal_is_distinguished_from_a_file_of_the_same_process(tmp_path: 
         assert not is_journal(stream.fileno(), {"JOURNAL_STREAM": "what"})
 
 
-def test_a_log_file_that_is_moved_away_is_begun_anew(tmp_path: Path) -> None:
+def test_a_log_file_that_is_moved_away_is_begun_anew(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(log_file, "LINE_WAIT_MS", 60_000)
     path = tmp_path / "log" / "vigil.log"
     path.parent.mkdir()
-    handler = logs.LogFile(path)
+    handler = log_file.LogFile(path, realtime=False)
     handler.setFormatter(logging.Formatter("%(message)s"))
     handler.emit(record(logging.INFO, "one"))
     path.rename(tmp_path / "vigil.log.1")

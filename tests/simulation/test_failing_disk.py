@@ -1,7 +1,8 @@
-"""A node whose disk refuses writes stays a member, and no electorate comes into force that it could forget."""
+"""A node whose disk refuses writes or hangs stays a member, and no electorate comes into force that it could forget."""
 
 from __future__ import annotations
 
+import pytest
 from messaging_world import TIMERS, World, make_config
 
 from messaging import electorate_requests
@@ -65,3 +66,21 @@ def test_an_electorate_comes_into_force_when_the_last_disk_has_it() -> None:
     world.set_read_only(2, False)
     world.wait(lambda: {core(world, each).membership.roll.pending for each in (1, 2, 3, 4)} == {None}, LIMIT_MS, "it")
     assert core(world, 1).membership.roll.current.members == (1, 2, 3, 4)
+
+
+@pytest.mark.parametrize("slow", [1, 2])
+def test_a_node_whose_disk_hangs_stays_while_another_one_comes_and_goes(slow: int) -> None:
+    world = cluster(3, 3)
+    machine = world.machines[slow]
+    views: list[frozenset[int]] = []
+    machine.disk.slow_ms = 1000 * TIMERS.deadtime_ms
+    world.on_install = lambda node_id, view: views.append(view.member_ids)
+    for _ in range(3):
+        world.crash(3)
+        world.wait(lambda: world.agree({1, 2}), LIMIT_MS, "a view of two")
+        world.boot(3)
+        world.wait(lambda: world.agree({1, 2, 3}), LIMIT_MS, "a view of three")
+    assert machine.late, "the disk still hangs"
+    assert set(views) - {frozenset({3})} == {frozenset({1, 2}), frozenset({1, 2, 3})}, (
+        "the nodes that stayed were never apart"
+    )
