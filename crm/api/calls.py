@@ -23,6 +23,8 @@ FOR_GATEWAY: Final = frozenset({GATEWAY_START, CONSOLE_START, CONSOLE_OPEN, CONS
 
 The gateway may call no other methods in its own name, except `login`.
 """
+NAMING: Final = frozenset({"cib.query", "cib.apply"})
+"""Methods with a parameter `user`, with which root and hacluster can ask in the name of another user."""
 _IMPOSSIBLE = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 """Pattern for characters that XML 1.0 does not have (section 2.2), and for halves of surrogate pairs."""
 
@@ -35,6 +37,8 @@ class Peer:
     those of its user. The gateway and the web console ask for other people. Then `user` is the name in the certificate
     or the login, `certificate` or `session` is its number, and `groups` are those of a user with this name on this
     machine.
+
+    `name` (of `uid`) and `group_names` are looked up once for a connection, because the user database may be slow.
     """
 
     pid: int
@@ -44,6 +48,8 @@ class Peer:
     user: str = ""
     certificate: str = ""
     session: str = ""
+    name: str = ""
+    group_names: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         """Return the name under which the client's actions are recorded."""
@@ -57,6 +63,8 @@ class Call:
     method: str
     params: Mapping[str, Any]
     peer: Peer
+    named_groups: tuple[str, ...] = ()
+    """The groups of the user in the parameter `user` of a `NAMING` method."""
 
     def text(self, name: str, default: str | None = None, *, choices: tuple[str, ...] = ()) -> str | None:
         """Return a string parameter, or `default` when it is absent. With `choices`, it must be one of them."""

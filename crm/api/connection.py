@@ -34,7 +34,8 @@ from crm.api.calls import (
     not_text,
 )
 from crm.api.errors import ApiError
-from crm.api.peer_credentials import groups_of_user
+from crm.api.name_services import look_up_users
+from crm.api.peer_credentials import identified, with_named_user
 
 MAX_PENDING: Final = 64
 """Unanswered requests of one client after which the server stops reading from it."""
@@ -284,9 +285,7 @@ class Connection:
             user, certificate = call.need_text("user"), call.need_text("certificate")
         if not user:
             raise ApiError(errors.BAD_REQUEST, "login: parameter user: expected a name")
-        # In a thread, since the user database may be on another machine.
-        groups = await asyncio.to_thread(groups_of_user, user)
-        peer = replace(call.peer, groups=groups, user=user, certificate=certificate, session=session)
+        peer = await look_up_users(identified, replace(call.peer, user=user, certificate=certificate, session=session))
         self._methods.guard(replace(call, peer=peer))
         self._peer = peer
         return {}
@@ -304,7 +303,7 @@ class Connection:
         if handler is not None or call.method in self._methods.subscriptions:
             self._methods.guard(call)
         if handler is not None:
-            return await handler(call)
+            return await handler(await with_named_user(call))
         subscription = self._methods.subscriptions.get(call.method)
         if subscription is None:
             known = ", ".join(self._methods.names())

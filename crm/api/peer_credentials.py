@@ -8,10 +8,11 @@ import os
 import pwd
 import socket
 import struct
+from dataclasses import replace
 
-from crm.api.calls import (
-    Peer,
-)
+from crm.api.calls import NAMING, Call, Peer
+from crm.api.name_services import look_up_users
+from crm.api.users import group_names, groups_of, user_name
 
 _CREDENTIALS = struct.Struct("3i")
 _GROUP = struct.Struct("I")
@@ -34,7 +35,22 @@ def _groups(connection: socket.socket) -> tuple[int, ...]:
     return tuple(number for (number,) in _GROUP.iter_unpack(data))
 
 
-def groups_of_user(who: int | str) -> tuple[int, ...]:
+def identified(peer: Peer) -> Peer:
+    """Return a peer with its name and its groups from the user database. Call this through `look_up_users`."""
+    if peer.user:
+        groups = _groups_of_user(peer.user)
+        return replace(peer, groups=groups, group_names=group_names(groups))
+    groups = (*peer.groups, *_groups_of_user(peer.uid))
+    return replace(peer, name=user_name(peer.uid), groups=groups, group_names=group_names((peer.gid, *groups)))
+
+
+async def with_named_user(call: Call) -> Call:
+    """Return a call with the groups of the user in whose name it asks, if there is one."""
+    user = call.params.get("user") if call.method in NAMING else None
+    return replace(call, named_groups=await look_up_users(groups_of, user)) if isinstance(user, str) else call
+
+
+def _groups_of_user(who: int | str) -> tuple[int, ...]:
     """Return the groups of a user, given by number or name; none when this machine does not know the user."""
     try:
         user = pwd.getpwnam(who) if isinstance(who, str) else pwd.getpwuid(who)

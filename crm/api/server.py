@@ -16,7 +16,6 @@ import logging
 import os
 import socket
 from collections.abc import Callable
-from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -48,7 +47,8 @@ from crm.api.connection import (
     SubscriptionHandler,
 )
 from crm.api.errors import ApiError
-from crm.api.peer_credentials import group_name, groups_of_user, peer_of
+from crm.api.name_services import look_up_users
+from crm.api.peer_credentials import group_name, identified, peer_of, with_named_user
 
 __all__ = (
     "ApiServer",
@@ -172,7 +172,7 @@ class ApiServer:
             text = f"parameter {where}: expected text that XML can hold, got control characters or broken UTF-8"
             raise ApiError(errors.BAD_REQUEST, text)
         self._methods.guard(call)
-        return await handler(call)
+        return await handler(await with_named_user(call))
 
     def subscription(self, name: str, handler: SubscriptionHandler) -> None:
         """Register a subscription. It ends when the handler returns or raises, or when the client disconnects."""
@@ -214,12 +214,12 @@ class ApiServer:
 
     async def _accepted(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         peer = peer_of(writer)
-        if peer.uid not in (0, os.geteuid()):
-            # In a thread, since the user database may be on another machine.
-            peer = replace(peer, groups=(*peer.groups, *await asyncio.to_thread(groups_of_user, peer.uid)))
+        if peer.uid != 0:  # root must be able to repair a cluster whose user database does not answer
+            peer = await look_up_users(identified, peer)
         refusal: ApiError | None = None
         if peer.uid not in self.allowed_uids and self.allowed_gid not in (peer.gid, *peer.groups):
-            group = "" if self.allowed_gid is None else f"; members of group {group_name(self.allowed_gid)} may"
+            gid = self.allowed_gid
+            group = "" if gid is None else f"; members of group {await look_up_users(group_name, gid)} may"
             refusal = ApiError(errors.PERMISSION_DENIED, f"user {peer.uid} may not talk to this daemon{group}")
         elif len(self._connections) >= MAX_CLIENTS:
             refusal = ApiError(errors.UNAVAILABLE, f"more than {MAX_CLIENTS} clients are connected")

@@ -23,9 +23,9 @@ from typing import Final
 from lxml import etree
 
 from crm.api import errors
+from crm.api.calls import NAMING
 from crm.api.errors import ApiError
 from crm.api.server import FOR_GATEWAY, LOGIN, Call, Peer
-from crm.api.users import group_names, groups_of, user_name
 from crm.cib import acl, certificates, xml
 from crm.cib.acl import Access, Permissions
 
@@ -52,10 +52,6 @@ READING: Final = frozenset(
     {"events", "events.recent", "events.query", "messaging.query", "metrics", "fencing.history", "fencing.devices"}
 )
 """Methods that return data about the whole cluster."""
-
-
-NAMING: Final = frozenset({"cib.query", "cib.apply"})
-"""Methods with a parameter `user`, with which root and hacluster can ask in the name of another user."""
 
 
 class Visitor:
@@ -122,7 +118,7 @@ def _need_certificate(peer: Peer, document: etree._Element) -> None:
 
 
 def name_of(peer: Peer) -> str:
-    return peer.user or user_name(peer.uid)
+    return peer.user or peer.name or (str(peer) if peer.uid else "root")
 
 
 def user_of(call: Call) -> tuple[str, tuple[str, ...]]:
@@ -139,10 +135,10 @@ def user_of(call: Call) -> tuple[str, tuple[str, ...]]:
     if wanted is not None:
         if not unrestricted and name_of(peer) not in acl.UNRESTRICTED:
             raise ApiError(errors.PERMISSION_DENIED, "only root and hacluster may ask in the name of another user")
-        return ("", ()) if wanted in acl.UNRESTRICTED else (wanted, groups_of(wanted))
+        return ("", ()) if wanted in acl.UNRESTRICTED else (wanted, call.named_groups)
     if unrestricted:
         return "", ()
-    return name_of(peer), group_names(peer.groups if peer.user else (peer.gid, *peer.groups))
+    return name_of(peer), peer.group_names
 
 
 def user_id(user: str) -> int | None:

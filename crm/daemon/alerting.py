@@ -24,6 +24,7 @@ from agents.process import Ended, run_process
 from crm.alerts.configuration import Configuration
 from crm.alerts.core import Alerts, Effect, Run, Tell
 from crm.api.errors import ApiError
+from crm.api.name_services import look_up_users
 from crm.cib import xml
 from crm.daemon import alertuser, clock
 from crm.daemon.alertuser import AlertUser, NoSuchUser
@@ -96,7 +97,7 @@ class Alerting:
         command: tuple[str, ...] = (path,)
         try:
             if self._user is None:
-                self._user = alertuser.find(self._node.settings.alerts_user)
+                self._user = await look_up_users(alertuser.find, self._node.settings.alerts_user)
             if self._environment is None:
                 self._environment = base_environment(self._node.executing.runner.paths) | self._user.environment()
             command = self._user.command(path)

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any, Final, NoReturn
 
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.api.name_services import look_up_users
 from crm.api.server import LOGIN, Call, Feed, Hub, Peer, Session
 from crm.api.users import groups_of
 from crm.cib import xml
@@ -113,7 +114,7 @@ class ConsoleMethods(NodeMethods):
         user, group = proof["user"], self.node.settings.api_group
         self._need_attempt(user, proof["address"])
         known = await proofs.ask(proof)
-        if known is None or group not in await asyncio.to_thread(groups_of, user):
+        if known is None or group not in await look_up_users(groups_of, user):
             self._refuse(proof, user, f"wrong name or password, or not in the group {group}")
         return user
 

@@ -14,6 +14,7 @@ from collections.abc import Callable, Coroutine, Iterable
 from dataclasses import dataclass
 from typing import Any, Final, Protocol, TypeVar
 
+from crm.api.name_services import look_up_host
 from crm.remote.link.frames import NotServing
 
 STAGGER_S: Final = 0.25
@@ -42,7 +43,7 @@ class Place:
 
 async def places(address: str, port: int) -> list[Place]:
     """Return all addresses of a name, the best first. Raise OSError if there is none."""
-    found = await asyncio.get_running_loop().getaddrinfo(address, port, type=socket.SOCK_STREAM)
+    found = await look_up_host(address, port)
     return list(dict.fromkeys(Place(family, place) for family, _, _, _, place in found))
 
 

@@ -13,6 +13,7 @@ import pytest
 from lxml import etree
 
 from crm.api.errors import ApiError
+from crm.api.peer_credentials import identified, with_named_user
 from crm.api.server import Call, Peer
 from crm.cib import xml
 from crm.controller.messages import Changes
@@ -42,7 +43,7 @@ def _document(*permissions: tuple[str, str], enabled: bool = True) -> etree._Ele
 
 
 def _call(method: str, uid: int = OTHER.pw_uid, **params: Any) -> Call:
-    return Call(method, params, Peer(1, uid, OTHER.pw_gid))
+    return asyncio.run(with_named_user(Call(method, params, identified(Peer(1, uid, OTHER.pw_gid)))))
 
 
 class _Node:

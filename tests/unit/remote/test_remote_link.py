@@ -261,7 +261,7 @@ def test_a_name_with_several_addresses_that_refuse_leads_to_a_machine_that_answe
 
         async with machine() as port:
             pass
-        monkeypatch.setattr(asyncio.get_running_loop(), "getaddrinfo", addresses)
+        monkeypatch.setattr("crm.remote.link.addresses.look_up_host", addresses)
         with pytest.raises(NotServing, match="vigil-remote does not run on r1"):
             await channel.connect("r1", port, "r1", MEMBER, 10)
 
@@ -284,7 +284,7 @@ def leads_to(monkeypatch: pytest.MonkeyPatch, *places: tuple[str, int]) -> None:
             await asyncio.Event().wait()
         await real(used, place)
 
-    monkeypatch.setattr(loop, "getaddrinfo", addresses)
+    monkeypatch.setattr("crm.remote.link.addresses.look_up_host", addresses)
     monkeypatch.setattr(loop, "sock_connect", connect)
 
 
