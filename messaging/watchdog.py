@@ -213,11 +213,9 @@ class Watchdog:
         }
 
     def close(self, *, goodbye: bool) -> None:
-        """Stop the device, unless this node has to be reset.
-
-        `goodbye`: the node has left cleanly. Otherwise the device stays on if the node may still run resources.
-        """
-        if self._device is not None and not self._core.ordered and (goodbye or not self._core.committed):
+        """Stop the device, unless this node has to be reset. `goodbye`: messaging has left on purpose."""
+        relied_on = presumed_ms(self._config) > 0
+        if self._device is not None and self._core.may_stop(self._health(), goodbye=goodbye, relied_on=relied_on):
             self._device.close()
             self._device = None
             self._mark.unlink(missing_ok=True)

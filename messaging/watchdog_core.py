@@ -14,8 +14,8 @@ on it is *committed*. A restarted daemon finds this in RUN_DIR. A committed node
 - Nobody has ordered the reset. An eviction on the quorum disk, or a member that fences this node, ends the feeding for
   good, also after a restart of the daemon.
 
-After a crm has left cleanly, its resources have moved, so the node is not committed any more. A clean stop closes the
-device.
+After a crm has left cleanly, its resources have moved, so the node is not committed any more. The end of messaging then
+stops the device (`may_stop`). From the crm's goodbye on, the others do not rely on this watchdog.
 
 **When the others may assume that a lost node has reset itself** (`presumed_ms`, counted from the moment when it was
 declared dead): the node notices that it is cut off within a deadtime and two keepalives after the last heartbeat that
@@ -130,6 +130,16 @@ class WatchdogCore:
             return []
         self.ordered = why
         return [Commit(True, why), Say(f"this node is not fed any more and will be reset: {why}", True)]
+
+    def may_stop(self, health: Health, *, goodbye: bool, relied_on: bool) -> bool:
+        """Return whether the device may be stopped, because messaging ends.
+
+        `goodbye`: messaging has left on purpose. That alone stops no resource. So the device goes on if the others
+        assume a reset of this node (`relied_on`), unless the crm has left cleanly, too.
+        """
+        if self.ordered:
+            return False
+        return not self.committed or health.departed or (goodbye and not relied_on)
 
     def look(self, health: Health, now_ms: int) -> list[Effect]:
         """Decide whether to feed the device now. The effects feed it, or say why not."""

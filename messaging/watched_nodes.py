@@ -29,8 +29,8 @@ class WatchedNodes:
         """
 
     def learn(self, row: Row) -> None:
-        """Store what a node has reported about its watchdog."""
-        self._said[row.node_id] = bool(row.flags & RowFlag.WATCHED)
+        """Store what a node has reported about its watchdog. A node whose crm has left on purpose may stop it."""
+        self._said[row.node_id] = bool(row.flags & RowFlag.WATCHED) and not row.flags & RowFlag.GROUP_LEAVING
 
     def forget(self, node_id: int) -> None:
         """Forget a node that does not belong to the cluster any more."""

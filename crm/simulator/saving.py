@@ -46,10 +46,19 @@ class Saving:
     def retry(self, machine: Machine) -> None:
         """Repeat a write that the disk has refused."""
         durable = machine.refused
-        if durable is not None and machine.core is not None and not machine.late and _begin(machine, durable):
-            machine.disk.sync()
+        if durable is None or machine.core is None or machine.late:
+            return
+        accepted = _begin(machine, durable)
+        machine.disk.sync()
+        if accepted:
             machine.stored = durable
             _tell(machine, unsaved=None)
+
+    def finish(self, machine: Machine) -> None:
+        """Complete all writes, because a daemon that ends on purpose waits for them."""
+        machine.disk.sync()
+        machine.late.clear()
+        self.retry(machine)
 
     def _duration_ms(self, machine: Machine) -> int:
         return self._rng.choice([0, 0, 1, 4]) + self._rng.randint(0, machine.disk.slow_ms)

@@ -491,6 +491,7 @@ class World:
             case DropCrm():
                 machine.session = None
             case Finished():
+                self._saving.finish(machine)
                 self._gone(machine.node_id, f"n{machine.node_id} has left", at_once=True)
             case _:
                 pass

@@ -40,3 +40,20 @@ def test_a_node_that_is_cut_off_is_not_well_and_the_others_are() -> None:
     world.run_for(TIMERS.deadtime_ms)
     assert health(world, 1)[0] is False
     assert health(world, 2) == (True, True)
+
+
+def test_nobody_relies_on_the_watchdog_of_a_node_whose_crm_has_left_on_purpose() -> None:
+    """Such a node stops its watchdog, perhaps before a heartbeat has said so. A crm that dies leaves it running."""
+    world = formed(5)
+    first = world.machines[1].core
+    assert first is not None
+    for node_id, graceful in ((4, False), (5, True)):
+        core = world.machines[node_id].core
+        assert core is not None
+        core.announce_watchdog(True)
+        world.run_for(2 * TIMERS.keepalive_ms)
+        assert first.watched()[f"n{node_id}"]
+        world.detach(node_id, graceful)
+        world.leave(node_id)
+    world.wait(lambda: world.agree({1, 2, 3}), 20_000, "a view of the rest")
+    assert (first.watched()["n4"], first.watched()["n5"]) == (True, False)

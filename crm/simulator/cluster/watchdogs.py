@@ -71,9 +71,12 @@ class Watchdogs:
         world.clock.after(dog.core.interval_ms, self._look, box, life)
 
     def leave(self, box: Box) -> None:
-        """Close the device, because messaging has ended cleanly."""
-        dog = self._dogs[box.node_id]
-        if dog.core is not None and not dog.core.ordered:
+        """Close the device if that is permitted, because messaging has ended cleanly."""
+        dog, machine = self._dogs[box.node_id], self._world.machines[box.node_id]
+        if dog.core is None or machine.core is None:
+            return
+        health = machine.core.health(local_time(self._world.now, machine.offset_ms, machine.drift_ppm))
+        if dog.core.may_stop(health, goodbye=True, relied_on=self._presumed_ms > 0):
             self._dogs[box.node_id] = Dog()
 
     def answer(self, box: Box) -> dict[str, Any]:

@@ -52,6 +52,13 @@ def test_a_node_that_lost_its_quorum_is_not_fed_until_it_has_it_again() -> None:
     assert feeds(core.look(WELL, 400))
 
 
+def test_the_goodbye_of_messaging_alone_stops_only_a_watchdog_on_which_nobody_relies() -> None:
+    assert committed().may_stop(WELL, goodbye=True, relied_on=False)
+    assert not committed().may_stop(WELL, goodbye=True, relied_on=True)
+    assert not committed().may_stop(NO_CRM, goodbye=True, relied_on=True)
+    assert not committed().may_stop(WELL, goodbye=False, relied_on=False)
+
+
 def test_a_daemon_that_was_restarted_knows_that_there_was_something_to_lose() -> None:
     core = WatchdogCore(rules(), committed=True)
     assert core.watched
@@ -128,6 +135,10 @@ def test_the_device_is_fed_while_all_is_well_and_stopped_by_a_clean_end_only(tmp
     assert made.status()["not_fed"] == "this node has no quorum"
     again = Watchdog(config, lambda: health[0], announced.append)  # a killed daemon's successor
     assert again.status()["committed"] is True
+    made.close(goodbye=True)  # SIGTERM for messaging alone: the resources run on, and the others assume a reset
+    with pytest.raises(BlockingIOError):
+        os.read(reader, 100)
+    health[0] = replace(NO_CRM, departed=True)
     made.close(goodbye=True)
     assert os.read(reader, 100) == b"V\n"
     assert not (tmp_path / "watchdog").exists()
