@@ -157,6 +157,7 @@ def schedule(
             state,
             constraints.locations,
             constraints.colocations,
+            for_dc=for_dc,
             explain=explain,
             show_scores=show_scores,
             show_utilization=show_utilization,

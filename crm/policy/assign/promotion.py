@@ -25,10 +25,15 @@ if TYPE_CHECKING:
 
 
 class PromotionScores:
-    """The promotion scores from node attributes for the instances of one clone."""
+    """The promotion scores from node attributes for the instances of one clone.
 
-    def __init__(self, run: Run, clone: Clone) -> None:
+    `inherit`: an anonymous instance gets the score of a node on which another one is still active. It will replace that
+    one there.
+    """
+
+    def __init__(self, run: Run, clone: Clone, *, inherit: bool = False) -> None:
         self.run = run
+        self.inherit = inherit
         self.holder: dict[tuple[str, Node], Primitive] = {}  # first instance active on a node, by definition id
         self.known: set[tuple[str, Node]] = set()
         for leaf in clone.leaves():
@@ -55,7 +60,8 @@ class PromotionScores:
             return False
         if not rsc.unique:
             holder = self.holder.get((rsc.config_id, node))
-            if holder is rsc or (holder is None and (rsc.config_id, node) in self.known):
+            vacant = holder is None and (rsc.config_id, node) in self.known
+            if vacant or holder is rsc or (holder is not None and self.inherit):
                 return True
         if not rsc.active_nodes and not rsc.known_on:
             return True
@@ -88,7 +94,7 @@ def choose_promoted(run: Run, clone: Clone) -> None:
     """Rank the assigned instances, and set the role of each one."""
     run.counts[clone] = {}
     rank: dict[Resource, int] = {}
-    scores = PromotionScores(run, clone)
+    scores = PromotionScores(run, clone, inherit=run.for_dc)
     for instance in run.children[clone.index]:
         _set_priority(run, clone, instance, scores, rank)
     _set_promotion(run, clone, rank)

@@ -81,6 +81,7 @@ class Run:
         colocations: Iterable[Colocation],
         procedures: Mapping[Kind, Procedure],
         *,
+        for_dc: bool = False,
         explain: bool = False,
         show_scores: bool = False,
         show_utilization: bool = False,
@@ -90,6 +91,7 @@ class Run:
         self.strategy = state.options.placement_strategy
         self.nodes = state.nodes
         self.procedures = procedures
+        self.for_dc = for_dc  # see `crm.policy.schedule.schedule`
         self.explaining = explain
         self.show_scores = show_scores
         self.show_utilization = show_utilization

@@ -71,3 +71,13 @@ def test_nothing_is_promoted_while_a_guest_in_maintenance_cannot_be_probed(for_d
 def test_the_explanation_names_the_guest_that_holds_a_promotion() -> None:
     cib = text([GUEST, clone("C", DB, PROMOTABLE)], [candidate(history("vm", entry("start")))])
     assert "whether it is active on g is not known" in explain_text(parsed(cib), "C", None, NOW)
+
+
+def test_failed_instances_that_exchange_their_nodes_keep_the_scores_of_these_nodes() -> None:
+    """An agent that sets the same score again causes no further decision."""
+    failed = history("db", entry("monitor", rc=1), agent="Stateful")
+    states = [state(failed, transient={"master-db": "10"})] * 2
+    cib = text([clone("C", DB, PROMOTABLE)], states, constraints=location("C", "n2", "INFINITY"))
+    assert {"stop db:0 on n1", "start db:0 on n2"} <= set(Planned(cib).real)
+    assert not any(name.startswith("promote") for name in Planned(cib).real), "as crm_simulate of Pacemaker"
+    assert "promote db:0 on n2" in Planned(cib, for_dc=True).real
