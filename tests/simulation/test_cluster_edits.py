@@ -8,8 +8,9 @@ import pytest
 from lxml import etree
 
 from crm.cib import verify, xml
+from crm.cib.operations import Applied, Kind, Operation, apply
 from crm.cib.report import Severity
-from crm.simulator.cluster import configuration, editing
+from crm.simulator.cluster import cluster_edits, configuration, editing
 
 NODES = ["n1", "n2"]
 
@@ -27,6 +28,13 @@ def with_every_kind() -> configuration.Configuration:
     return made
 
 
+def errors(steps: tuple[Operation, ...]) -> list[object]:
+    """Load the steps into an empty configuration, and return its errors."""
+    document = xml.empty()
+    assert isinstance(apply(document, Operation(Kind.TRANSACTION, steps=steps)), Applied)
+    return [item for item in verify.verify(document) if item.severity is Severity.ERROR]
+
+
 @pytest.mark.parametrize("name", editing.EDITS)
 def test_an_edit_changes_the_configuration_and_keeps_it_valid(name: str) -> None:
     made = with_every_kind()
@@ -36,8 +44,15 @@ def test_an_edit_changes_the_configuration_and_keeps_it_valid(name: str) -> None
     for resource in fitting:
         steps = editing.replacement(made, [(resource, name)])
         assert steps != editing.replacement(made)
-        document = xml.empty()
-        for step in steps:
-            section = document.findall(f"configuration/{step.scope}")[0]
-            section[:] = etree.fromstring(step.xml or "")[:]
-        assert [item for item in verify.verify(document) if item.severity is Severity.ERROR] == [], resource
+        assert errors(steps) == [], resource
+
+
+@pytest.mark.parametrize("name", cluster_edits.EDITS)
+def test_an_edit_of_the_cluster_changes_the_configuration_and_keeps_it_valid(name: str) -> None:
+    made = with_every_kind()
+    made.options.update({"stonith-action": "reboot", "start-failure-is-fatal": "true"})
+    made.levels.append('<fencing-level id="level" target="n1" index="1" devices="storage"/>')
+    edited = cluster_edits.EDITS[name](made)
+    assert edited.sections() != made.sections()
+    nodes = cluster_edits.node_states({1: "n1", 2: "n2"}, ["r1"], random.Random(1))
+    assert errors((*editing.replacement(edited), *editing.settings(edited), *nodes)) == []

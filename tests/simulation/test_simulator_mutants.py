@@ -22,7 +22,7 @@ FOUND = {
     "not-all-accepts": (1, "without the accept of"),
     "forget-sequence": (14, "ballot used twice"),
     "reserve-nothing": (49, "go back"),
-    "persist-later": (237, "ballot used twice"),
+    "persist-later": (1195, "ballot used twice"),
     "skip-flush": (79, "virtual synchrony"),
     "no-freeze": (7, "finds itself broken"),
     "out-of-order": (1, "total order"),

@@ -296,7 +296,7 @@ class Clients:
         self.maintenance(box, "false")
         self.unmove(box)
         boxes = self._world.boxes.values()
-        steps = [*editing.replacement(self._world.configuration)] if self._world.cluster_swarm.edited else []
+        steps = editing.original(self._world) if self._world.cluster_swarm.edited else []
         steps += [self._node_attribute(target, "standby", "off") for target in boxes]
         steps += [self._node_attribute(target, "maintenance", "false") for target in boxes]
         steps += [self._target_role(name, "Started") for name in self._world.configuration.tops]

@@ -2,7 +2,8 @@
 
 Theory of operation. The first configuration of a run is the original. Each `Edit` changes one resource of it. The
 administrator makes an edit or takes it back, and then replaces the resources and constraints, as `crm configure load
-replace` does. The cluster must settle with the edits that remain. Then the original is loaded again.
+replace` does. One of `cluster_edits` may hold at the same time. The cluster must settle with the edits that remain.
+Then the original is loaded again.
 
 The rules of `watch` hold, with two exceptions. The order within an edited group is not checked, because it differs
 between the versions of the configuration. And a resource that was once cloned to every node may run twice from then on.
@@ -10,12 +11,14 @@ between the versions of the configuration. And a resource that was once cloned t
 
 from __future__ import annotations
 
+import random
 from collections.abc import Callable, Iterable, Mapping
 from typing import TYPE_CHECKING, Final
 
 from lxml import etree
 
 from crm.cib.operations import Kind, Operation
+from crm.simulator.cluster import cluster_edits
 from crm.simulator.cluster.configuration import DEPENDENT
 
 if TYPE_CHECKING:
@@ -25,6 +28,8 @@ if TYPE_CHECKING:
 
 SHARE: Final = 0.3
 """The share of the seeds with such edits."""
+OF_THE_CLUSTER: Final = 0.35
+"""The share of the edits that concern the whole cluster."""
 GAP_MS: Final = (200, 4_000)
 OTHER_AGENT: Final = "Other"
 
@@ -200,6 +205,25 @@ def replacement(configuration: Configuration, edits: Iterable[tuple[str, str]] =
     )
 
 
+def settings(configuration: Configuration) -> list[Operation]:
+    """Return the steps that load the options, the defaults and the fencing topology."""
+    sections = {"fencing-topology": "<fencing-topology/>", **configuration.sections()}
+    others = {name: text for name, text in sections.items() if name not in ("resources", "constraints")}
+    return [Operation(Kind.REPLACE, xml=text, scope=name) for name, text in others.items()]
+
+
+def original(world: ClusterWorld) -> list[Operation]:
+    """Return the steps that take all edits back."""
+    return [*replacement(world.configuration), *settings(world.configuration), *_node_states(world, None)]
+
+
+def _node_states(world: ClusterWorld, rng: random.Random | None) -> list[Operation]:
+    members = {number: box.name for number, box in world.boxes.items()}
+    guests = world.configuration.guests.values()
+    remotes = [box.name for box in world.remotes.boxes.values() if box.name not in guests]
+    return cluster_edits.node_states(members, remotes, rng)
+
+
 class Editor:
     """Edits the resources of a run at random times."""
 
@@ -208,6 +232,8 @@ class Editor:
         self._clients = clients
         self._rng = world.dice.of("edits")
         self._edits: dict[str, str] = {}
+        self._base: Configuration | None = None
+        """The configuration with the present edit of the whole cluster, if there is one."""
         self._at_work = False
         self.needs_help = False
         """Whether the cluster may not settle until the original is loaded again.
@@ -230,12 +256,37 @@ class Editor:
     def _edit(self) -> None:
         if not self._at_work:
             return
+        world = self._world
+        steps: list[Operation] = []
+        if self._rng.random() < OF_THE_CLUSTER:
+            steps = self._edit_cluster()
+        else:
+            self._edit_resource()
+        box = self._rng.choice(list(world.boxes.values()))
+        world.note(f"{box.name}   administrator loads the resources; edits: {self._edits or 'none'}")
+        self._clients.load(box, (*replacement(self._base or world.configuration, self._edits.items()), *steps))
+        self._next()
+
+    def _edit_cluster(self) -> list[Operation]:
+        """Choose another edit of the whole cluster, or none. Return the steps beyond resources and constraints."""
+        world, rng = self._world, self._rng
+        barred = cluster_edits.NEED_HELP if world.cluster_swarm.sound else ()
+        name = rng.choice([each for each in cluster_edits.EDITS if each not in barred])
+        undone = self._base is not None and rng.random() < 0.3
+        self._base = None if undone else cluster_edits.EDITS[name](world.configuration)
+        self.needs_help |= name in cluster_edits.NEED_HELP
+        world.note(f"administrator edits the cluster: {'as at first' if undone else name}")
+        return [*settings(self._base or world.configuration), *_node_states(world, rng)]
+
+    def _edit_resource(self) -> None:
+        """Choose an edit of one resource, or take one back."""
         world, rng = self._world, self._rng
         top = rng.choice([etree.fromstring(text).get("id", "") for text in world.configuration.resources])
         fitting = [name for name, (kinds, _) in EDITS.items() if top[0] in kinds]
         barred = {*(() if world.cluster_swarm.fencing else NEED_FENCING)}
-        if world.configuration.tickets:
-            barred.add("a member released")  # It would start without the ticket, and get its node fenced later.
+        if world.configuration.tickets and top[0] == "g":
+            # These would start without the ticket, and get their nodes fenced later.
+            barred |= {"a member released", "into a clone", "on every node"}
         if world.cluster_swarm.sound:
             barred.add("stopped")  # A remote node that leaves while an agent is missing is fenced, and rightly so.
         name = rng.choice([each for each in fitting if each not in barred])
@@ -246,7 +297,3 @@ class Editor:
             world.configuration.multiplied.add(top)
         if top[0] == "g":
             world.configuration.follows -= {pair for pair in world.configuration.follows if pair[0].startswith(top)}
-        box = rng.choice(list(world.boxes.values()))
-        world.note(f"{box.name}   administrator loads the resources; edits: {self._edits or 'none'}")
-        self._clients.load(box, replacement(world.configuration, self._edits.items()))
-        self._next()
