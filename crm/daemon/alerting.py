@@ -102,7 +102,7 @@ class Alerting:
                 self._environment = base_environment(self._node.executing.runner.paths) | self._user.environment()
             command = self._user.command(path)
             if call.path == "file":
-                self._user.make_log_folder(call.recipient)
+                await asyncio.to_thread(self._user.make_log_folder, call.recipient)
             ended = await run_process(command, {**self._environment, **run.environment}, call.timeout_ms)
         except NoSuchUser as wrong:
             return False, str(wrong)

@@ -5,6 +5,7 @@ The files are in RUN_DIR, so they survive this process but not a reboot.
 
 from __future__ import annotations
 
+import contextlib
 import json
 import logging
 from collections.abc import Mapping
@@ -36,6 +37,8 @@ class SavedValues:
             replace_file(str(self.path), f"{self.path}.new", json.dumps(dict(values)))
         except OSError as error:
             _log.warning("%s cannot be written, a restarted crm will lack it: %s", self.path, error)
+            with contextlib.suppress(OSError):  # outdated values could say that a running node is off
+                self.path.unlink()
 
 
 class SavedState:

@@ -33,6 +33,7 @@ from crm.daemon import containers, secret_parameters
 from crm.daemon.clock import epoch_s, now_ms
 from crm.daemon.executing import Executing, ExecutorHost
 from crm.daemon.tasks import Broken
+from crm.executor.statefiles import replace_file
 from crm.remote.link import frames
 from crm.remote.link.silence import next_frame
 
@@ -64,6 +65,11 @@ class Machine:
         self._run_dir = run_dir
         self._holder_file = run_dir / "executor" / "holder"
         """File next to the executor's files. It disappears with them when the machine is rebooted."""
+        self.holder = self._holder_file.read_text() if self._holder_file.exists() else ""
+        """The member that had the connection last, or `NOBODY` if the connection was ended on purpose.
+
+        Empty if no member has connected since the machine was booted.
+        """
         self._stream: Stream | None = None
         self._connected = asyncio.Event()
         self._asked: dict[int, asyncio.Future[Any]] = {}
@@ -98,18 +104,16 @@ class Machine:
                 until = now_ms() / 1000 + self._lonely_s
         _log.warning("no member of the cluster is there to let this machine go")
 
-    @property
-    def holder(self) -> str:
-        """The member that had the connection last, or `NOBODY` if the connection was ended on purpose.
-
-        Empty if no member has connected since the machine was booted.
-        """
-        return self._holder_file.read_text() if self._holder_file.exists() else ""
-
     def _note_holder(self, name: str) -> None:
-        new = self._holder_file.with_suffix(".next")
-        new.write_text(name)
-        new.replace(self._holder_file)
+        """Remember who holds the connection. A full RUN_DIR must not end it, because the machine would be fenced."""
+        self.holder = name
+        try:
+            replace_file(str(self._holder_file), str(self._holder_file.with_suffix(".next")), name)
+        except OSError as error:
+            _log.warning("%s cannot be replaced: %s", self._holder_file, error.strerror)
+            with contextlib.suppress(OSError), self._holder_file.open("r+", encoding="utf-8") as file:
+                file.write(name)  # in place, which needs no more space
+                file.truncate()
 
     # --- members ------------------------------------------------------------------------------------------------------
 

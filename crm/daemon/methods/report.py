@@ -62,14 +62,18 @@ class ReportMethods(NodeMethods):
         span = (str(params["since_ms"] / 1000), str(params["until_ms"] / 1000))
         import tempfile  # The daemon needs it only here.
 
-        with tempfile.TemporaryDirectory(prefix="vigil-report-") as folder:
-            archive = Path(folder, "files.tar.bz2")
-            command = (*_COMMAND, str(archive), *span, *params["secrets"])
+        try:
+            # In a thread, because the reason for a report may be a disk that hangs.
+            folder = await asyncio.to_thread(tempfile.TemporaryDirectory, prefix="vigil-report-")
             try:
+                archive = Path(folder.name, "files.tar.bz2")
+                command = (*_COMMAND, str(archive), *span, *params["secrets"])
                 ended = await run_process(command, base_environment(self.node.executing.runner.paths), LIMIT_MS)
                 content = await asyncio.to_thread(archive.read_bytes)
-            except OSError as error:
-                raise ApiError(errors.REFUSED, str(error)) from None
+            finally:
+                await asyncio.to_thread(folder.cleanup)
+        except OSError as error:
+            raise ApiError(errors.REFUSED, str(error)) from None
         if ended.code != 0 or len(content) > MAX_ARCHIVE_BYTES:
             said = ended.stderr.decode("utf-8", "replace").strip().splitlines() or ["they were not packed in time"]
             why = f"more than {MAX_ARCHIVE_BYTES >> 20} MiB; choose a shorter time" if ended.code == 0 else said[-1]

@@ -1,22 +1,16 @@
-"""What a node remembers after a clean shutdown."""
+"""What a crm keeps for its successor is up to date, or missing."""
 
 from __future__ import annotations
 
 from pathlib import Path
 
-from crm.daemon.saved_state import SavedState
+from crm.daemon.saved_state import SavedValues
 
 
-def test_a_node_that_leaves_remembers_only_what_runs_on(tmp_path: Path) -> None:
-    saved = SavedState(tmp_path)
-    saved.attributes.save({"shutdown": "1"})
-    saved.places.save({"db promoted": True, "web": False})
-    saved.leave()
-    assert (saved.attributes.load(), saved.places.load()) == ({}, {"db promoted": True})
-
-
-def test_a_node_that_has_stopped_everything_leaves_no_file(tmp_path: Path) -> None:
-    saved = SavedState(tmp_path)
-    saved.places.save({"web": False})
-    saved.leave()
-    assert list(tmp_path.iterdir()) == []
+def test_values_that_cannot_be_replaced_are_not_left_behind(tmp_path: Path) -> None:
+    off = SavedValues(tmp_path / "nodes-off.json")
+    off.save({"n2": True})
+    assert off.load() == {"n2": True}
+    (tmp_path / "nodes-off.json.new").mkdir()  # no new file can be written, as in a full /run
+    off.save({})
+    assert off.load() == {}

@@ -82,6 +82,23 @@ def order(task: str, target_rc: int = 0) -> dict[str, Any]:
     return frames.order(Order(f"1:1:{target_rc}:{task}", action))
 
 
+def test_a_machine_that_cannot_create_files_keeps_its_connection_and_knows_its_holder(tmp_path: Path) -> None:
+    async def story(room: Room) -> None:
+        first, _ = await room.take("n1")
+        (tmp_path / "executor" / "holder.next").mkdir()  # no new file can be written, as in a full /run
+        second, _ = await room.take("n2")
+        await heard(first, "over")
+        second.send(order("monitor", 7))
+        assert frames.read_report(await heard(second, "report")).rc == 7
+
+    async def after_a_restart(room: Room) -> None:
+        assert (await room.take("n1", resume=True))[1]["do"] == "refused"
+        assert (await room.take("n2", resume=True))[1]["do"] == "taken"
+
+    in_room(tmp_path, story)
+    in_room(tmp_path, after_a_restart)
+
+
 def test_a_started_resource_keeps_running_for_the_next_member(tmp_path: Path) -> None:
     async def story(room: Room) -> None:
         first, taken = await room.take("n1")
