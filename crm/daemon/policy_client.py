@@ -82,11 +82,13 @@ class PolicyClient:
         return text.decode() if verdict == OK else None
 
     async def close(self) -> None:
-        if self._task is not None:
-            self._task.cancel()
-            with contextlib.suppress(asyncio.CancelledError):
-                await self._task
-        await self._drop()
+        try:
+            if self._task is not None:
+                self._task.cancel()
+                with contextlib.suppress(asyncio.CancelledError):
+                    await self._task
+        finally:
+            await self._drop()
 
     async def _exchange(self, number: int, document: bytes, epoch_s: int, before: asyncio.Task[Any] | None) -> None:
         if before is not None and not before.done():
