@@ -64,6 +64,7 @@ def main(argv: list[str] | None = None) -> int:
         loop.set_exception_handler(lambda _, context: _on_loop_error(node, context))
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, node.on_stop_signal)
+        loop.add_signal_handler(signal.SIGHUP, lambda: None)  # not SIG_IGN, which the agents would inherit
         register(node)
         commands = asyncio.create_task(serve_commands(settings.run_dir))
         observers = Observers(node)

@@ -19,6 +19,9 @@ see a node without crm and fence it.
 ends; then vigild. The time limit for this is crm's (`shutdown-escalation`). If crm ends with 0 without a signal, the
 cluster has asked the node to leave, and the same happens. A child that ends with 78 (EX_CONFIG) cannot work in the
 current conditions: it is not restarted, and vigild ends with 78.
+
+*SIGHUP* goes to messaging, which reads its keys again. It must end no daemon of Vigil: systemd takes that for a clean
+end, and does not start the unit again (systemd.service(5), Restart=).
 """
 
 from __future__ import annotations
@@ -59,7 +62,8 @@ DEFAULT_CONFIG: Final = "/etc/vigil/vigil.toml"
 MODULES: Final = {"messaging": "messaging", "crm": "crm.daemon"}
 """The children by name, each with the module that it runs."""
 _PR_SET_NAME: Final = 15
-_SIGNALS: Final = (signal.SIGTERM, signal.SIGINT)
+_ENDS: Final = (signal.SIGTERM, signal.SIGINT)
+_SIGNALS: Final = (*_ENDS, signal.SIGHUP)
 
 
 class Fatal(Exception):
@@ -231,8 +235,11 @@ class Supervisor:
         for descriptor, _ in poll.poll(timeout):
             if descriptor == self._wake_read:
                 for number in os.read(self._wake_read, 64):
-                    if number in _SIGNALS:
+                    if number in _ENDS:
                         self._stop(f"signal {signal.Signals(number).name}")
+                    elif number == signal.SIGHUP:
+                        say("signal SIGHUP: messaging reads the key file again; vigil.toml is not read")
+                        self.messaging.kill(signal.SIGHUP)
             else:
                 self._ended(watched[descriptor])
 

@@ -101,6 +101,7 @@ async def _serve(own: Credentials, arguments: argparse.Namespace) -> int:
     asked = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, asked.set)
+    asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, lambda: None)  # systemd would not restart this daemon
     await station.start(arguments.listen, arguments.port)
     gc.collect()
     gc.freeze()  # the loaded modules stay, so no later collection needs to examine them

@@ -429,4 +429,5 @@ def run(settings: Settings) -> int:
     watcher = Watcher(settings)
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: watcher.stop())
+    signal.signal(signal.SIGHUP, signal.SIG_IGN)  # systemd would not restart this daemon, and the node would be reset
     return watcher.run()

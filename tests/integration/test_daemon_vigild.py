@@ -86,6 +86,21 @@ def test_a_new_vigild_takes_the_running_children_over_and_restarts_them_too(alon
     alone.wait_gone("n1")
 
 
+def test_a_hangup_ends_no_daemon_and_has_the_keys_read_again(alone: Cluster) -> None:
+    """For systemd, the end by this signal is a clean one. It would leave the node without its vigild."""
+    node = alone.nodes["n1"]
+    alone.start("n1")
+    alone.wait_online("n1")
+    before = {part: node.pid_of(part) for part in ("crm", "vigild", "messaging")}
+    for part in ("crm", "vigild"):
+        pid = before[part]
+        assert pid
+        os.kill(pid, signal.SIGHUP)
+    wait_for(lambda: "sending with" in node.log(), "messaging to read its keys")
+    alone.wait_online("n1")
+    assert {part: node.pid_of(part) for part in before} == before
+
+
 def test_a_child_that_dies_again_and_again_makes_vigild_give_the_node_up(alone: Cluster) -> None:
     node = alone.nodes["n1"]
     alone.start("n1")

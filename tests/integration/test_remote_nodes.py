@@ -82,6 +82,9 @@ def test_a_service_goes_on_whatever_happens_to_its_connection(room: LabCluster) 
     room.kill(other, "crm")
     room.wait_idle(other)
     (remote,) = room.pids_of("r1")["remote"]
+    os.kill(remote, signal.SIGHUP)
+    room.wait(lambda: attribute_arrives(room, "hangup"), "the machine does not answer after SIGHUP")
+    assert room.pids_of("r1")["remote"] == [remote]
     os.kill(remote, signal.SIGKILL)
     room.wait(lambda: remote not in room.pids_of("r1").get("remote", [remote]), "vigil-remote is not started again")
     room.wait(lambda: attribute_arrives(room, "again"), "the machine is not connected again")
