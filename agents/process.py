@@ -311,7 +311,15 @@ def _group_alive(pgid: int) -> bool:
         os.killpg(pgid, 0)
     except OSError:
         return False
-    return any(group_of(pid) == pgid for pid in processes())
+    return group_of(pgid) == pgid or any(group_of(pid) == pgid for pid in processes() if _is_in(pid, pgid))
+
+
+def _is_in(pid: int, pgid: int) -> bool:
+    """Return whether a process or a zombie is in a group. This is much faster than reading a file of /proc."""
+    try:
+        return os.getpgid(pid) == pgid
+    except OSError:
+        return False
 
 
 def group_of(pid: int) -> int | None:
@@ -329,6 +337,20 @@ def processes() -> Iterator[int]:
             yield int(name)
 
 
+def _descendants(pid: int) -> Iterator[int]:
+    """Yield the children of a process's main thread, their children, and so on (proc_tid_children(5)).
+
+    A dead disk lets all monitors time out at once. On a server with thousands of processes, a search through all of
+    them for each monitor would block the event loop for seconds.
+    """
+    parents = [pid]
+    for parent in parents:
+        with contextlib.suppress(OSError):
+            children = [int(word) for word in Path(f"/proc/{parent}/task/{parent}/children").read_bytes().split()]
+            parents += children
+            yield from children
+
+
 _HELPERS: Final = frozenset(("sleep", "date", "logger", "ha_logger"))
 
 
@@ -340,11 +362,12 @@ def youngest_command(pgid: int) -> str:
     """
     found: list[tuple[bool, int, str]] = []
     leader = _command_line(Path(f"/proc/{pgid}"))
-    for folder in Path("/proc").glob("[0-9]*"):
+    for pid in _descendants(pgid):
+        folder = Path(f"/proc/{pid}")
         try:
             # The name in parentheses may have blanks. After it come the state, the parent and the group.
             fields = (folder / "stat").read_text(errors="replace").rpartition(")")[2].split()
-            if int(fields[2]) != pgid or int(folder.name) == pgid:
+            if int(fields[2]) != pgid:
                 continue
             words = _command_line(folder)
             first = not str((folder / "fd/0").readlink()).startswith("pipe:")
