@@ -1,7 +1,10 @@
 """`python -m crm.daemon`: see `crm.daemon.main`."""
 
-import sys
+import logging
+import os
 
 from crm.daemon.main import main
 
-sys.exit(main())
+status = main()
+logging.shutdown()
+os._exit(status)  # Python would wait for threads that hang in a name service

@@ -180,6 +180,8 @@ class Remotes:
             await self._until_synchronised(held.patience_s)
             await self._resume(held)
         if held is None:
+            later = _held(operation)
+            self._node.surroundings.expect(later.address, later.port)
             return OperationResult(OcfCode.NOT_RUNNING)
         if operation.interval_ms:
             held.patience_s = operation.timeout_ms / 1000 - MARGIN_S

@@ -20,6 +20,7 @@ from agents.ledger import Ledger
 from agents.paths import AgentPaths
 from agents.remains import Remains
 from agents.runner import Runner
+from crm.api.name_services import remember_host
 from crm.api.server import ApiServer
 from crm.daemon import commands
 from crm.daemon.settings import DaemonSettings
@@ -93,6 +94,10 @@ class Surroundings:
             raise OSError(str(error)) from None
         stream: Stream = await channel.connect(address, port, name, self._own[1], limit_s)
         return stream
+
+    def expect(self, address: str, port: int) -> None:
+        """Prepare for a later `reach`. The name server may fail together with the member that is connected."""
+        remember_host(address, port)
 
     async def certificate(self, name: str) -> str:
         """Return a new certificate with its key for the remote node of this name. Raise OSError if that fails."""

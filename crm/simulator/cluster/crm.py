@@ -64,6 +64,9 @@ class SimulatedSurroundings(Surroundings):
     async def reach(self, name: str, address: str, port: int, limit_s: float) -> Stream:
         return await self._world.remotes.reach(self._box, name, limit_s)
 
+    def expect(self, address: str, port: int) -> None:
+        """Do nothing: simulated machines need no name server."""
+
     async def certificate(self, name: str) -> str:
         """Return no certificate, because simulated connections need none."""
         return ""

@@ -9,6 +9,7 @@ import pwd
 import socket
 import threading
 from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
@@ -92,5 +93,27 @@ def test_numeric_addresses_and_the_disk_do_not_wait_for_host_names(answers: thre
         assert not any(each.done() for each in waiting)
         answers.set()
         assert all(await asyncio.gather(*waiting))
+
+    asyncio.run(story())
+
+
+def test_a_host_keeps_its_addresses_while_the_name_server_hangs_or_fails(
+    monkeypatch: pytest.MonkeyPatch, answers: threading.Event
+) -> None:
+    def no_such_name(*_: object, **__: object) -> None:
+        raise socket.gaierror(socket.EAI_AGAIN, "Temporary failure in name resolution")
+
+    async def story() -> None:
+        monkeypatch.setattr(name_services, "_HOSTS", pool := ThreadPoolExecutor(1))
+        answers.set()
+        name_services.remember_host("localhost", 3122)
+        pool.submit(answers.clear).result()
+        known = await name_services.look_up_host("localhost", 3122)
+        assert {each[4][1] for each in known} == {3122}
+        answers.set()
+        monkeypatch.setattr(socket, "getaddrinfo", no_such_name)
+        assert await name_services.look_up_host("localhost", 3122) == known
+        with pytest.raises(socket.gaierror):
+            await name_services.look_up_host("never-seen", 3122)
 
     asyncio.run(story())
