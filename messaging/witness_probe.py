@@ -36,6 +36,12 @@ assume that there is no other half.
 FORGET_S = 600.0
 """Seconds without any answer after which the witnesses are chosen again, because the network may have changed."""
 
+MAX_TABLE_BYTES = 1 << 18
+"""Part of a kernel's table that is read: about 2,000 routes.
+
+The heartbeats wait meanwhile, and a router with BGP has a million routes.
+"""
+
 REPEATS = 4
 log = logging.getLogger("messaging")
 
@@ -128,11 +134,11 @@ class WitnessProbe:
         try:
             tables = Tables(
                 [
-                    *witnesses.read_routes(_text("/proc/net/route")),
-                    *witnesses.read_routes_v6(_text("/proc/net/ipv6_route")),
+                    *witnesses.read_routes(kernel_text("/proc/net/route")),
+                    *witnesses.read_routes_v6(kernel_text("/proc/net/ipv6_route")),
                 ],
-                witnesses.read_neighbours(_text("/proc/net/arp")),
-                witnesses.read_addresses(_text("/proc/net/if_inet6")),
+                witnesses.read_neighbours(kernel_text("/proc/net/arp")),
+                witnesses.read_addresses(kernel_text("/proc/net/if_inet6")),
             )
         except ValueError as error:
             log.warning("the kernel's routes cannot be read: %s", error)
@@ -184,12 +190,13 @@ class WitnessProbe:
 
 def has_carrier(interface: str) -> bool:
     """Return whether the other end of the cable is plugged in. False if the interface is down or gone."""
-    return _text(f"/sys/class/net/{interface}/carrier").strip() == "1"
+    return kernel_text(f"/sys/class/net/{interface}/carrier").strip() == "1"
 
 
-def _text(path: str) -> str:
-    """Return the text of a kernel file; empty if the file does not exist."""
+def kernel_text(path: str) -> str:
+    """Return the first lines of a kernel file, up to `MAX_TABLE_BYTES`; empty if the file does not exist."""
     try:
-        return Path(path).read_text(encoding="ascii")
+        with Path(path).open(encoding="utf-8", errors="surrogateescape") as file:  # as names of interfaces in Python
+            return "".join(file.readlines(MAX_TABLE_BYTES))
     except OSError:
         return ""

@@ -14,6 +14,7 @@ there.
 
 from __future__ import annotations
 
+import heapq
 import sys
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
@@ -47,19 +48,20 @@ class Route:
 
 
 def read_routes(text: str) -> list[Route]:
-    """Return the routes from the text of `/proc/net/route`.
+    """Return the routes from the text of `/proc/net/route`. Of those through one gateway, only the first is returned.
 
-    Its hexadecimal addresses have this machine's byte order.
+    The kernel lists the default route first. Its hexadecimal addresses have this machine's byte order.
     """
-    routes = []
+    routes: dict[tuple[str, ...], Route] = {}
     for line in text.splitlines()[1:]:
-        fields = line.split()
-        if len(fields) < 8 or not int(fields[3], 16) & _ROUTE_UP:
+        fields = line.split(None, 8)
+        if len(fields) < 8 or not (flags := int(fields[3], 16)) & _ROUTE_UP:
             continue
-        network = IPv4Network(f"{_address(fields[1])}/{_address(fields[7])}", strict=False)
-        gateway = _address(fields[2]) if int(fields[3], 16) & _ROUTE_GATEWAY else None
-        routes.append(Route(fields[0], network, gateway))
-    return routes
+        way = (fields[0], fields[2]) if flags & _ROUTE_GATEWAY else (fields[0], fields[1], fields[7])
+        if way not in routes:
+            network = IPv4Network((int(_address(fields[1])), int(fields[7], 16).bit_count()), strict=False)
+            routes[way] = Route(fields[0], network, _address(fields[2]) if flags & _ROUTE_GATEWAY else None)
+    return list(routes.values())
 
 
 def _address(text: str) -> IPv4Address:
@@ -69,9 +71,10 @@ def _address(text: str) -> IPv4Address:
 def read_routes_v6(text: str) -> list[Route]:
     """Return the routes from the text of `/proc/net/ipv6_route`. It has hexadecimal addresses in the usual byte order.
 
-    The routes to this machine itself, which are on `lo`, are left out.
+    The routes to this machine itself, which are on `lo`, are left out. Of those through one gateway, only the first
+    and the default route are returned.
     """
-    routes = []
+    routes: dict[tuple[object, ...], Route] = {}
     for line in text.splitlines():
         fields = line.split()
         if len(fields) < 10 or fields[9] == "lo":
@@ -79,10 +82,11 @@ def read_routes_v6(text: str) -> list[Route]:
         flags = int(fields[8], 16)
         if not flags & _ROUTE_UP or flags & _ROUTE_REJECT:
             continue
-        network = IPv6Network((int(fields[0], 16), int(fields[1], 16)), strict=False)
-        gateway = IPv6Address(int(fields[4], 16)) if flags & _ROUTE_GATEWAY else None
-        routes.append(Route(fields[9], network, gateway))
-    return routes
+        way = (fields[9], fields[4], fields[1] == "00") if flags & _ROUTE_GATEWAY else (fields[9], *fields[:2])
+        if way not in routes:
+            network = IPv6Network((int(fields[0], 16), int(fields[1], 16)), strict=False)
+            routes[way] = Route(fields[9], network, IPv6Address(int(fields[4], 16)) if flags & _ROUTE_GATEWAY else None)
+    return list(routes.values())
 
 
 def read_neighbours(text: str) -> list[Witness]:
@@ -143,7 +147,7 @@ def choose(tables: Tables, *, own: Collection[str], members: Collection[str], re
         gateways = {Witness(str(route.gateway), interface) for route in near if str(route.gateway) not in strangers}
         others = {each for each in tables.neighbours if each.interface == interface and each.address not in strangers}
         certain = certain or bool(gateways)
-        found += sorted(gateways or others)[:MAX_WITNESSES]
+        found += heapq.nsmallest(MAX_WITNESSES, gateways or others)
     return Outlook(tuple(found), certain, tuple(sorted(interfaces)))
 
 
@@ -161,8 +165,16 @@ def _numbers(addresses: Collection[str]) -> list[IPv4Address | IPv6Address]:
 def _interfaces(tables: Tables, addresses: Collection[IPv4Address | IPv6Address]) -> set[str]:
     """Return the interfaces that reach these addresses directly, or that have them."""
     found = {tables.addresses[str(address)] for address in addresses if str(address) in tables.addresses}
+    direct: dict[tuple[int, int], dict[int, str]] = {}  # by version of IP and number of host bits, then by network
+    for route in tables.routes:
+        if route.gateway is None:
+            network = route.network
+            networks = direct.setdefault((network.version, network.max_prefixlen - network.prefixlen), {})
+            networks.setdefault(int(network.network_address), route.interface)
+    smallest_first = sorted(direct.items())
     for address in addresses:
-        near = [route for route in tables.routes if route.gateway is None and address in route.network]
-        if near:
-            found.add(max(near, key=lambda route: route.network.prefixlen).interface)
+        for (version, bits), networks in smallest_first:
+            if version == address.version and (interface := networks.get(int(address) >> bits << bits)):
+                found.add(interface)
+                break
     return found

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from pathlib import Path
 
 import pytest
 
+from messaging import witness_probe
 from messaging.network_state import LEAST_SETTLE_MS, Finding, NetworkState
 from messaging.segment import ADVERTISEMENT, advertised, answered, group_of, request, solicitation
 from messaging.witnesses import (
@@ -58,6 +60,22 @@ def test_the_gateway_is_the_witness_whatever_the_links_go_over() -> None:
         "a direct cable between the nodes has no witness"
     )
     assert seen(["fd00::1"]) == Outlook((GATEWAY,), True, ("eth0", "eth4"))
+
+
+def test_a_router_reads_a_part_of_its_routes_and_keeps_one_for_each_gateway(tmp_path: Path) -> None:
+    many = "".join(f"eth0\t{n:06X}0B\tFE00000A\t0003\t0\t0\t0\t00FFFFFF\t0\t0\t0\n" for n in range(50_000))
+    (tmp_path / "route").write_text(ROUTES + many)
+    text = witness_probe.kernel_text(str(tmp_path / "route"))
+    assert text.endswith("\n")
+    assert len(text) < witness_probe.MAX_TABLE_BYTES + 200
+    assert read_routes(text) == read_routes(ROUTES)
+
+
+def test_the_smallest_network_decides_the_interface_of_an_address() -> None:
+    wide = "eth5\t0000000A\t00000000\t0001\t0\t0\t0\t0000FFFF\t0\t0\t0\n"
+    tables = Tables(read_routes(ROUTES + wide), [], {})
+    for address, interfaces in (("10.0.1.9", ("eth1",)), ("10.0.9.9", ("eth5",)), ("::a00:109", ())):
+        assert choose(tables, own=[], members=[], resources=[address]).interfaces == interfaces
 
 
 ROUTES_V6 = """\
