@@ -24,7 +24,7 @@ import struct
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, replace
 
-from messaging.config import HOSTS, Endpoint, LinkConfig, LinkMode, MessagingConfig
+from messaging.config import HOSTS, MAX_NODES, Endpoint, LinkConfig, LinkMode, MessagingConfig
 from messaging.errors import SetupError
 from messaging.frame import FIRST_PROBE, LINK_AT, MAX_DATAGRAM_BYTES
 
@@ -36,6 +36,8 @@ IPV6_MTU = 24
 IPV6_MIN_MTU = 1280
 FALLBACK_TTL = 64
 RECEIVE_BUFFER_BYTES = 1024 * 1024
+SEND_BUFFER_BYTES = MAX_NODES * 256 * 1024
+SO_SNDBUFFORCE = 32
 READS_PER_WAKE = 64
 BESIDE_BYTES = 64
 _AWAY = (errno.ENODEV, errno.EADDRNOTAVAIL, errno.ENETDOWN, errno.ENETUNREACH, errno.EHOSTUNREACH)
@@ -172,6 +174,7 @@ class UdpLink:
         try:
             made.setblocking(False)
             made.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, RECEIVE_BUFFER_BYTES)
+            make_room_for_absent_hosts(made)
             self._set_options(made, FALLBACK_TTL if own else self._link.ttl)
             if self._link.mode is not LinkMode.UNICAST and not own:
                 self._set_group_options(made)
@@ -330,6 +333,18 @@ class UdpLink:
                     self._loop.remove_reader(each.fileno())
                 each.close()
         self._loop = None
+
+
+def make_room_for_absent_hosts(made: socket.socket) -> None:
+    """Enlarge the send buffer of a socket for several hosts, so that those that are off do not block the others.
+
+    Packets for a host that does not answer ARP wait for three seconds, and count against the buffer meanwhile. Each
+    such host may take as much as a whole buffer has by default (ip-sysctl.rst, `unres_qlen_bytes`).
+    """
+    try:
+        made.setsockopt(socket.SOL_SOCKET, SO_SNDBUFFORCE, SEND_BUFFER_BYTES)
+    except PermissionError:  # without CAP_NET_ADMIN, the limit is twice net.core.wmem_max (socket(7))
+        made.setsockopt(socket.SOL_SOCKET, socket.SO_SNDBUF, SEND_BUFFER_BYTES)
 
 
 def resolve(endpoint: Endpoint) -> tuple[socket.AddressFamily, tuple[str, int]]:

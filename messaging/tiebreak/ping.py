@@ -24,7 +24,7 @@ from typing import Any
 
 from messaging.config import Endpoint, MessagingConfig, TieBreakerConfig
 from messaging.errors import SetupError
-from messaging.links.udp import resolve
+from messaging.links.udp import make_room_for_absent_hosts, resolve
 from messaging.tiebreak import Evidence, Tell
 
 URGENT_REPEATS = 3
@@ -72,6 +72,7 @@ class _Icmp:
             if not self._v6:  # only echo replies; the mask names what is *not* wanted
                 self._socket.setsockopt(_SOL_RAW, _ICMP_FILTER, struct.pack("@I", ~1 & 0xFFFFFFFF))
         self._socket.setblocking(False)
+        make_room_for_absent_hosts(self._socket)
         self._id = os.getpid() & 0xFFFF
         self._on_reply = on_reply
         self._loop = asyncio.get_running_loop()
