@@ -33,16 +33,31 @@ def end_restart_priority() -> None:
 
 def harden() -> list[str]:
     """Set real-time scheduling and lock the memory, if permitted. Return what is not permitted, for the log."""
-    missing = []
-    libc = ctypes.CDLL(None, use_errno=True)
-    limit, _ = resource.getrlimit(resource.RLIMIT_MEMLOCK)
-    if os.geteuid() != 0 and limit != resource.RLIM_INFINITY:
-        # With a limit, MCL_FUTURE would make a later allocation fail.
-        missing.append(f"memory is not locked (RLIMIT_MEMLOCK is {limit})")
-    elif libc.mlockall(_MCL_CURRENT | _MCL_FUTURE | _MCL_ONFAULT) != 0:
-        missing.append(f"memory is not locked ({os.strerror(ctypes.get_errno())})")
+    missing = [f"memory is not locked ({why})"] if (why := _lock_memory()) else []
     try:
         raise_priority(0)
     except OSError as error:
         missing.append(f"no real-time priority ({error.strerror})")
     return missing
+
+
+def _lock_memory() -> str:
+    """Lock the present and the future memory. Return the reason if that is not possible.
+
+    If RLIMIT_MEMLOCK applies, a later allocation or a new thread could fail (mlockall(2)). It applies to root, too, in
+    a container without CAP_IPC_LOCK. So an allocation beyond the limit is tried first.
+    """
+    import mmap  # vigild imports this module, too
+
+    libc = ctypes.CDLL(None, use_errno=True)
+    limit, _ = resource.getrlimit(resource.RLIMIT_MEMLOCK)
+    if limit != resource.RLIM_INFINITY and libc.mlockall(_MCL_FUTURE | _MCL_ONFAULT) == 0:
+        try:
+            mmap.mmap(-1, limit + mmap.PAGESIZE, mmap.MAP_PRIVATE, prot=0).close()
+        except OSError:
+            return f"RLIMIT_MEMLOCK is {limit}"
+        finally:
+            libc.munlockall()
+    if libc.mlockall(_MCL_CURRENT | _MCL_FUTURE | _MCL_ONFAULT) != 0:
+        return os.strerror(ctypes.get_errno())
+    return ""
