@@ -397,7 +397,7 @@ class Controller:
         self._memory.on_synchronised(join.facts.values())
         self._memory.newcomers.on_synchronised(self._cib.inventory.remote_machines)
         self._memory.had_quorum |= view.quorate and not self.shutting_down
-        self._guard.on_synchronised(join.facts, agreement.source)
+        self._guard.on_synchronised(join.facts, agreement.source, self._cib.inventory.histories)
         name = next((member.name for member in view.members if member.node_id == agreement.dc), str(agreement.dc))
         fields = {"dc": name, "cib": str(self._cib.version), "source": agreement.source}
         effects: list[Effect] = [Record("dc", fields, causal.of_view(view.view_id)), Joined()]

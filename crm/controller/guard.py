@@ -131,11 +131,12 @@ class Guard:
         known[self._me] = {**own, **{what: own.get(what) or () for what in active}}
         return {node: None if row is None else _told(row) for node, row in known.items()}
 
-    def on_synchronised(self, facts: Mapping[int, Facts], source: int) -> None:
+    def on_synchronised(self, facts: Mapping[int, Facts], source: int, probed: Collection[str]) -> None:
         """Agree on where each resource may be active. All members come to the same result.
 
         The data of each member come from itself. Those of absent members come from `source`. A live migration
-        to a member counts if any member knows of it.
+        to a member counts if any member knows of it. `probed`: the resources that a node which has booted is asked for
+        (`Inventory.histories`). No report would ever free its places for other ones.
         """
         # Two parts of a cluster may have reached the same epoch with different configurations.
         self._remotes, self._early = (None, frozenset()), (None, False)
@@ -149,6 +150,8 @@ class Guard:
             # A member of an older version reports no places. Keep the remembered ones.
             own = (self._interlock.rows if each.places is None else each.places).get(each.name) or {}
             theirs = {} if each.node_id == source else remembered.get(each.name) or {}
+            if each.cold and not each.same_boot:
+                theirs = {what: orders for what, orders in theirs.items() if _history(what) in probed}
             arrived = _unheard(theirs, own, each.name, each.cold)
             # The source, too, may have been cut off when a live migration began.
             for other in sorted(facts.keys() - {source, each.node_id}):
@@ -325,6 +328,12 @@ def _unheard(remembered: Row, own: Row, node: str, cold: bool) -> dict[str, Coll
         if what not in own and orders is not None and (arrives or (cold and not never_begun)):
             unheard[what] = [order for order in orders if not order.startswith(f"{node} ")]
     return unheard
+
+
+def _history(what: str) -> str:
+    """Return the name that `Inventory.histories` has for one of the interlock's names."""
+    name, colon, _ = what.partition(" ")[0].partition(":")
+    return name + colon
 
 
 def _told(row: Row) -> dict[str, list[str] | None]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import contextlib
 import json
 import logging
+import os
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
@@ -37,8 +38,9 @@ class SavedValues:
             replace_file(str(self.path), f"{self.path}.new", json.dumps(dict(values)))
         except OSError as error:
             _log.warning("%s cannot be written, a restarted crm will lack it: %s", self.path, error)
-            with contextlib.suppress(OSError):  # outdated values could say that a running node is off
-                self.path.unlink()
+            # Outdated values could say that a running node is off. The file stays, as a sign of this boot.
+            with contextlib.suppress(OSError):
+                os.truncate(self.path, 0)
 
 
 class SavedState:

@@ -37,7 +37,7 @@ def row_of_the_third(
     said = {1: {"n1": {}, "n2": {}, "n3": remembered}, 2: {"n2": {}}, 3: {"n3": own}}
     told = {number: facts(number, places) for number, places in said.items()}  # type: ignore[arg-type]
     told[3] = replace(told[3], peers_before=0 if cold else 2)
-    guard.on_synchronised(told, source)
+    guard.on_synchronised(told, source, {"web", "db:"})
     return guard.facts(VIEW, ())["n3"]
 
 
@@ -55,6 +55,12 @@ def test_a_resource_stopped_during_a_partition_takes_no_place(source: int) -> No
 
 def test_a_crm_that_has_lost_its_files_does_not_free_places_that_others_remember() -> None:
     assert row_of_the_third({"web": []}, {}, cold=True) == {"web": []}
+
+
+def test_a_node_that_has_booted_keeps_no_place_for_a_resource_that_nobody_will_probe() -> None:
+    """The resources were deleted, or have other names since their clones are unique, or no longer so."""
+    remembered: dict[str, list[str] | None] = {what: [] for what in ("gone", "web:0", "db", "db promoted", "db:1")}
+    assert row_of_the_third(remembered, {}, cold=True) == {"db:1": []}
 
 
 def test_a_nodes_own_report_overrides_what_others_remember() -> None:
@@ -81,7 +87,7 @@ def test_the_cib_of_another_partition_is_read_again_even_with_the_same_epoch() -
     guard = Guard("n1")
     away = {"r1": {"web": []}}
     for cib, refused in ((ours, 0), (theirs, 1)):
-        guard.on_synchronised({1: facts(1, {"n1": {}, **away})}, 1)  # type: ignore[arg-type]
+        guard.on_synchronised({1: facts(1, {"n1": {}, **away})}, 1, ())  # type: ignore[arg-type]
         assert len(guard.on_orders(orders, cib, VIEW)) == refused
 
 

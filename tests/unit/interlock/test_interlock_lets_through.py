@@ -34,7 +34,7 @@ class Walk:
         online = frozenset(n for n, state in enumerate(states, 1) if state.get("crmd") == "online")
         self.view = View(ViewId(1, 1), members, online, True, "test", members, ())
         self.guard = Guard("")
-        self.guard.on_synchronised({member.node_id: _facts(member) for member in members} or {1: _facts()}, 1)
+        self.guard.on_synchronised({member.node_id: _facts(member) for member in members} or {1: _facts()}, 1, ())
         for state in states:
             name = state.get("uname", "")
             if state.get("crmd") != "online" and state.get("expected") != "member":
