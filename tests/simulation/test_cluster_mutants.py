@@ -13,27 +13,27 @@ from crm.simulator.cluster.course import run
 
 LIMIT = 200
 FOUND = {
-    "fence-on-request": (2, "active twice"),
-    "believe-failed-fencing": (5, "active twice"),
-    "never-fence": (24, "start before fencing is confirmed"),
-    "let-go-of-lost": (71, "active twice"),
-    "presume-at-once": (42, "active twice"),
-    "acknowledge-before-write": (1, "told before it is on the disk"),
-    "acknowledge-own-disk": (2, "told before it is on the disk"),
-    "highest-version": (17, "an acknowledged change is lost"),
-    "keep-nothing-aside": (3, "not kept aside"),
-    "two-dcs": (1, "two DCs in view"),
-    "forget-pending": (12, "ordered again while it is under way"),
-    "lose-undelivered": (14, "a report was lost"),
-    "start-at-random": (2, "had to refuse an order"),
-    "no-result": (1, "liveness"),
-    "ignore-inputs": (16, "liveness: not settled"),
-    "ignore-abort": (1, "cannot be carried out to its end"),
-    "leave-orphans": (10, "two agents at work on one resource"),
-    "trust-in-flight": (6, "a crm begins with a wrong idea"),
-    "forget-absent": (189, "had to refuse an order"),
+    "fence-on-request": 2,
+    "believe-failed-fencing": 5,
+    "never-fence": 24,
+    "let-go-of-lost": 71,
+    "presume-at-once": 42,
+    "acknowledge-before-write": 1,
+    "acknowledge-own-disk": 2,
+    "highest-version": 17,
+    "keep-nothing-aside": 3,
+    "two-dcs": 1,
+    "forget-pending": 12,
+    "lose-undelivered": 14,
+    "start-at-random": 2,
+    "no-result": 1,
+    "ignore-inputs": 16,
+    "ignore-abort": 1,
+    "leave-orphans": 10,
+    "trust-in-flight": 6,
+    "forget-absent": 189,
 }
-"""By mutant: a seed that finds it, and the expected finding."""
+"""By mutant: a seed that finds it."""
 
 
 @pytest.mark.parametrize("name", sorted(FOUND))
@@ -48,10 +48,8 @@ def test_a_rule_broken_on_purpose_is_found(name: str) -> None:
             outcome = run(seed)
         return bool(outcome.failure or (outcome.refused and not run(seed).refused))
 
-    known, wanted = FOUND[name]
-    found = any(map(finds, itertools.chain([known], range(1, LIMIT + 1))))
+    found = any(map(finds, itertools.chain([FOUND[name]], range(1, LIMIT + 1))))
     assert found, f"not found by any of {LIMIT} seeds: python -m crm.simulator --scope cluster --mutant {name}"
-    assert known in range(1, LIMIT + 1) and wanted
 
 
 def test_every_mutant_is_looked_for() -> None:
