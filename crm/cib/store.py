@@ -272,7 +272,7 @@ class CibStore:
         self.folder.mkdir(parents=True, exist_ok=True, mode=0o700)
         path = self.folder / ".try"
         _write_synced(path, b"\n")
-        path.unlink(missing_ok=True)  # Two checks may overlap.
+        path.unlink(missing_ok=True)
 
     def save_steps(self, document: bytes, version: Version, digest: str, lineage: str = "") -> Iterator[str]:
         """Do the same as `save`, one step at a time, so that a test can cut the power after each step."""

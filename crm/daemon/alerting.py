@@ -50,6 +50,7 @@ class Alerting:
         self._tasks = Tasks(lambda error: _log.error("internal error in alerts: %r", error, exc_info=error))
         self._environment: dict[str, str] | None = None
         self._user: AlertUser | None = None
+        self._making_folder = asyncio.Lock()
         node.peers.handler("fencing_known", self._on_fencing_known)
 
     def on_record(self, record: Mapping[str, Any]) -> None:
@@ -102,7 +103,8 @@ class Alerting:
                 self._environment = base_environment(self._node.executing.runner.paths) | self._user.environment()
             command = self._user.command(path)
             if call.path == "file":
-                await asyncio.to_thread(self._user.make_log_folder, call.recipient)
+                async with self._making_folder:
+                    await asyncio.to_thread(self._user.make_log_folder, call.recipient)
             ended = await run_process(command, {**self._environment, **run.environment}, call.timeout_ms)
         except NoSuchUser as wrong:
             return False, str(wrong)

@@ -146,6 +146,8 @@ class Replication:
         self._last_request = 0
         self._flush_due = False
         self._writes = Tasks(host.broken)
+        self._trying = asyncio.Lock()
+        """Keeps the checks of a disk that hangs from occupying all threads."""
         self._asides: set[asyncio.Task[bool]] = set()
         self._closing = False
         self._outcome: prepared.Outcome | None = None
@@ -324,7 +326,8 @@ class Replication:
     async def try_disk(self) -> None:
         """Check whether the disk accepts writes, and inform the other members if it does not."""
         try:
-            await asyncio.to_thread(self.store.try_disk)
+            async with self._trying:
+                await asyncio.to_thread(self.store.try_disk)
         except OSError as error:
             if self.writable.is_set():
                 self.perform(self.replica.on_disk_refuses(self._refused(error)))
