@@ -422,6 +422,7 @@ class Executor:
             resource.health = resource.health.watched_from(now_ms)
         if takes_over:
             resource.definition, resource.agent = order, order.agent
+        resource.proven = definitions.is_proven(resource.proven, order, result)
         promoted = resource.role_rc == OcfCode.RUNNING_PROMOTED
         # The latest traits are used, because the agent's description may have arrived during the run.
         described = replace(order, traits=self._traits.get(order.agent, order.traits))
@@ -447,6 +448,7 @@ class Executor:
         """Compare the first monitor after a restart with the saved state. If they differ, forget the resource."""
         result = results.judged(resource, job.order, result)
         if result.status is ExecStatus.DONE and result.rc == job.order.target_rc:
+            resource.proven = True
             return []
         resource.active = results.active_after(resource.active, job.order, result)
         text = f"{resource.id} is not what it was before the restart: {OcfCode.text_of(result.rc)}"

@@ -19,6 +19,8 @@ from crm.executor.types import META, Order
 
 _PROMOTED: Final = frozenset((OcfCode.RUNNING_PROMOTED, OcfCode.DEGRADED_PROMOTED, OcfCode.FAILED_PROMOTED))
 _RUNNING: Final = _PROMOTED | {OcfCode.OK, OcfCode.DEGRADED}
+_FAILED: Final = (OcfCode.UNKNOWN_ERROR, OcfCode.FAILED_PROMOTED)
+"""Exit codes of a monitor for a service that may be there. A timeout has the first one, too."""
 _OF_THE_OPERATION: Final = ("OCF_CHECK_LEVEL", "depth")
 """Parameters that say how to check a service, not which one."""
 
@@ -47,11 +49,13 @@ def second_look(resource: Resource, order: Order, result: OperationResult) -> Or
 
 
 def may_still_run(resource: Resource, order: Order, former: OperationResult) -> bool:
-    """Return whether the second look has found the resource, or could not look because its agent is gone.
+    """Return whether the second look has found the resource, or has not shown that it is gone.
 
-    Other failures do not count. The former definition may have been wrong, and the administrator has corrected it.
+    A failure counts only if the former definition has run the resource, and has not failed to stop it. Otherwise that
+    definition may have been wrong, and the administrator has corrected it. An agent that is gone always counts.
     """
-    return _is_running(former) or (former.status is ExecStatus.NOT_INSTALLED and order.agent != resource.agent)
+    gone = former.status is ExecStatus.NOT_INSTALLED and order.agent != resource.agent
+    return _is_running(former) or gone or (resource.proven and former.rc in _FAILED)
 
 
 def after_second_look(resource: Resource, order: Order, former: OperationResult) -> OperationResult:
@@ -62,8 +66,10 @@ def after_second_look(resource: Resource, order: Order, former: OperationResult)
     if _is_running(former):
         what = "parameters" if order.agent == resource.agent else f"agent {resource.agent}"
         reason = f"{order.resource} still runs with its former {what}"
-    else:
+    elif former.status is ExecStatus.NOT_INSTALLED:
         reason = f"{order.resource} may still run, and its former agent {resource.agent} is not installed"
+    else:
+        reason = f"{order.resource} may still run with its former definition, whose monitor fails"
     failed = OcfCode.FAILED_PROMOTED if former.rc in _PROMOTED else OcfCode.UNKNOWN_ERROR
     return replace(former, rc=int(failed), status=ExecStatus.ERROR, exit_reason=reason)
 
@@ -81,6 +87,13 @@ def takes_over(resource: Resource, job: Job, result: OperationResult) -> bool:
     if resource.definition is None or not resource.active or order.action == "monitor":
         return True
     return result.ok and order.action != "migrate_to"
+
+
+def is_proven(before: bool, order: Order, result: OperationResult) -> bool:
+    """Return the value of `Resource.proven` after a result."""
+    if order.action in ("start", "migrate_from"):
+        return result.ok
+    return order.action != "stop" and (before or (order.action == "monitor" and _is_running(result)))
 
 
 def _is_running(result: OperationResult) -> bool:

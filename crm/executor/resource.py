@@ -65,6 +65,8 @@ class Resource:
     active: bool = False
     role_rc: int = int(OcfCode.OK)
     definition: Order | None = None
+    proven: bool = False
+    """Whether `definition` has run the resource, and no stop has been tried since."""
     over: set[str] = field(default_factory=set)
     health: backoff.Health = UNTRIED
     unfinished: dict[str, int] = field(default_factory=dict)

@@ -129,6 +129,24 @@ def test_a_former_definition_that_finds_nothing_is_forgotten(new: dict[str, Any]
     assert not world.executor.active()
 
 
+@CHANGES
+@pytest.mark.parametrize("status", [ExecStatus.TIMEOUT, ExecStatus.DONE])
+def test_a_former_definition_whose_monitor_fails_is_stopped_once(new: dict[str, Any], status: ExecStatus) -> None:
+    """Its service may still run. If the stop fails, too, a cleanup must end the trouble."""
+    failed = OperationResult(OcfCode.UNKNOWN_ERROR, status)
+    world = started()
+    for reported in (OcfCode.UNKNOWN_ERROR, OcfCode.NOT_RUNNING):
+        world.order("monitor", **new)
+        world.done(STOPPED)
+        world.done(failed)
+        assert world.reports[-1].rc == reported
+        if reported == OcfCode.UNKNOWN_ERROR:
+            assert world.reports[-1].text == "web may still run with its former definition, whose monitor fails"
+            world.order("stop", **new)
+            assert at_work(world) == FORMER
+            world.done(failed)
+
+
 def test_a_former_agent_that_is_gone_cannot_show_that_its_service_has_ended() -> None:
     world = started()
     world.order("monitor", agent=UNIT)
