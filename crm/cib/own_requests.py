@@ -34,6 +34,7 @@ PROVISIONAL: Final = ReportItem(
     "this one goes to a file that crm status names",
 )
 """Warning to a client whose change may be lost although every member of this view has it on its disk."""
+QUORUM_LOST: Final = "this node has lost its quorum meanwhile, so the others may lack it: check it when they are back"
 
 
 @dataclass(slots=True)
@@ -43,6 +44,8 @@ class _Pending:
     request: int
     operation: Operation
     automatic: bool
+    had_quorum: bool
+    """Whether this node had quorum when the client asked."""
     attempts: int = 1
     mark: Mark | None = None
     version: Version = field(default_factory=Version)
@@ -58,6 +61,7 @@ class OwnRequests:
         self.group: frozenset[int] | None = None
         """The members that have to store a change. None until the view is synchronised."""
         self._me = me
+        self._cut_off = False
         self._session = session
         self._pending: dict[int, _Pending] = {}
         self._next_number = 0
@@ -82,7 +86,7 @@ class OwnRequests:
             raise ValueError(f"request {request} is under way already")
         self._next_number += 1
         self._numbers[request] = self._next_number
-        self._pending[self._next_number] = _Pending(request, operation, automatic)
+        self._pending[self._next_number] = _Pending(request, operation, automatic, had_quorum=not self._cut_off)
         return self._multicast(self._next_number)
 
     def on_undelivered(self, request: int) -> list[Effect]:
@@ -95,6 +99,7 @@ class OwnRequests:
     def on_view(self, view: GroupView) -> None:
         """Forget the reports of the previous view, and the confirmations of members that have left."""
         self.group = None
+        self._cut_off = view.cut_off
         self._durable.clear()
         self.unsaved.clear()
         for number in self._applied_numbers():
@@ -152,10 +157,12 @@ class OwnRequests:
         refusing = [self.unsaved[node] for node in sorted(missing & self.unsaved.keys())]
         if len(refusing) < len(missing) or any(pending.mark is None or pending.mark > each.mark for each in refusing):
             return []
-        if not refusing or pending.automatic:
+        reasons = [each.reason for each in refusing]
+        if pending.had_quorum and self._cut_off:
+            reasons.append(QUORUM_LOST)
+        if not reasons or pending.automatic:
             return [self.end(number)]
-        reasons = " and ".join(each.reason for each in refusing)
-        return [self.end(number, "unsaved", f"the change is in effect, but {reasons}")]
+        return [self.end(number, "unsaved", f"the change is in effect, but {' and '.join(reasons)}")]
 
     def acknowledged(self, node: int, mark: Mark) -> list[Effect]:
         """Note that a member has the changes up to a mark on disk, and answer the clients that wait for it."""

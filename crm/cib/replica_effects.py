@@ -92,10 +92,15 @@ Effect = Multicast | Send | Persist | Reply | Changed | KeepAside | Withdraw | N
 
 @dataclass(frozen=True, slots=True)
 class GroupView:
-    """The facts about a view that the replica needs. `gone`: members that left or were lost, even if they are back."""
+    """The facts about a view that the replica needs. `gone`: members that left or were lost, even if they are back.
+
+    `quorate`: its changes count as accepted with quorum. `cut_off`: its nodes lack quorum, even counting those without
+    a crm.
+    """
 
     sequence: int
     leader: int
     group: frozenset[int]
     quorate: bool
     gone: frozenset[int] = frozenset()
+    cut_off: bool = False

@@ -223,7 +223,8 @@ class Node:
             gone |= before.group - view.group
         self.peers.on_view()
         quorate = membership.speaks_for_all(view, self.settings.weights)
-        self.cib.on_view(GroupView(view.view_id.sequence, view.view_id.leader, view.group, quorate, gone))
+        sequence, leader = view.view_id.sequence, view.view_id.leader
+        self.cib.on_view(GroupView(sequence, leader, view.group, quorate, gone, cut_off=not view.quorate))
         self.fencing.on_view(view)
         self.controlling.carry_out(self.controller.on_view(view, now_ms()))
 

@@ -370,6 +370,24 @@ def test_changes_made_without_quorum_are_kept_aside_when_another_copy_wins() -> 
     assert (persist.version, persist.lineage) == (Version(0, 9, 0), "")
 
 
+@pytest.mark.parametrize("cut_off", [True, False])
+@pytest.mark.parametrize("delivered", [True, False])
+def test_a_change_is_not_confirmed_if_its_node_loses_quorum_meanwhile(cut_off: bool, delivered: bool) -> None:
+    """The other side may never have got it, and its configuration counts."""
+    one = _replica(1, 1, 2)
+    payload = _payload(one.request(7, _create("mine")))
+    if delivered:
+        one.on_delivered(1, 1, payload)
+        assert _persist(one) == []
+    one.on_view(GroupView(2, 1, frozenset({1}), not cut_off, frozenset({2}), cut_off))
+    effects = one.synchronised()
+    if not delivered:
+        one.on_delivered(1, 1, _payload(one.on_undelivered(7)))
+        effects = _persist(one)
+    (reply,) = _only(effects, Reply)
+    assert (reply.error, "lost its quorum" in reply.message) == (("unsaved", True) if cut_off else ("", False))
+
+
 @pytest.mark.parametrize("quorate", [True, False])
 def test_a_client_is_warned_that_a_change_without_quorum_may_be_lost(quorate: bool) -> None:
     one = _replica(1, 1, quorate=quorate)
