@@ -218,7 +218,10 @@ class Coordinator:
             effects += self._on_refused(refusal, changes.causes)
         if changes.expected:
             # Decisions may begin once the membership of this view is in the status section.
-            self._begun |= sender == self.me and any(isinstance(update, Quorum) for update in changes.updates)
+            if sender == self.me and any(isinstance(update, Quorum) for update in changes.updates):
+                if self._begun and effective:  # It was written twice, and a decision may have used the first one.
+                    self.need(changes.reason, (self._cause,))
+                self._begun = True
             if any(
                 isinstance(update, Attributes) and failures.cleared_resources(update.values) for update in effective
             ):
