@@ -70,7 +70,7 @@ EDITS: Final[Mapping[str, Edit]] = {
     "shutdown locks": _options({"shutdown-lock": "true", "shutdown-lock-limit": "5s"}),
     "no shutdown locks": _options({"shutdown-lock": "false"}),
     "later transitions": _options({"transition-delay": "1s"}),
-    "forgotten after a stop": _options({"remove-after-stop": "true"}),
+    "one action on each node": _options({"node-action-limit": "1"}),
     "fenced nodes stay off": _options({"stonith-action": "off"}),
     "starts are repeated": _options({"start-failure-is-fatal": "false"}),
     "health counts": _options({"node-health-strategy": "migrate-on-red"}),
