@@ -104,6 +104,8 @@ class Group:
         self.client: MessagingClient | None = None
         self.leaving = asyncio.Event()
         """Set when this node leaves the cluster on purpose."""
+        self._parting: MessagingClient | None = None
+        """The connection of a crm that leaves. It is used only for the goodbye."""
         self._surroundings = surroundings
         self._journal = journal
         self._tasks = tasks
@@ -158,7 +160,9 @@ class Group:
         finally:
             vouching.cancel()
             self.client = None
-            if not self.leaving.is_set():
+            if self.leaving.is_set():
+                self._parting = client
+            else:
                 self._journal.record("messaging_lost", {"reason": client.lost_reason})
                 for token in list(self._on_their_way):
                     self._receiver.on_undelivered(*self._on_their_way.pop(token))
@@ -178,11 +182,14 @@ class Group:
         self.withdraw(reason)
 
     async def say_goodbye(self) -> None:
-        """Tell the group that this crm ends on purpose."""
-        if self.client is not None:
+        """Tell the group that this crm ends on purpose, after `take_part` has ended.
+
+        Without this, messaging leaves its watchdog running, and the node is reset.
+        """
+        if self._parting is not None:
             with contextlib.suppress(OSError):
                 async with asyncio.timeout(GOODBYE_S):
-                    await self.client.leave()
+                    await self._parting.leave()
 
     async def _vouch(self, client: MessagingClient) -> None:
         while True:

@@ -170,7 +170,8 @@ class Node:
         return 0
 
     async def _end(self) -> None:
-        """End in this order: refuse new requests, end the agents, write everything to the disk, leave the group."""
+        """End in this order: leave the group, refuse new requests, end the agents, write everything to the disk."""
+        await self.group.say_goodbye()  # first, because this crm no longer vouches, and the rest may take long
         await self.api.close()
         await self.executing.close()
         await self.remotes.close()
@@ -181,7 +182,6 @@ class Node:
             self._saved.leave()
         await self.fencing.close()
         await self.cib.close()
-        await self.group.say_goodbye()
         await self.policy.close()
 
     def broken(self, error: BaseException) -> None:

@@ -203,6 +203,15 @@ def test_a_clean_shutdown_moves_the_service_without_fencing(web: LabCluster) -> 
     assert not web.fenced_since(began)
 
 
+def test_a_clean_stop_stops_the_watchdog_on_which_the_others_rely(make_lab: MakeLab) -> None:
+    made = make_lab(nodes=3, tie_breaker=TieBreaker.NONE, watchdog_ms=30_000)
+    running = made.lab.run_dir("n1") / "watchdog"  # it stays while the device counts down
+    made.wait(running.exists, "the watchdog of n1 does not count")
+    made.crm("n1", "cluster", "stop")
+    made.wait(lambda: "everything has ended" in made.lab.log("n1").read_text(), "the daemons of n1 do not end")
+    assert not running.exists()
+
+
 def test_a_failed_service_is_restarted_in_place(web: LabCluster) -> None:
     node = web.server()
     web.kill(node, "web")
