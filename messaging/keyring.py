@@ -87,8 +87,8 @@ def write(path: Path, keys: Iterable[Key]) -> None:
 
     Raise OSError if it cannot be written.
     """
-    # The nodes of a lab may share one file.
-    write_atomically(path, render(keys).encode("ascii"), name=f"{os.getpid()}.new")
+    # The nodes of a lab may share one file, and have equal process ids.
+    write_atomically(path, render(keys).encode("ascii"), name=f"{os.urandom(4).hex()}.new")
 
 
 def generate(key_id: int = 1) -> str:
