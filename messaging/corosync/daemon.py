@@ -68,6 +68,7 @@ class Daemon:
         self._done = loop.create_future()
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, self._leave)
+        loop.add_signal_handler(signal.SIGHUP, lambda: None)  # vigild passes it on, and corosync has the keys
         try:
             await self._connect()
             if self._group is None or self._quorum is None:
