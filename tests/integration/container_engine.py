@@ -9,6 +9,7 @@ Its files are those of the machine, apart from /run, /etc, /var and what `-v` na
 from __future__ import annotations
 
 import argparse
+import contextlib
 import json
 import os
 import signal
@@ -58,11 +59,12 @@ def known(name: str) -> dict[str, int] | None:
 
 def runs(name: str) -> bool:
     found = known(name)
-    return found is not None and Path(f"/proc/{found['init']}").exists() and not _zombie(found["init"])
-
-
-def _zombie(pid: int) -> bool:
-    return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0] == "Z"
+    if found is None:
+        return False
+    try:
+        return Path(f"/proc/{found['init']}/stat").read_text().rpartition(")")[2].split()[0] not in "ZX"
+    except OSError:  # The process may end at any moment, also between open and read.
+        return False
 
 
 def run(words: list[str]) -> int:
@@ -139,12 +141,13 @@ def end(name: str, limit_s: float) -> int:
     if found is None:
         return NO_SUCH
     deadline = time.monotonic() + limit_s
-    if runs(name) and limit_s:
-        os.kill(found["init"], signal.SIGTERM)
-    while runs(name):
-        if time.monotonic() >= deadline:
-            os.kill(found["init"], signal.SIGKILL)
-        time.sleep(0.01)
+    with contextlib.suppress(ProcessLookupError):
+        if runs(name) and limit_s:
+            os.kill(found["init"], signal.SIGTERM)
+        while runs(name):
+            if time.monotonic() >= deadline:
+                os.kill(found["init"], signal.SIGKILL)
+            time.sleep(0.01)
     return 0
 
 

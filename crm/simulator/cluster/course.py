@@ -191,7 +191,7 @@ class Course:
         self.parts.end()
         self.editor.end()
         if self._swarm.sound and world.power.cuts > cuts and not world.watch.lacked_holder:
-            raise Violation("a machine was fenced for one broken part")
+            world.fail("a machine was fenced for one broken part")
 
     def _clients(self) -> None:
         if self._storming:

@@ -22,6 +22,13 @@ from messaging.types import Member
 WAIT_S = 60.0
 
 
+def has_ended(pid: int) -> bool:
+    try:
+        return not Path(f"/proc/{pid}/cmdline").read_bytes()
+    except OSError:
+        return True
+
+
 class Node:
     """A quorum disk with changed rules, and the evidence it has now."""
 
@@ -123,10 +130,7 @@ def test_a_program_says_yes_by_ending_with_0_in_time_and_leaves_nothing_behind(t
         assert not await heuristics.run("'unbalanced", 5000)
         assert not await heuristics.run(f"sh -c 'sleep 6000 & echo $! > {left}; wait'", 2000)
         pid = int(left.read_text())
-        await until(
-            lambda: not Path(f"/proc/{pid}/cmdline").exists() or not Path(f"/proc/{pid}/cmdline").read_bytes(),
-            "its child ends",
-        )
+        await until(lambda: has_ended(pid), "its child ends")
 
     asyncio.run(run())
 
