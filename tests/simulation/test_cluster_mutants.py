@@ -32,6 +32,7 @@ FOUND = {
     "leave-orphans": 10,
     "trust-in-flight": 6,
     "forget-absent": 189,
+    "no-goodbye": 4,
 }
 """By mutant: a seed that finds it."""
 

@@ -24,6 +24,7 @@ from crm.controller.status import EraseNode, NodeState, Update
 from crm.controller.transition import Transition
 from crm.daemon.executing import Executing
 from crm.daemon.fencing.watchdogs import SelfFencing
+from crm.daemon.group import Group
 from crm.daemon.remotes import Remotes
 from crm.daemon.replication import Replication
 from crm.executor.core import Executor
@@ -250,6 +251,13 @@ def _forget_absent() -> tuple[Patch, ...]:
     return ((clearing, "_may_run", lambda history: False),)
 
 
+def _no_goodbye() -> tuple[Patch, ...]:
+    async def silent(self: Group) -> None:
+        pass
+
+    return ((Group, "say_goodbye", silent),)
+
+
 MUTANTS: Final = {
     mutant.name: mutant
     for mutant in (
@@ -272,5 +280,6 @@ MUTANTS: Final = {
         Mutant("leave-orphans", "agents of a killed crm are not ended", _leave_orphans),
         Mutant("trust-in-flight", "an operation under way is not written down before it runs", _trust_in_flight),
         Mutant("forget-absent", "a refresh also deletes what absent nodes may still run", _forget_absent),
+        Mutant("no-goodbye", "a crm that leaves on purpose does not tell messaging", _no_goodbye),
     )
 }

@@ -278,6 +278,8 @@ class ClusterWorld(World):
             may_run = _left_alone(box) | (box.let_go or set()) if joined else box.left_running
             if managed := set(box.running) - may_run:
                 self.fail(f"{box.name} has left while it runs {', '.join(sorted(managed))}")
+        if box.link is not None and box.link.open:
+            self.fail(f"the crm of {box.name} has ended without a goodbye, so a watchdog would reset the node")
         box.left_running = frozenset(box.running)
         self.watch.gone(box)
         self.note(f"{box.name} has left the cluster")
