@@ -58,6 +58,7 @@ DISK_CHECK_S: Final = 0.5
 """Time for which a join waits for the check of the disk. A disk that hangs must not stop the other members."""
 DISK_RETRY_S: Final = 1.0
 """Pause after a failed write, before the next attempt."""
+DISK_HANGS: Final = "the disk does not answer"
 DISK_LATE_S: Final = 10.0
 """Time after which clients no longer wait for a write. Agents change the configuration, too, and have timeouts."""
 
@@ -316,7 +317,7 @@ class Replication:
             late.cancel()
 
     def _late(self, ticket: int) -> None:
-        reason = self._cannot_save("the disk does not answer")
+        reason = self._cannot_save(DISK_HANGS)
         _log.error("%s; services that run on this node go on", reason)
         self.perform(self.replica.on_persist_late(ticket, reason))
 

@@ -254,7 +254,9 @@ def test_a_node_whose_disk_is_frozen_stays_and_blocks_no_change(web: LabCluster)
         changed = web.crm(other, "configure", "primitive", "extra", "ocf:vigil:Dummy", check=False)
         assert changed.returncode == 1
         assert f"cannot be saved on {frozen}" in changed.stdout + changed.stderr
-        assert f"cannot be saved on {frozen}" in web.crm(other, "status").stdout
+        status = " ".join(web.crm(other, "status").stdout.split())
+        assert f"cannot be saved on {frozen}" in status
+        assert "until that disk answers again" in status
         web.wait(lambda: bool(web.place("extra")), "the change takes no effect")
     web.wait(lambda: "cannot be saved" not in web.crm(other, "status").stdout, "the warning stays")
     web.crm(other, "resource", "stop", "extra")

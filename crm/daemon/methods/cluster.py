@@ -10,6 +10,7 @@ from crm.api.errors import ApiError
 from crm.api.server import Call
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.overview import membership, overview
+from crm.daemon.replication import DISK_HANGS
 from messaging.client import QueryFailed
 from messaging.types import READ_ONLY
 
@@ -17,6 +18,10 @@ WAIT_DEFAULT_MS: Final = 120_000
 GOES_ON: Final = (
     "The services there go on. Changes take effect, but are not safe until you repair that disk "
     "(for example: mount -o remount,rw) or take the node out (on it: crm cluster stop)"
+)
+WAITS: Final = (
+    "The services there go on. Changes take effect, but are not safe until that disk answers again "
+    "(on that node, dmesg shows the cause). A stop of the node would wait for the disk; crm node fence takes it out"
 )
 STAYS_OUT: Final = "This node joins the cluster as soon as you have repaired that disk"
 
@@ -33,13 +38,18 @@ class ClusterMethods(NodeMethods):
         found["quorum"] |= await self._outlook()
         return {**found, "dc_state": None if dc is None else dc.get("state")}
 
+    def _advice(self, unsaved: str) -> str:
+        """Return what the operator can do about a disk that does not save the configuration."""
+        if DISK_HANGS in unsaved:
+            return WAITS
+        return STAYS_OUT if self.node.stays_out else GOES_ON
+
     async def _outlook(self) -> dict[str, Any]:
         """Return the present risks, and which nodes had quorum last.
 
         With a risk, the next fault could cost the cluster its quorum, fencing by watchdogs, or a saved change.
         """
-        advice = STAYS_OUT if self.node.stays_out else GOES_ON
-        unsaved = [f"{text}. {advice}" for text in self.node.cib.replica.unsaved]
+        unsaved = [f"{text}. {self._advice(text)}" for text in self.node.cib.replica.unsaved]
         try:
             answer = await self.ask_messaging("risks", {})
             watchdog = await self.ask_messaging("watchdog", {})
