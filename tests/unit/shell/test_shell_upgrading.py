@@ -9,6 +9,10 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
+from crm.controller import graph
+from crm.controller.plan import plan
+from crm.daemon import worker
+from crm.daemon.documents import Documents
 from crm.policy import inject
 from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
@@ -88,3 +92,17 @@ def test_a_reused_input_number_does_not_match_the_earlier_decision() -> None:
     assert records.of("pe-input-0.bz2", NOW - 5000, NOW) is None  # before the records begin
     assert records.of("pe-input-0.bz2", NOW + 5000, NOW + 5060) == ()  # An empty transition leaves no record.
     assert records.of("pe-input-0.bz2", NOW + 5000, NOW + 5001) is None  # overtaken, perhaps
+
+
+def test_a_replay_has_the_safeguards_of_the_dc() -> None:
+    """The DC repeats a running stop in its graph. Pacemaker's graph, which crm_simulate shows, lacks it."""
+    cib = etree.fromstring(CIB)
+    inject.node_up(cib, "n1")
+    execute(cib, schedule(cib, NOW), NOW, realistic=True)
+    (started,) = cib.iterfind(".//lrm_rsc_op[@operation='start']")
+    stop = {"id": "web_stop_0", "operation": "stop", "operation_key": "web_stop_0", "call-id": "-1", "op-status": "-1"}
+    started.addnext(etree.Element("lrm_rsc_op", {**started.attrib, **stop, "last-rc-change": str(NOW + 1)}))
+    _, text = worker.decide(etree.tostring(cib), NOW, Documents())
+    recorded = tuple(plan(graph.parse(text)))
+    assert recorded != tuple(plan(graph.parse(schedule(cib, NOW).to_xml())))
+    assert replay.replay("pe-input-1.bz2", cib, NOW, recorded) is None
