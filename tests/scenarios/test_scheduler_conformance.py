@@ -30,6 +30,7 @@ BOTH_HOLD = "An optional and a mandatory ordering both hold"
 GUESTS = "Guests are places of their own"
 LEFT_BEHIND = "The monitor of what leaves a guest is not resumed"
 NOT_OVER = "Nothing is started over an instance that is left alone"
+HELD = "An instance that cannot be demoted counts as promoted"
 INSIDE = "A constraint on the primitive of a clone always holds"
 CLEANLY_DOWN = "A node in maintenance that is cleanly down is not fenced"
 
@@ -46,6 +47,7 @@ DELIBERATE = {
     },
     "random": {
         "r0013": LEFT_BEHIND,
+        "r0101": HELD,
         "r0125": GUESTS,
         "r0388": EXCHANGE,
         "r0414": MINIMUM,

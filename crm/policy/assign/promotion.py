@@ -176,14 +176,15 @@ def _set_promotion(run: Run, clone: Clone, rank: dict[Resource, int]) -> None:
 
 
 def _set_roles(run: Run, clone: Clone, rank: dict[Resource, int]) -> None:
-    promoted = 0
+    held = {instance for instance in run.children[clone.index] if _cannot_be_demoted(run, instance)}
+    promoted = len(held)
     frozen = not run.state.quorate and run.options.no_quorum_policy == "freeze"
     for instance in run.children[clone.index]:
         place = run.location(instance)
         if run.show_scores:
             run.result.score_lines.append(promotion_line(instance, place, rank[instance]))
         node = None
-        if rank[instance] >= 0 and (promoted < clone.promoted_max or not run.managed[clone.index]):
+        if rank[instance] >= 0 and (instance in held or promoted < clone.promoted_max):
             node = _node_to_promote_on(run, clone, instance)
         if node is None or (frozen and run.role_of(instance) < Role.PROMOTED):
             _override_role(run, instance)
@@ -193,7 +194,16 @@ def _set_roles(run: Run, clone: Clone, rank: dict[Resource, int]) -> None:
         for rsc in (instance, *instance.leaves()):
             if run.next_role[rsc.index] is Role.UNKNOWN:
                 run.next_role[rsc.index] = Role.PROMOTED
-        promoted += 1
+        if instance not in held:
+            promoted += 1
+
+
+def _cannot_be_demoted(run: Run, instance: Resource) -> bool:
+    """Return whether the instance, or a member of it, is promoted and the cluster may not change that."""
+    return any(
+        run.role[leaf.index] is Role.PROMOTED and (not run.managed[leaf.index] or run.blocked[leaf.index])
+        for leaf in instance.leaves()
+    )
 
 
 def _override_role(run: Run, instance: Resource) -> None:

@@ -6,6 +6,8 @@ missing actions are created when declarations become relations, and which reason
 
 from __future__ import annotations
 
+from itertools import pairwise
+
 from crm.policy.actions.model import (
     BLOCK,
     CANCEL,
@@ -206,7 +208,22 @@ def _promotable_instances(plan: Plan, clone: Clone, instances: list[Resource]) -
         declare(instance, "demote", clone, "demoted", TGRAPH)
         if clone.ordered and previous is not None:
             declare(instance, "demote", previous, "demote", ORD)
+        if plan.for_dc and isinstance(instance, Group):
+            _demotions_of_members(plan, clone, instance)
         previous = instance
+
+
+def _demotions_of_members(plan: Plan, clone: Clone, group: Group) -> None:
+    """Order the demotions in a cloned group directly.
+
+    A member that is not promoted has no demotion. It would break the chain between its neighbours, and the group's
+    `demoted` could not run. So the promotion of another instance would not wait.
+    """
+    promoted = [member for member in plan.children[group.index] if plan.role_of(member) is Role.PROMOTED]
+    for member in promoted:
+        plan.declare(member, "demote", clone, "demoted", TGRAPH)
+    for earlier, later in pairwise(promoted) if group.ordered else ():
+        plan.declare(later, "demote", earlier, "demote", ORD)
 
 
 # --- bundle (spec: Orderings of a bundle) -----------------------------------------------------------------------------

@@ -1,0 +1,106 @@
+"""Safety rules for a transition graph. They must hold in every order in which the DC may run the actions.
+
+`cluster_life` follows one order only. It cannot see that an action does not wait for another one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from crm.policy.actions.model import PSEUDO, Action
+from crm.policy.model import Clone, Group, Node, Primitive, Resource, Role
+from crm.policy.schedule import Transition
+
+CHANGING = ("start", "stop", "promote", "demote")
+OWN_ORDER = (("demote", "stop"), ("stop", "start"), ("start", "promote"), ("demote", "promote"))
+
+
+class Step:
+    """An operation that changes a role, with all actions that end before it begins."""
+
+    def __init__(self, transition: Transition, action: Action) -> None:
+        assert isinstance(action.rsc, Primitive) and action.node is not None
+        self.action, self.task, self.rsc, self.node = action, action.task, action.rsc, action.node
+        self.after: set[Action] = set()
+        waiting = [action]
+        while waiting:
+            fresh = set(transition.inputs[waiting.pop().synapse]) - self.after
+            self.after |= fresh
+            waiting += fresh
+
+    def __str__(self) -> str:
+        return f"{self.task} {self.rsc.id} on {self.node.name}"
+
+    def has_ended(self, rsc: Primitive, node: Node, *tasks: str) -> bool:
+        """Return whether one of these operations, or the fencing of the node, comes before this step."""
+        return any(
+            each.node is node and (each.task == "stonith" or (each.rsc is rsc and each.task in tasks))
+            for each in self.after
+        )
+
+
+def faults(transition: Transition) -> list[str]:
+    """Return the violated rules. Live migrations, and graphs whose orderings had a loop, are not checked."""
+    if transition.plan.dropped or transition.plan.unreachable:
+        return []
+    migrating = {action.rsc for action in transition.synapses if action.task.startswith("migrate_")}
+    steps = [
+        Step(transition, action)
+        for action in transition.synapses
+        if action.task in CHANGING and not action.flags & PSEUDO and action.rsc not in migrating
+    ]
+    return [
+        *(text for step in steps if step.task == "promote" for text in _too_many_promoted(step, steps)),
+        *(text for step in steps if step.task == "start" for text in _active_twice(step)),
+        *(
+            f"{then} does not wait for {first}"
+            for first in steps
+            for then in steps
+            if _belongs_before(first, then) and first.action not in then.after
+        ),
+    ]
+
+
+def _clone_of(rsc: Resource) -> Clone | None:
+    return rsc if isinstance(rsc, Clone) else None if rsc.parent is None else _clone_of(rsc.parent)
+
+
+def _too_many_promoted(step: Step, steps: list[Step]) -> Iterator[str]:
+    clone = _clone_of(step.rsc)
+    assert clone is not None
+    others = [leaf for leaf in clone.leaves() if leaf.config_id == step.rsc.config_id and leaf is not step.rsc]
+    rivals = {other.rsc for other in steps if other.task == "promote" and other.rsc in others} | {
+        leaf
+        for leaf in others
+        for node in leaf.active_nodes
+        if leaf.role is Role.PROMOTED and not step.has_ended(leaf, node, "demote", "stop")
+    }
+    if len(rivals) >= clone.promoted_max:
+        yield f"{step} while these may be promoted: {sorted(leaf.id for leaf in rivals)}"
+
+
+def _active_twice(step: Step) -> Iterator[str]:
+    """Yield a fault if the resource may still run elsewhere, or an anonymous instance on the same node."""
+    if step.rsc.start_pending or step.rsc.standard == "stonith":
+        return
+    clone = _clone_of(step.rsc)
+    if clone is None or clone.unique:
+        places = [(step.rsc, node) for node in step.rsc.active_nodes if node is not step.rsc.remote_node]
+    else:
+        same = [leaf for leaf in clone.leaves() if leaf.config_id == step.rsc.config_id]
+        places = [(leaf, step.node) for leaf in same if step.node in leaf.active_nodes]
+    for leaf, node in places:
+        inside_itself = node.connection is not None and node.connection.launcher is leaf  # only random events do this
+        if not inside_itself and not step.has_ended(leaf, node, "stop"):
+            yield f"{step} while {leaf.id} may be active on {node.name}"
+
+
+def _belongs_before(first: Step, then: Step) -> bool:
+    """Return whether the operations of one resource, or of an ordered group, must run in this order."""
+    if first.rsc is then.rsc:
+        return (first.task, then.task) in OWN_ORDER and (first.node is then.node or first.task == "stop")
+    group = first.rsc.parent
+    if not isinstance(group, Group) or not group.ordered or then.rsc.parent is not group or first.task != then.task:
+        return False
+    earlier = group.children.index(first.rsc) < group.children.index(then.rsc)
+    return earlier is (first.task in ("start", "promote"))
