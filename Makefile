@@ -28,12 +28,12 @@ quick: setup
 # Tests with machines wait half of the time. So the checks, scenarios and simulations run beside them at the lowest
 # priority, and their output comes last. Tests that are sensitive to delays run after all other tests with machines.
 test: setup
-	@failed=0; said=$$(mktemp); \
+	@failed=0; said=$$(mktemp); export VIGIL_TEST_FAILURES=$$(mktemp); \
 	$(BIN)/python tests/spare_time.py $(MAKE) --no-print-directory --keep-going check computed > "$$said" 2>&1 & beside=$$!; \
 	$(MAKE) --no-print-directory --keep-going units machines || failed=1; \
 	$(MAKE) --no-print-directory undisturbed || failed=1; \
 	wait $$beside || failed=1; \
-	cat "$$said"; rm -f "$$said"; \
+	cat "$$said" "$$VIGIL_TEST_FAILURES"; rm -f "$$said" "$$VIGIL_TEST_FAILURES"; \
 	exit $$failed
 
 units: setup

@@ -16,6 +16,7 @@ import signal
 import sys
 import tempfile
 from collections.abc import Generator
+from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -57,6 +58,7 @@ SLOW = frozenset(
 """Names of the files that take most of the time of the unit tests."""
 
 _SHORT = pytest.StashKey[str]()
+SUMMARY_LINES = 20
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -107,3 +109,18 @@ def pytest_runtest_makereport(
         report.outcome = "failed"
         report.longrepr = f"{item.nodeid}: skipped, but everything is required here: {report.longrepr}"
     return report
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
+    """Append the place and the message of each failure to the file that `make test` prints last.
+
+    The logs of a failed lab are long, and a CI may keep only the beginning and the end of the output.
+    """
+    name = os.environ.get("VIGIL_TEST_FAILURES")
+    failures = [*terminalreporter.stats.get("failed", ()), *terminalreporter.stats.get("error", ())]
+    if not name or not failures or hasattr(terminalreporter.config, "workerinput"):
+        return
+    with Path(name).open("a", encoding="utf-8") as file:
+        for report in failures:
+            lines = [line[:300] for line in report.longreprtext.splitlines() if line.startswith(("E ", "> ", "tests/"))]
+            print(f"FAILED {report.nodeid}", *lines[:SUMMARY_LINES], sep="\n", file=file)
