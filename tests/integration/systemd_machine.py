@@ -58,8 +58,8 @@ for program in "$@"; do
     mount --bind "$program" "$folder/root$program"
 done
 mkdir -p run/old run/systemd/system
-# Devices and terminals are the host's business.
-for unit in systemd-udevd.service systemd-udev-trigger.service systemd-logind.service getty.target; do
+# Devices and terminals are the host's business. So are its timers: they would start jobs in a test that runs at midnight.
+for unit in systemd-udevd.service systemd-udev-trigger.service systemd-logind.service getty.target timers.target; do
     ln -s /dev/null "run/systemd/system/$unit"
 done
 # Each `systemctl daemon-reload` would run some fifteen generators. No unit of the tests comes from one.
