@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 
 from crm.policy.actions.model import PSEUDO, Action
 from crm.policy.model import Clone, Group, Node, Primitive, Resource, Role
@@ -13,6 +13,8 @@ from crm.policy.schedule import Transition
 
 CHANGING = ("start", "stop", "promote", "demote")
 OWN_ORDER = (("demote", "stop"), ("stop", "start"), ("start", "promote"), ("demote", "promote"))
+Needs = Mapping[str, Sequence[tuple[str, bool]]]
+"""For each primitive: those that must run on its node, each with whether it must be promoted."""
 
 
 class Step:
@@ -43,12 +45,7 @@ def faults(transition: Transition) -> list[str]:
     """Return the violated rules. Live migrations, and graphs whose orderings had a loop, are not checked."""
     if transition.plan.dropped or transition.plan.unreachable:
         return []
-    migrating = {action.rsc for action in transition.synapses if action.task.startswith("migrate_")}
-    steps = [
-        Step(transition, action)
-        for action in transition.synapses
-        if action.task in CHANGING and not action.flags & PSEUDO and action.rsc not in migrating
-    ]
+    steps = _steps(transition)
     return [
         *(text for step in steps if step.task == "promote" for text in _too_many_promoted(step, steps)),
         *(text for step in steps if step.task == "start" for text in _active_twice(step)),
@@ -58,6 +55,44 @@ def faults(transition: Transition) -> list[str]:
             for then in steps
             if _belongs_before(first, then) and first.action not in then.after
         ),
+    ]
+
+
+def stack_faults(transition: Transition, needs: Needs) -> list[str]:
+    """Return the steps after which a primitive may run without one that it needs on its node."""
+    steps = _steps(transition)
+    leaves = [rsc for rsc in transition.state.all_resources if isinstance(rsc, Primitive)]
+    if not all(transition.plan.managed[leaf.index] for leaf in leaves if leaf.config_id in needs):
+        return []  # a known limit (docs/reliability.md)
+    found = []
+    for step in steps:
+        here = [leaf for leaf in leaves if step.node in leaf.active_nodes]
+        for name, promoted in needs.get(step.rsc.config_id, ()) if step.task == "start" else ():
+            if not _is_there(name, promoted, step, here, steps):
+                found.append(f"{step} while {name} may not be {'promoted' if promoted else 'active'} there")
+        for leaf in here if step.task in ("stop", "demote") else ():
+            lost = (step.rsc.config_id, step.task == "demote") in needs.get(leaf.config_id, ())
+            if lost and not step.has_ended(leaf, step.node, "stop"):
+                found.append(f"{step} while {leaf.id} may be active there")
+    return found
+
+
+def _is_there(name: str, promoted: bool, step: Step, here: list[Primitive], steps: list[Step]) -> bool:
+    """Return whether a primitive surely has its role on the node of this step when the step begins."""
+    own = [other for other in steps if other.rsc.config_id == name and other.node is step.node]
+    if arriving := [other for other in own if other.task == ("promote" if promoted else "start")]:
+        return all(other.action in step.after for other in arriving)
+    if any(other.task == "stop" or (promoted and other.task == "demote") for other in own):
+        return False
+    return any(leaf.config_id == name and (leaf.role is Role.PROMOTED or not promoted) for leaf in here)
+
+
+def _steps(transition: Transition) -> list[Step]:
+    migrating = {action.rsc for action in transition.synapses if action.task.startswith("migrate_")}
+    return [
+        Step(transition, action)
+        for action in transition.synapses
+        if action.task in CHANGING and not action.flags & PSEUDO and action.rsc not in migrating
     ]
 
 
@@ -102,5 +137,7 @@ def _belongs_before(first: Step, then: Step) -> bool:
     group = first.rsc.parent
     if not isinstance(group, Group) or not group.ordered or then.rsc.parent is not group or first.task != then.task:
         return False
+    if first.task == "demote" and not getattr(_clone_of(group), "promotable", False):
+        return False  # An agent has reported a role that its resource cannot have.
     earlier = group.children.index(first.rsc) < group.children.index(then.rsc)
     return earlier is (first.task in ("start", "promote"))

@@ -12,6 +12,7 @@ import pytest
 from lxml.etree import _Element
 from random_clusters import RandomCluster
 from random_events import set_pair
+from random_stacks import RandomStack
 from test_policy_random_clusters import seeds
 
 from crm.policy.schedule import schedule
@@ -19,6 +20,7 @@ from crm.policy.simulate import execute
 
 EVENTS = 6
 STEPS = 4
+INTERRUPTED = 0.3
 EDITS = (
     ("nodes/node", "instance_attributes", "maintenance", ("true", "true", "false")),
     ("nodes/node", "instance_attributes", "standby", ("true", "false")),
@@ -55,3 +57,24 @@ def test_no_order_of_the_actions_breaks_a_safety_rule(seed: int) -> None:
             if transition.idle:
                 break
             execute(cluster.cib, transition, now, realistic=True)
+
+
+@pytest.mark.parametrize("seed", seeds())
+def test_no_order_of_the_actions_leaves_a_service_without_its_storage(seed: int) -> None:
+    """Some transitions end in the middle, so the next one finds groups and clones with mixed roles."""
+    stack, now = RandomStack(seed), 1_700_000_000
+    for number in range(EVENTS):
+        event = stack.perturb(now) if number else "the cluster starts"
+        for _ in range(STEPS):
+            now += 10
+            transition = schedule(stack.cib, now, for_dc=True)
+            found = graph_rules.faults(transition) + graph_rules.stack_faults(transition, stack.needs)
+            assert found == [], f"seed {seed}, event {number} ({event})"
+            changing = [action for action in transition.synapses if action.task in graph_rules.CHANGING]
+            interrupted = bool(number and changing) and stack.random.random() < INTERRUPTED
+            if interrupted:
+                never = stack.random.choice(changing)
+                transition.inputs[never.synapse].append(never)
+            execute(stack.cib, transition, now, realistic=True)
+            if interrupted or transition.idle:
+                break

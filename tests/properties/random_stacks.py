@@ -1,0 +1,115 @@
+"""Random stacks of a storage and a service on top of it, such as DRBD and a file system, with events that hit them.
+
+The service is colocated with the storage and ordered after it. So each primitive needs those below it on its node.
+"""
+
+from __future__ import annotations
+
+import random
+
+from lxml import etree
+from lxml.etree import _Element
+from random_events import Events, set_pair
+
+STORAGES = ("primitive", "group", "clone", "cloned-group", "promotable", "promotable", "promotable-group")
+SERVICES = ("primitive", "group", "group", "clone", "cloned-group")
+EDITS = (
+    ("target-role", "Stopped"),
+    ("target-role", None),
+    ("is-managed", "false"),
+    ("is-managed", None),
+)
+
+
+class _StackEvents(Events):
+    """The events that leave the stack's constraints in place, and invent no start."""
+
+    def __init__(self, cib: _Element, source: random.Random) -> None:
+        super().__init__(cib, source)
+        left_out = (self._remove, self._change_constraints, self._under_way, self._ticket, self._change_attribute)
+        self.kinds = [(weight, kind) for weight, kind in self.kinds if kind not in left_out]
+
+
+class RandomStack:
+    """`needs` has for each primitive those that must run on its node, each with whether it must be promoted."""
+
+    def __init__(self, seed: int) -> None:
+        self.random = random.Random(seed)
+        storage = self.random.choice(STORAGES)
+        service = self.random.choice(SERVICES if "clone" in storage else SERVICES[:3])
+        promoted = storage.startswith("promotable")
+        below, above = self._names("s", storage), self._names("a", service)
+        self.needs = {name: [(each, False) for each in below[:number]] for number, name in enumerate(below)}
+        for number, name in enumerate(above):
+            self.needs[name] = [(each, promoted) for each in below] + [(each, False) for each in above[:number]]
+        first, storage_xml = self._resource("S", storage, below)
+        then, service_xml = self._resource("A", service, above)
+        role = ' with-rsc-role="Promoted"' if promoted else ""
+        actions = ' first-action="promote" then-action="start"' if promoted else ""
+        self.cib = self._cib(
+            storage_xml + service_xml,
+            f'<rsc_colocation id="with" rsc="{then}" with-rsc="{first}" score="INFINITY"{role}/>'
+            f'<rsc_order id="after" first="{first}" then="{then}" kind="Mandatory"{actions}/>',
+        )
+        self._events = _StackEvents(self.cib, self.random)
+
+    def perturb(self, now: int) -> str:
+        """Apply a random event, and return a short description of it."""
+        chosen = self.random.random()
+        if chosen < 0.25:
+            primitive = self.random.choice(self.cib.findall("configuration/resources//primitive[@class='ocf']"))
+            name, value = self.random.choice(EDITS)
+            set_pair(primitive, "meta_attributes", name, value)
+            return f"{name}={value} on {primitive.get('id')}"
+        if chosen < 0.4:
+            state, score = self.random.choice(self.cib.findall("status/node_state")), self.random.choice(("1", "5000"))
+            for pair in state.iter("nvpair"):
+                if pair.get("name", "").startswith("master-"):
+                    pair.set("value", score)
+            return f"promotion scores {score} on {state.get('uname')}"
+        return self._events.happen(now)
+
+    def _names(self, prefix: str, kind: str) -> list[str]:
+        return [f"{prefix}{number}" for number in range(self.random.randint(2, 3) if "group" in kind else 1)]
+
+    def _resource(self, name: str, kind: str, members: list[str]) -> tuple[str, str]:
+        """Return the id for constraints, and the XML."""
+        promotable = kind.startswith("promotable")
+        text = "".join(self._primitive(member, promotable) for member in members)
+        if "group" in kind:
+            text = f'<group id="{name}-group">{text}</group>'
+        if kind in ("primitive", "group"):
+            return (members[0] if kind == "primitive" else f"{name}-group"), text
+        meta = {
+            "promotable": promotable,
+            "interleave": self.random.random() < 0.7,
+            "notify": self.random.random() < 0.3,
+        }
+        pairs = "".join(f'<nvpair id="{name}-{key}" name="{key}" value="{value}"/>' for key, value in meta.items())
+        return name, f'<clone id="{name}"><meta_attributes id="{name}-meta">{pairs}</meta_attributes>{text}</clone>'
+
+    def _primitive(self, name: str, promotable: bool) -> str:
+        fails = self.random.choice(("restart",) * 6 + ("block", "stop", "fence", "standby"))
+        operations = f'<op id="{name}-10" name="monitor" interval="10s" on-fail="{fails}"/>'
+        if promotable:
+            fails = self.random.choice(("restart", "restart", "demote"))
+            operations += f'<op id="{name}-11" name="monitor" interval="11s" role="Promoted" on-fail="{fails}"/>'
+        return (
+            f'<primitive id="{name}" class="ocf" provider="pacemaker" type="{"Stateful" if promotable else "Dummy"}">'
+            f'<instance_attributes id="{name}-ia"><nvpair id="{name}-x" name="x" value="1"/></instance_attributes>'
+            f"<operations>{operations}</operations></primitive>"
+        )
+
+    def _cib(self, resources: str, constraints: str) -> _Element:
+        numbers = range(1, self.random.randint(2, 3) + 1)
+        nodes = "".join(f'<node id="{number}" uname="n{number}"/>' for number in numbers)
+        states = "".join(
+            f'<node_state id="{number}" uname="n{number}" in_ccm="true" crmd="online" join="member" expected="member"/>'
+            for number in numbers
+        )
+        return etree.fromstring(
+            '<cib crm_feature_set="3.20.0" validate-with="pacemaker-4.0" admin_epoch="0" epoch="1" num_updates="0" '
+            f'have-quorum="1" dc-uuid="1"><configuration><crm_config/><nodes>{nodes}</nodes><resources>{resources}'
+            '<primitive id="Fencing" class="stonith" type="fence_dummy"/></resources>'
+            f"<constraints>{constraints}</constraints></configuration><status>{states}</status></cib>"
+        )
