@@ -73,8 +73,8 @@ class Explanation:
         """Return the explanation of a CIB. The policy engine runs as in the cluster itself, with all values visible."""
         state = unpack(cib, now, masked=False)
         constraints = read_constraints(state)
-        assignment = assign(state, constraints.locations, constraints.colocations, explain=True)
-        return cls(state, constraints, assignment, plan_transition(state, constraints, assignment))
+        assignment = assign(state, constraints.locations, constraints.colocations, for_dc=True, explain=True)
+        return cls(state, constraints, assignment, plan_transition(state, constraints, assignment, for_dc=True))
 
     # --- looking up ---------------------------------------------------------------------------------------------------
 

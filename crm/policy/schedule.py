@@ -147,8 +147,9 @@ def schedule(
 
     `now` is in epoch seconds. `masked`: private parameters such as passwords may be hidden in this CIB. A difference in
     them alone then does not count. The cluster's own CIB hides no values. Its histories come from our own executor,
-    whose digests leave out tracing. `for_dc`: a running DC will carry out the graph. So it waits for pending
-    operations (`actions.unfinished`), and has the safeguards that Pacemaker's graph lacks (docs/conformance.md).
+    whose digests leave out tracing. `for_dc`: return the graph that a running DC carries out, for the DC or for a
+    forecast. It waits for pending operations (`actions.unfinished`), and has the safeguards that Pacemaker's graph
+    lacks (docs/conformance.md).
     """
     with without_collection():
         state = unpack(cib, now, masked)

@@ -180,7 +180,7 @@ def _settle(
     done: dict[str, int] = {}
     clock, restless = begun_ms, False
     for _ in range(MAX_TRANSITIONS):
-        transition = schedule(cib, now, masked=False)
+        transition = schedule(cib, now, masked=False, for_dc=True)
         if transition.idle:
             break
         executed = execute(cib, transition, now, realistic=True, unfenceable=unfenced).executed

@@ -12,6 +12,7 @@ from crm.policy.model import Clone, Group, Node, Primitive, Resource, Role
 from crm.policy.schedule import Transition
 
 CHANGING = ("start", "stop", "promote", "demote")
+MIGRATING = ("migrate_to", "migrate_from")
 OWN_ORDER = (("demote", "stop"), ("stop", "start"), ("start", "promote"), ("demote", "promote"))
 Needs = Mapping[str, Sequence[tuple[str, bool]]]
 """For each primitive: those that must run on its node, each with whether it must be promoted."""
@@ -23,6 +24,10 @@ class Step:
     def __init__(self, transition: Transition, action: Action) -> None:
         assert isinstance(action.rsc, Primitive) and action.node is not None
         self.action, self.task, self.rsc, self.node = action, action.task, action.rsc, action.node
+        self.arrives_at = self.node if self.task == "start" else None
+        """The node on which this step makes the resource active."""
+        if self.task == "migrate_to":
+            self.arrives_at = transition.state.nodes_by_name[action.get_meta("migrate_target") or ""]
         self.after: set[Action] = set()
         waiting = [action]
         while waiting:
@@ -45,7 +50,8 @@ def faults(transition: Transition) -> list[str]:
     """Return the violated rules. Live migrations, and graphs whose orderings had a loop, are not checked."""
     if transition.plan.dropped or transition.plan.unreachable:
         return []
-    steps = _steps(transition)
+    migrating = {action.rsc for action in transition.synapses if action.task in MIGRATING}
+    steps = [step for step in _steps(transition) if step.rsc not in migrating]
     return [
         *(text for step in steps if step.task == "promote" for text in _too_many_promoted(step, steps)),
         *(text for step in steps if step.task == "start" for text in _active_twice(step)),
@@ -67,9 +73,10 @@ def stack_faults(transition: Transition, needs: Needs) -> list[str]:
     found = []
     for step in steps:
         here = [leaf for leaf in leaves if step.node in leaf.active_nodes]
-        for name, promoted in needs.get(step.rsc.config_id, ()) if step.task == "start" else ():
-            if not _is_there(name, promoted, step, here, steps):
-                found.append(f"{step} while {name} may not be {'promoted' if promoted else 'active'} there")
+        node = step.arrives_at
+        for name, promoted in needs.get(step.rsc.config_id, ()) if node is not None else ():
+            if not _is_there(name, promoted, step, leaves, steps):
+                found.append(f"{step} while {name} may not be {'promoted' if promoted else 'active'} on {node.name}")
         for leaf in here if step.task in ("stop", "demote") else ():
             lost = (step.rsc.config_id, step.task == "demote") in needs.get(leaf.config_id, ())
             if lost and not step.has_ended(leaf, step.node, "stop"):
@@ -77,23 +84,20 @@ def stack_faults(transition: Transition, needs: Needs) -> list[str]:
     return found
 
 
-def _is_there(name: str, promoted: bool, step: Step, here: list[Primitive], steps: list[Step]) -> bool:
-    """Return whether a primitive surely has its role on the node of this step when the step begins."""
-    own = [other for other in steps if other.rsc.config_id == name and other.node is step.node]
-    if arriving := [other for other in own if other.task == ("promote" if promoted else "start")]:
+def _is_there(name: str, promoted: bool, step: Step, leaves: list[Primitive], steps: list[Step]) -> bool:
+    """Return whether a primitive surely has its role where this step starts a resource, when the step begins."""
+    own = [other for other in steps if other.rsc.config_id == name and other.node is step.arrives_at]
+    if arriving := [other for other in own if other.task in (("promote",) if promoted else ("start", "migrate_from"))]:
         return all(other.action in step.after for other in arriving)
     if any(other.task == "stop" or (promoted and other.task == "demote") for other in own):
         return False
+    here = [leaf for leaf in leaves if step.arrives_at in leaf.active_nodes]
     return any(leaf.config_id == name and (leaf.role is Role.PROMOTED or not promoted) for leaf in here)
 
 
 def _steps(transition: Transition) -> list[Step]:
-    migrating = {action.rsc for action in transition.synapses if action.task.startswith("migrate_")}
-    return [
-        Step(transition, action)
-        for action in transition.synapses
-        if action.task in CHANGING and not action.flags & PSEUDO and action.rsc not in migrating
-    ]
+    real = (action for action in transition.synapses if not action.flags & PSEUDO)
+    return [Step(transition, action) for action in real if action.task in (*CHANGING, *MIGRATING)]
 
 
 def _clone_of(rsc: Resource) -> Clone | None:

@@ -39,18 +39,13 @@ class RandomStack:
         service = self.random.choice(SERVICES if "clone" in storage else SERVICES[:3])
         promoted = storage.startswith("promotable")
         below, above = self._names("s", storage), self._names("a", service)
+        self._migrates = self.random.random() < 0.4
         self.needs = {name: [(each, False) for each in below[:number]] for number, name in enumerate(below)}
         for number, name in enumerate(above):
             self.needs[name] = [(each, promoted) for each in below] + [(each, False) for each in above[:number]]
         first, storage_xml = self._resource("S", storage, below)
         then, service_xml = self._resource("A", service, above)
-        role = ' with-rsc-role="Promoted"' if promoted else ""
-        actions = ' first-action="promote" then-action="start"' if promoted else ""
-        self.cib = self._cib(
-            storage_xml + service_xml,
-            f'<rsc_colocation id="with" rsc="{then}" with-rsc="{first}" score="INFINITY"{role}/>'
-            f'<rsc_order id="after" first="{first}" then="{then}" kind="Mandatory"{actions}/>',
-        )
+        self.cib = self._cib(storage_xml + service_xml, self._constraints(first, then, promoted))
         self._events = _StackEvents(self.cib, self.random)
 
     def perturb(self, now: int) -> str:
@@ -67,7 +62,30 @@ class RandomStack:
                 if pair.get("name", "").startswith("master-"):
                     pair.set("value", score)
             return f"promotion scores {score} on {state.get('uname')}"
+        if chosen < 0.45:
+            self.cib.set("have-quorum", "0" if self.cib.get("have-quorum") == "1" else "1")
+            return "quorum comes or goes"
         return self._events.happen(now)
+
+    def _constraints(self, first: str, then: str, promoted: bool) -> str:
+        """Return the colocation and the ordering, as simple constraints or with resource sets."""
+        if self.random.random() < 0.6:
+            role = ' with-rsc-role="Promoted"' if promoted else ""
+            actions = ' first-action="promote" then-action="start"' if promoted else ""
+            return (
+                f'<rsc_colocation id="with" rsc="{then}" with-rsc="{first}" score="INFINITY"{role}/>'
+                f'<rsc_order id="after" first="{first}" then="{then}" kind="Mandatory"{actions}/>'
+            )
+
+        def single(name: str, rsc: str, more: str = "") -> str:
+            return f'<resource_set id="{name}" {more}><resource_ref id="{rsc}"/></resource_set>'
+
+        role, action = ('role="Promoted"', 'action="promote"') if promoted else ("", "")
+        start = 'action="start"'
+        return (
+            f'<rsc_colocation id="with" score="INFINITY">{single("w1", then)}{single("w2", first, role)}</rsc_colocation>'
+            f'<rsc_order id="after">{single("o1", first, action)}{single("o2", then, start)}</rsc_order>'
+        )
 
     def _names(self, prefix: str, kind: str) -> list[str]:
         return [f"{prefix}{number}" for number in range(self.random.randint(2, 3) if "group" in kind else 1)]
@@ -94,8 +112,10 @@ class RandomStack:
         if promotable:
             fails = self.random.choice(("restart", "restart", "demote"))
             operations += f'<op id="{name}-11" name="monitor" interval="11s" role="Promoted" on-fail="{fails}"/>'
+        migrates = self._migrates and name.startswith("a")
         return (
             f'<primitive id="{name}" class="ocf" provider="pacemaker" type="{"Stateful" if promotable else "Dummy"}">'
+            f'<meta_attributes id="{name}-meta"><nvpair id="{name}-m" name="allow-migrate" value="{migrates}"/></meta_attributes>'
             f'<instance_attributes id="{name}-ia"><nvpair id="{name}-x" name="x" value="1"/></instance_attributes>'
             f"<operations>{operations}</operations></primitive>"
         )
@@ -107,9 +127,11 @@ class RandomStack:
             f'<node_state id="{number}" uname="n{number}" in_ccm="true" crmd="online" join="member" expected="member"/>'
             for number in numbers
         )
+        policy = self.random.choice(("stop", "stop", "demote", "freeze"))
+        options = f'<cluster_property_set id="o"><nvpair id="o-q" name="no-quorum-policy" value="{policy}"/></cluster_property_set>'
         return etree.fromstring(
             '<cib crm_feature_set="3.20.0" validate-with="pacemaker-4.0" admin_epoch="0" epoch="1" num_updates="0" '
-            f'have-quorum="1" dc-uuid="1"><configuration><crm_config/><nodes>{nodes}</nodes><resources>{resources}'
+            f'have-quorum="1" dc-uuid="1"><configuration><crm_config>{options}</crm_config><nodes>{nodes}</nodes><resources>{resources}'
             '<primitive id="Fencing" class="stonith" type="fence_dummy"/></resources>'
             f"<constraints>{constraints}</constraints></configuration><status>{states}</status></cib>"
         )

@@ -34,7 +34,7 @@ def following(cib: etree._Element, first: Transition, now: int, *, masked: bool 
     assumed.agents_are_content(copy)
     for _ in range(MAX_ROUNDS):
         execute(copy, transition, now, realistic=True)
-        transition = schedule(copy, now, masked=masked)
+        transition = schedule(copy, now, masked=masked, for_dc=True)
         if transition.idle:
             return
         yield transition

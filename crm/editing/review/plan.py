@@ -94,10 +94,10 @@ def of(base: etree._Element, root: etree._Element, *, limit: int | None = MAX_RE
     if limit is not None and sum(1 for _ in root.iter("primitive")) > limit:
         return None
     now_s = int(time.time())
-    first = schedule(root, now_s, masked=False)
+    first = schedule(root, now_s, masked=False, for_dc=True)
     if not first.summary.changes and not first.summary.fencing:
         return Plan((), ())
-    anyway = schedule(base, now_s, masked=False)
+    anyway = schedule(base, now_s, masked=False, for_dc=True)
     transitions = [first, *following(root, first, now_s, masked=False)]
     before = [each.summary for each in (anyway, *following(base, anyway, now_s, masked=False))]
     after = [each.summary for each in transitions]

@@ -29,7 +29,7 @@ def of(cib: etree._Element, *, masked: bool = True) -> list[str]:
     Actions of later transitions come after `Then:`. The first part ends with a line about the other actions.
     """
     now = int(time.time())
-    transition = schedule(cib, now, masked=masked)
+    transition = schedule(cib, now, masked=masked, for_dc=True)
     lines = [*transition.summary.lines(), *_also(transition)]
     for later in following(cib, transition, now, masked=masked):
         more = [line for line in later.summary.lines() if line not in lines]
@@ -63,7 +63,7 @@ def details(cib: etree._Element, words: Sequence[str]) -> list[str]:
     """Return the additional lines for `simulate scores`, `utilization` and `actions`."""
     if not {"scores", "utilization", "actions"} & set(words):
         return []
-    transition = schedule(cib, int(time.time()), show_scores=True)
+    transition = schedule(cib, int(time.time()), for_dc=True, show_scores=True)
     lines: list[str] = []
     if "scores" in words:
         lines += ["Scores:", *(f"  {line}" for line in transition.assignment.score_lines)]
