@@ -32,9 +32,10 @@ from crm.policy.assign.identity import keep_running_instances
 from crm.policy.constraints.order import declare_constraints
 from crm.policy.constraints.read import Constraints, read_constraints
 from crm.policy.graph import GraphWriter
-from crm.policy.model import Assignment, ClusterState, Primitive, ReportItem
+from crm.policy.model import Assignment, ClusterState, Primitive, ReportItem, Resource
 from crm.policy.ordering.apply import apply_orderings, order_probes
 from crm.policy.ordering.internal import declare_internal
+from crm.policy.ordering.migrations import delay_migrations
 from crm.policy.ordering.pointless import pointless_restarts
 from crm.policy.ordering.propagate import Propagation
 from crm.policy.ordering.validate import drop_invalid
@@ -193,15 +194,24 @@ def plan_transition(
     keep_running_instances(state, assignment)
     problems = list(state.problems)
     pointless: dict[tuple[str, str], None] = {}
-    for _ in range(_REPLANS):
-        plan, propagation = _plan(state, constraints, assignment, pointless, problems, for_dc)
+    not_live: set[Resource] = set()
+    plans_left = _REPLANS
+    while True:
+        plan = Plan(state, assignment)
+        plan.for_dc, plan.not_live = for_dc, frozenset(not_live)
+        propagation = _plan(plan, constraints, assignment, pointless, problems)
         summary = summarize(plan)
         writer = GraphWriter(plan, propagation)
         writer.collect()
-        found = pointless_restarts(plan)
-        if not found:
-            break
-        pointless.update(dict.fromkeys(found))
+        # Each such round has fewer live migrations than the one before, so the loop ends.
+        if for_dc and (impossible := delay_migrations(plan, writer.synapses, writer.inputs)):
+            not_live |= impossible
+        else:
+            found = pointless_restarts(plan)
+            plans_left -= 1
+            if not found or not plans_left:
+                break
+            pointless.update(dict.fromkeys(found))
         problems = list(state.problems)
     state.problems[:] = problems
     if plan.unreachable:
@@ -210,22 +220,20 @@ def plan_transition(
 
 
 def _plan(
-    state: ClusterState,
+    plan: Plan,
     constraints: Constraints,
     assignment: Assignment,
     pointless: dict[tuple[str, str], None],
     problems: list[ReportItem],
-    for_dc: bool,
-) -> tuple[Plan, Propagation]:
+) -> Propagation:
     """Create all actions and their relations, and decide which actions are needed and possible."""
-    plan = Plan(state, assignment)
-    plan.for_dc = for_dc
+    for_dc = plan.for_dc
     create_requested(plan)
     declare_constraints(plan, constraints.elements, constraints.references, constraints.colocations, problems)
     create_lock_deletions(plan)
     for rsc in plan.resource_order:
         declare_internal(plan, rsc)
-    definitions = DefinitionCheck(plan, state.digests)
+    definitions = DefinitionCheck(plan, plan.state.digests)
     definitions.run()
     plan.adopt(assignment)
     if for_dc:
@@ -249,7 +257,7 @@ def _plan(
     if for_dc:
         propagation.await_counted_collectives()
     drop_invalid(plan)
-    return plan, propagation
+    return propagation
 
 
 __all__ = ["Primitive", "Reason", "Transition", "plan_transition", "schedule", "without_collection"]

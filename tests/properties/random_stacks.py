@@ -45,6 +45,7 @@ class RandomStack:
             self.needs[name] = [(each, promoted) for each in below] + [(each, False) for each in above[:number]]
         first, storage_xml = self._resource("S", storage, below)
         then, service_xml = self._resource("A", service, above)
+        self._layers = (first, then)
         self.cib = self._cib(storage_xml + service_xml, self._constraints(first, then, promoted))
         self._events = _StackEvents(self.cib, self.random)
 
@@ -65,7 +66,19 @@ class RandomStack:
         if chosen < 0.45:
             self.cib.set("have-quorum", "0" if self.cib.get("have-quorum") == "1" else "1")
             return "quorum comes or goes"
+        if chosen < 0.65:
+            return self._move_ban()
         return self._events.happen(now)
+
+    def _move_ban(self) -> str:
+        """Ban the storage or the service from a node, and end the earlier ban. So both can move in one transition."""
+        constraints = self.cib.find("configuration/constraints")
+        for ban in constraints.findall("rsc_location[@id='ban']"):
+            constraints.remove(ban)
+        rsc = self.random.choice(self._layers)
+        node = self.random.choice(self.cib.findall("configuration/nodes/node")).get("uname")
+        etree.SubElement(constraints, "rsc_location", id="ban", rsc=rsc, node=node, score="-INFINITY")
+        return f"{rsc} is banned from {node}"
 
     def _constraints(self, first: str, then: str, promoted: bool) -> str:
         """Return the colocation and the ordering, as simple constraints or with resource sets."""
@@ -98,11 +111,13 @@ class RandomStack:
             text = f'<group id="{name}-group">{text}</group>'
         if kind in ("primitive", "group"):
             return (members[0] if kind == "primitive" else f"{name}-group"), text
-        meta = {
+        meta: dict[str, int] = {
             "promotable": promotable,
             "interleave": self.random.random() < 0.7,
             "notify": self.random.random() < 0.3,
         }
+        if name == "A" and self.random.random() < 0.4:
+            meta["clone-max"] = 1  # Only such an instance has a free node to move to.
         pairs = "".join(f'<nvpair id="{name}-{key}" name="{key}" value="{value}"/>' for key, value in meta.items())
         return name, f'<clone id="{name}"><meta_attributes id="{name}-meta">{pairs}</meta_attributes>{text}</clone>'
 
@@ -112,7 +127,7 @@ class RandomStack:
         if promotable:
             fails = self.random.choice(("restart", "restart", "demote"))
             operations += f'<op id="{name}-11" name="monitor" interval="11s" role="Promoted" on-fail="{fails}"/>'
-        migrates = self._migrates and name.startswith("a")
+        migrates = self._migrates and name.startswith("a") and self.random.random() < 0.85
         return (
             f'<primitive id="{name}" class="ocf" provider="pacemaker" type="{"Stateful" if promotable else "Dummy"}">'
             f'<meta_attributes id="{name}-meta"><nvpair id="{name}-m" name="allow-migrate" value="{migrates}"/></meta_attributes>'

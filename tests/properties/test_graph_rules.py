@@ -69,7 +69,7 @@ def test_no_order_of_the_actions_leaves_a_service_without_its_storage(seed: int)
             now += 10
             transition = schedule(stack.cib, now, for_dc=True)
             found = graph_rules.faults(transition) + graph_rules.stack_faults(transition, stack.needs)
-            assert found == [], f"seed {seed}, event {number} ({event})"
+            assert found == [], f"seed {seed}, event {number} ({event}): {found}"
             changing = [action for action in transition.synapses if action.task in graph_rules.CHANGING]
             interrupted = bool(number and changing) and stack.random.random() < INTERRUPTED
             if interrupted:

@@ -14,6 +14,7 @@ def allowed(plan: Plan, rsc: Primitive, current: Node | None, assigned: Node | N
     return (
         rsc.allow_migrate
         and not rsc.not_migratable
+        and rsc not in plan.not_live
         and plan.managed[rsc.index]
         and not plan.failed[rsc.index]
         and rsc not in plan.start_pending

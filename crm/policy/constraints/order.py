@@ -19,10 +19,9 @@ from typing import TYPE_CHECKING, TypeAlias
 
 from crm.policy.actions.model import ANTI, ASYM, BLOCK, FIRSTREQ, MIN, ORD, SERIAL, TGRAPH, THENREQ, Action
 from crm.policy.actions.plan import Plan
-from crm.policy.actions.store import can_migrate, is_ancestor
 from crm.policy.constraints.model import Colocation
 from crm.policy.constraints.sets import References, referenced_ids, resolve_set
-from crm.policy.model import INFINITY, Clone, Group, ReportItem, Resource, Role
+from crm.policy.model import INFINITY, Clone, ReportItem, Resource, Role
 from crm.policy.values import parse_boolean, parse_score
 
 if TYPE_CHECKING:
@@ -108,10 +107,6 @@ def _bits(kind: OrderKind, action: str, symmetric: bool) -> int:
     if not symmetric:
         return ORD | ASYM
     return ORD | THENREQ | (BLOCK if action in _RAISING else 0)
-
-
-def _migrating_members(rsc: Resource) -> list[Resource]:
-    return [member for member in rsc.children if can_migrate(member)] if isinstance(rsc, Group) else []
 
 
 def _inverse_bits(kind: OrderKind) -> int:
@@ -238,8 +233,6 @@ class _Reader:
 
     def _declare(self, first: Resource, first_action: str, then: Resource, then_action: str, bits: int) -> None:
         self.plan.declare_for_user(first, first_action, then, then_action, bits)
-        if self.plan.for_dc and not (is_ancestor(first, then) or is_ancestor(then, first)):
-            self._declare_for_migrating_members(first, first_action, then, then_action, bits)
         pair = (first, first_action, then, then_action)
         known, earlier = self.ordered.get(pair, (0, self.id))
         self.ordered[pair] = (known | bits, earlier)
@@ -251,20 +244,6 @@ class _Reader:
                 f"here both hold: {then.id} stops when {first.id} does. Remove the one that is not meant"
             )
             self.report("warning", "ordered-twice", "kind", message)
-
-    def _declare_for_migrating_members(
-        self, first: Resource, first_action: str, then: Resource, then_action: str, bits: int
-    ) -> None:
-        """Let the members of a group that migrate live obey the group's ordering, as a single primitive does.
-
-        A migration waits for no action of its group. So it could begin before the storage runs on its target.
-        """
-        if then_action == "start" and bits & ORD:
-            for member in _migrating_members(then):
-                self.plan.declare(first, first_action, member, "start", ORD)
-        if first_action == "stop" and bits & FIRSTREQ:
-            for member in _migrating_members(first):
-                self.plan.declare(member, "stop", then, then_action, bits)
 
     def _enough(self, name: str, minimum: int) -> Action:
         action = self.plan.loose_pseudo(name, optional=True)

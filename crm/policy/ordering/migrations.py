@@ -1,0 +1,90 @@
+"""Lets a live migration wait for the constraints and the unfencing that a start on its target would wait for.
+
+Theory of operation. The start of a migrating resource is a pseudo-action at the end of the migration. So an ordering
+before that start does not delay the migration, and a virtual machine could arrive on a node without its storage. The
+extra orderings of a migration (spec: Orderings of a migration) cover only constraints on the primitive itself, and they
+are dropped when they form a loop. This module works on the finished graph, so it covers groups and clones, too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from crm.policy.actions.model import ANTI, ASYM, PSEUDO, THENREQ, Action
+from crm.policy.actions.plan import Plan
+from crm.policy.actions.store import Ordering, is_ancestor
+from crm.policy.model import Kind, Resource
+
+
+def delay_migrations(plan: Plan, synapses: list[Action], inputs: list[list[Action]]) -> set[Resource]:
+    """Add to `inputs` what each live migration has to wait for.
+
+    Return the resources that have to stop and start instead. A mandatory predecessor of such a resource can begin only
+    after the resource has left its node. A predecessor that migrates live runs all the time, so it may follow.
+    """
+    migrations = [action for action in synapses if action.task == "migrate_to"]
+    before_start: dict[Resource | None, list[Ordering]] = {}
+    for ordering in plan.orderings if migrations else ():
+        if ordering.then_task == "start" and (ordering.from_user or ordering.bits == ANTI):
+            before_start.setdefault(ordering.then_rsc, []).append(ordering)
+    impossible: set[Resource] = set()
+    for migration in migrations:
+        rsc = migration.rsc
+        assert rsc is not None
+        awaited = [(unfencing, True) for unfencing in _unfencing(plan, rsc, inputs)]
+        awaited += [
+            (first, bool(ordering.bits & (THENREQ | ASYM)) and first.task != "migrate_from")
+            for owner in _with_ancestors(rsc)
+            for ordering in before_start.get(owner, ())
+            for first in _predecessors(plan, ordering, rsc)
+        ]
+        for first, mandatory in awaited:
+            if first in inputs[migration.synapse]:
+                continue
+            if not _waits_for(first, migration, inputs):
+                inputs[migration.synapse].append(first)
+            elif mandatory:
+                impossible.add(rsc)
+    return impossible
+
+
+def _with_ancestors(rsc: Resource | None) -> Iterator[Resource]:
+    while rsc is not None:
+        yield rsc
+        rsc = rsc.parent
+
+
+def _unfencing(plan: Plan, migrating: Resource, inputs: list[list[Action]]) -> list[Action]:
+    """Return the unfencing of the target, if the start of the resource waits for it."""
+    starts = (action for action in plan.by_rsc[migrating.index] if action.task == "start" and action.synapse >= 0)
+    return [first for start in starts for first in inputs[start.synapse] if first.get_meta("stonith_action") == "on"]
+
+
+def _predecessors(plan: Plan, ordering: Ordering, migrating: Resource) -> list[Action]:
+    """Return the real actions in the graph that stand for the first half of an ordering.
+
+    For a clone and for a negative colocation, only the actions on the target of the migration count.
+    """
+    first, target = ordering.first_rsc, plan.node[migrating.index]
+    if first is None or first is migrating or is_ancestor(first, migrating):
+        return []
+    tasks = ("start", "migrate_from") if ordering.first_task == "start" else (ordering.first_task,)
+    anywhere = first.kind < Kind.CLONE and ordering.bits != ANTI
+    return [
+        action
+        for leaf in first.leaves()
+        for action in plan.by_rsc[leaf.index]
+        if action.task in tasks and action.synapse >= 0 and not action.flags & PSEUDO
+        if anywhere or action.node is target
+    ]
+
+
+def _waits_for(action: Action, other: Action, inputs: list[list[Action]]) -> bool:
+    """Return whether an action waits for another one, directly or through further actions."""
+    seen, open_ends = {action}, [action]
+    while open_ends and other not in seen:
+        for first in inputs[open_ends.pop().synapse]:
+            if first not in seen:
+                seen.add(first)
+                open_ends.append(first)
+    return other in seen
