@@ -1,7 +1,7 @@
-"""Lets a live migration wait for the constraints and the unfencing that a start on its target would wait for.
+"""Lets a live migration wait for the constraints and the unfencing that a stop and a start would wait for.
 
-Theory of operation. The start of a migrating resource is a pseudo-action at the end of the migration. So an ordering
-before that start does not delay the migration, and a virtual machine could arrive on a node without its storage. The
+Theory of operation. The stop and the start of a migrating resource come at the end of the migration. So an ordering
+before them does not delay the migration, and a virtual machine could arrive on a node without its storage. The
 extra orderings of a migration (spec: Orderings of a migration) cover only constraints on the primitive itself, and they
 are dropped when they form a loop. This module works on the finished graph, so it covers groups and clones, too.
 """
@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from crm.policy.actions.model import ANTI, ASYM, PSEUDO, THENREQ, Action
+from crm.policy.actions.model import ANTI, ASYM, MIGRATABLE, PSEUDO, THENREQ, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.actions.store import Ordering, is_ancestor
 from crm.policy.model import Kind, Resource
@@ -23,10 +23,10 @@ def delay_migrations(plan: Plan, synapses: list[Action], inputs: list[list[Actio
     after the resource has left its node. A predecessor that migrates live runs all the time, so it may follow.
     """
     migrations = [action for action in synapses if action.task == "migrate_to"]
-    before_start: dict[Resource | None, list[Ordering]] = {}
+    orderings_of: dict[Resource | None, list[Ordering]] = {}
     for ordering in plan.orderings if migrations else ():
-        if ordering.then_task == "start" and (ordering.from_user or ordering.bits == ANTI):
-            before_start.setdefault(ordering.then_rsc, []).append(ordering)
+        if ordering.then_task in ("stop", "start") and (ordering.from_user or ordering.bits == ANTI):
+            orderings_of.setdefault(ordering.then_rsc, []).append(ordering)
     impossible: set[Resource] = set()
     for migration in migrations:
         rsc = migration.rsc
@@ -35,8 +35,8 @@ def delay_migrations(plan: Plan, synapses: list[Action], inputs: list[list[Actio
         awaited += [
             (first, bool(ordering.bits & (THENREQ | ASYM)) and first.task != "migrate_from")
             for owner in _with_ancestors(rsc)
-            for ordering in before_start.get(owner, ())
-            for first in _predecessors(plan, ordering, rsc)
+            for ordering in orderings_of.get(owner, ())
+            for first in _predecessors(plan, ordering, migration)
         ]
         for first, mandatory in awaited:
             if first in inputs[migration.synapse]:
@@ -60,22 +60,26 @@ def _unfencing(plan: Plan, migrating: Resource, inputs: list[list[Action]]) -> l
     return [first for start in starts for first in inputs[start.synapse] if first.get_meta("stonith_action") == "on"]
 
 
-def _predecessors(plan: Plan, ordering: Ordering, migrating: Resource) -> list[Action]:
+def _predecessors(plan: Plan, ordering: Ordering, migration: Action) -> list[Action]:
     """Return the real actions in the graph that stand for the first half of an ordering.
 
-    For a clone and for a negative colocation, only the actions on the target of the migration count.
+    For a clone or a negative colocation, only one node counts: the source before a stop, the target before a start.
     """
-    first, target = ordering.first_rsc, plan.node[migrating.index]
-    if first is None or first is migrating or is_ancestor(first, migrating):
+    first, migrating = ordering.first_rsc, migration.rsc
+    if first is None or migrating is None or first is migrating or is_ancestor(first, migrating):
         return []
     tasks = ("start", "migrate_from") if ordering.first_task == "start" else (ordering.first_task,)
     anywhere = first.kind < Kind.CLONE and ordering.bits != ANTI
+    if ordering.then_task == "stop":
+        node, left_out = migration.node, PSEUDO | MIGRATABLE  # A dependent that migrates live follows this resource.
+    else:
+        node, left_out = plan.node[migrating.index], PSEUDO
     return [
         action
         for leaf in first.leaves()
         for action in plan.by_rsc[leaf.index]
-        if action.task in tasks and action.synapse >= 0 and not action.flags & PSEUDO
-        if anywhere or action.node is target
+        if action.task in tasks and action.synapse >= 0 and not action.flags & left_out
+        if anywhere or action.node is node
     ]
 
 

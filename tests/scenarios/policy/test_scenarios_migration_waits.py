@@ -1,4 +1,4 @@
-"""A resource migrates live only to a node that has what the resource, its group or its clone is ordered after."""
+"""A live migration obeys the constraints of its resource, and those of the group or clone around it."""
 
 from __future__ import annotations
 
@@ -116,3 +116,22 @@ def test_a_migration_waits_until_its_target_is_unfenced(kind: str) -> None:
     plan = Planned(text([device, service], [source, state()], options=options, constraints=constraints), for_dc=True)
     for name in machines:
         assert plan.before("stonith on n2", f"migrate_to {name}")
+
+
+@each_service
+@pytest.mark.parametrize("user", [dummy("U"), group("U", dummy("agent"))], ids=["primitive", "group"])
+def test_a_migration_waits_until_what_needs_the_resource_has_stopped(kind: str, user: str) -> None:
+    service, machines = SERVICES[kind]
+    leaf = "agent" if "agent" in user else "U"
+    constraints = order("VMS", "U") + colocation("U", "VMS", "INFINITY") + location("VMS", "n1", "-INFINITY")
+    plan = plan_of([service, user], [*machines, leaf], [], constraints)
+    for name in machines:
+        assert plan.before(f"stop {leaf}", f"migrate_to {name}")
+        assert plan.before(f"migrate_from {name}", f"start {leaf}")
+
+
+def test_a_group_of_machines_migrates_live_after_another_one() -> None:
+    later = group("U", machine("vm3"))
+    constraints = order("VMS", "U") + colocation("U", "VMS", "INFINITY") + location("VMS", "n1", "-INFINITY")
+    plan = plan_of([SERVICES["group"][0], later], ["vm1", "vm2", "vm3"], [], constraints)
+    assert plan.before("migrate_from vm2", "migrate_to vm3")
