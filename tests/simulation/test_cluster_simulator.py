@@ -77,3 +77,7 @@ def test_a_mutant_of_the_other_scope_is_refused(capsys: pytest.CaptureFixture[st
     with pytest.raises(SystemExit):
         parse(["--scope", "cluster", "--mutant", "skip-flush"])
     assert "no mutant skip-flush in the scope cluster" in capsys.readouterr().err
+
+
+def test_a_new_crm_need_not_know_an_arrival_that_only_a_probe_of_the_dead_one_saw() -> None:
+    assert run(2900000147).failure == ""

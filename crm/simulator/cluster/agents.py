@@ -159,6 +159,8 @@ class SimulatedRunner(Runner):
         self._world.note(
             f"{self._box.name}     {operation.action} {operation.resource}: {result.status.name} {result.rc}"
         )
+        if job.owner is None or job.owner.alive:  # Nobody reads the result of an agent whose crm has died.
+            self._box.guests.discard(operation.resource)
         self._world.watch.action_ended(self._box, operation, result)
         if operation_changes(operation):
             self._world.moment(Moment.ENDED, self._box)

@@ -174,7 +174,6 @@ class Watch:
     def action_ended(self, box: Box, operation: Operation, result: OperationResult) -> None:
         """Note the result of an agent. From now on, the cluster can know of it."""
         self.counts.actions += 1
-        box.guests.discard(operation.resource)
         gone = (operation.action == "stop" and result.ok) or (
             operation.action == "monitor" and result.rc == OcfCode.NOT_RUNNING
         )
