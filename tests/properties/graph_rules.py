@@ -51,7 +51,9 @@ def faults(transition: Transition) -> list[str]:
     if transition.plan.dropped or transition.plan.unreachable:
         return []
     migrating = {action.rsc for action in transition.synapses if action.task in MIGRATING}
-    steps = [step for step in _steps(transition) if step.rsc not in migrating]
+    steps = [
+        step for step in _steps(transition) if step.rsc not in migrating and not _inside_itself(step.rsc, step.node)
+    ]
     return [
         *(text for step in steps if step.task == "promote" for text in _too_many_promoted(step, steps)),
         *(text for step in steps if step.task == "start" for text in _active_twice(step)),
@@ -129,9 +131,13 @@ def _active_twice(step: Step) -> Iterator[str]:
         same = [leaf for leaf in clone.leaves() if leaf.config_id == step.rsc.config_id]
         places = [(leaf, step.node) for leaf in same if step.node in leaf.active_nodes]
     for leaf, node in places:
-        inside_itself = node.connection is not None and node.connection.launcher is leaf  # only random events do this
-        if not inside_itself and not step.has_ended(leaf, node, "stop"):
+        if not _inside_itself(leaf, node) and not step.has_ended(leaf, node, "stop"):
             yield f"{step} while {leaf.id} may be active on {node.name}"
+
+
+def _inside_itself(rsc: Primitive, node: Node) -> bool:
+    """Return whether the node is the guest that this resource runs. Only random events put the resource there."""
+    return node.connection is not None and node.connection.launcher is rsc
 
 
 def _belongs_before(first: Step, then: Step) -> bool:
@@ -143,5 +149,7 @@ def _belongs_before(first: Step, then: Step) -> bool:
         return False
     if first.task == "demote" and not getattr(_clone_of(group), "promotable", False):
         return False  # An agent has reported a role that its resource cannot have.
+    if first.task == "demote" and not all(member.managed for member in group.children):
+        return False  # a known limit (docs/reliability.md)
     earlier = group.children.index(first.rsc) < group.children.index(then.rsc)
     return earlier is (first.task in ("start", "promote"))
