@@ -52,7 +52,9 @@ class _Problem:
         records = [r for r in self.locations.records if r.cause.kind != "location" or r.cause.id in kept]
         exclusive = [item for item in self.locations.exclusive if item[0] in kept]
         locations = replace(self.locations, records=records, exclusive=exclusive)
-        return assign(self.state, locations, [c for c in self.colocations if c.id in kept], explain=explain)
+        return assign(
+            self.state, locations, [c for c in self.colocations if c.id in kept], for_dc=True, explain=explain
+        )
 
     def fits(self, kept: set[str]) -> bool:
         return is_placed(self.assign(kept), self.resource)

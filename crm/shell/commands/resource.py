@@ -419,7 +419,7 @@ def scores(context: typer.Context) -> None:
     from crm.policy.schedule import schedule
 
     shell = shell_of(context)
-    transition = schedule(shell.session.query_cib(), int(time.time()), show_scores=True)
+    transition = schedule(shell.session.query_cib(), int(time.time()), for_dc=True, show_scores=True)
     for line in transition.assignment.score_lines:
         shell.say(line)
 
