@@ -194,11 +194,11 @@ def plan_transition(
     keep_running_instances(state, assignment)
     problems = list(state.problems)
     pointless: dict[tuple[str, str], None] = {}
-    not_live: set[Resource] = set()
+    not_live: dict[Resource, Action] = {}
     plans_left = _REPLANS
     while True:
         plan = Plan(state, assignment)
-        plan.for_dc, plan.not_live = for_dc, frozenset(not_live)
+        plan.for_dc, plan.not_live = for_dc, dict(not_live)
         propagation = _plan(plan, constraints, assignment, pointless, problems)
         summary = summarize(plan)
         writer = GraphWriter(plan, propagation)

@@ -9,7 +9,7 @@ necessary at any time, so `fence_node` is also here.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING
 
 from crm.policy.actions.model import OPTIONAL, PSEUDO, RUNNABLE, Action
@@ -72,7 +72,7 @@ class Plan(ActionStore):
         self.start_pending: set[Resource] = {r for r in everything if isinstance(r, Primitive) and r.start_pending}
         self.unfinished: dict[Resource, tuple[str, Node]] = {}  # see `actions.unfinished`
         self.for_dc = False  # see `crm.policy.schedule.schedule`
-        self.not_live: frozenset[Resource] = frozenset()  # see `ordering.migrations`
+        self.not_live: Mapping[Resource, Action] = {}  # see `ordering.migrations`
         self.reload: set[Resource] = set()
         self.notify_sets: dict[tuple[Resource, str], NotifySet] = {}
         self.stop_unexpected: set[Resource] = set()

@@ -10,24 +10,24 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from crm.policy.actions.model import ANTI, ASYM, MIGRATABLE, PSEUDO, THENREQ, Action
+from crm.policy.actions.model import ANTI, ASYM, MIGRATABLE, MIN, PSEUDO, THENREQ, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.actions.store import Ordering, is_ancestor
 from crm.policy.model import Kind, Resource
 
 
-def delay_migrations(plan: Plan, synapses: list[Action], inputs: list[list[Action]]) -> set[Resource]:
+def delay_migrations(plan: Plan, synapses: list[Action], inputs: list[list[Action]]) -> dict[Resource, Action]:
     """Add to `inputs` what each live migration has to wait for.
 
-    Return the resources that have to stop and start instead. A mandatory predecessor of such a resource can begin only
+    Return the resources that have to stop and start instead, each with a mandatory predecessor that can begin only
     after the resource has left its node. A predecessor that migrates live runs all the time, so it may follow.
     """
     migrations = [action for action in synapses if action.task == "migrate_to"]
     orderings_of: dict[Resource | None, list[Ordering]] = {}
-    for ordering in plan.orderings if migrations else ():
-        if ordering.then_task in ("stop", "start") and (ordering.from_user or ordering.bits == ANTI):
+    for ordering in _constraints(plan) if migrations else ():
+        if ordering.then_task in ("stop", "start"):
             orderings_of.setdefault(ordering.then_rsc, []).append(ordering)
-    impossible: set[Resource] = set()
+    impossible: dict[Resource, Action] = {}
     for migration in migrations:
         rsc = migration.rsc
         assert rsc is not None
@@ -44,8 +44,27 @@ def delay_migrations(plan: Plan, synapses: list[Action], inputs: list[list[Actio
             if not _waits_for(first, migration, inputs):
                 inputs[migration.synapse].append(first)
             elif mandatory:
-                impossible.add(rsc)
+                impossible.setdefault(rsc, first)
     return impossible
+
+
+def _constraints(plan: Plan) -> Iterator[Ordering]:
+    """Yield the orderings that come from constraints.
+
+    `clone-min` and `require-all=false` order a resource after a counter. This becomes one ordering for each counted
+    resource, because the counter waits for all of them that start in this transition.
+    """
+    counted: dict[Action | None, list[Ordering]] = {}
+    for ordering in plan.orderings:
+        if ordering.from_user or ordering.bits == ANTI:
+            yield ordering
+        elif ordering.bits & MIN:
+            counted.setdefault(ordering.then, []).append(ordering)
+        else:
+            for each in counted.get(ordering.first, ()):
+                yield Ordering(
+                    each.first_rsc, each.first_task, None, ordering.then_rsc, ordering.then_task, None, ordering.bits
+                )
 
 
 def _with_ancestors(rsc: Resource | None) -> Iterator[Resource]:

@@ -79,6 +79,7 @@ class PlannedActions:
         self._why_nowhere = why_nowhere
         self.state = transition.state
         self._constraints = constraints
+        self._not_live = transition.plan.not_live
         self._online = {node.name: transition.plan.online[node.index] for node in self.state.nodes}
         self._fenced = {  # nodes that will be fenced, and why
             action.node.name: action.reason
@@ -145,6 +146,7 @@ class PlannedActions:
                 f"restarts on {start.node}" if start.node == stop.node else f"moves from {stop.node} to {start.node}"
             )
             found.append(f"{leaf.id} {where}{self._by_fencing(stop)}{self._because(leaf, start, stop)}.")
+            found += self._why_not_live(leaf)
         elif start is not None or stop is not None:
             action = start or stop
             assert action is not None
@@ -157,6 +159,15 @@ class PlannedActions:
         if reload is not None:
             found.append(f"{leaf.id} reloads its parameters on {reload.node}: they have changed since it was started.")
         return found
+
+    def _why_not_live(self, leaf: Primitive) -> list[str]:
+        """Return a sentence if a loop of orderings turns a live migration into a stop and a start."""
+        first = self._not_live.get(leaf)
+        if first is None or first.node is None:
+            return []
+        awaited = f"the {first.task} of {first.rsc.id} on" if first.rsc is not None else "the unfencing of"
+        needs = f"it needs {awaited} {first.node.name}, which waits until {leaf.id} has stopped"
+        return [f"{leaf.id} cannot migrate live: {needs}."]
 
     def _by_fencing(self, stop: PlannedAction) -> str:
         """Return ` as soon as NODE has been fenced`, with the reason, if fencing ends the resource; else ""."""

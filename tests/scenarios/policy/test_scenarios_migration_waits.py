@@ -24,6 +24,7 @@ SERVICES = {
 }
 """For each kind of service: its XML, and the ids of its machines."""
 SHARED = clone("S", dummy("disk"))
+COUNTED = clone("S", dummy("disk"), {"clone-min": "1"})
 each_service = pytest.mark.parametrize("kind", SERVICES)
 
 
@@ -48,8 +49,13 @@ def planned(kind: str, storage: str, disk: str, leaving: str, *, on_target: bool
 @each_service
 @pytest.mark.parametrize(
     ("storage", "stopped", "started"),
-    [(dummy("S"), "S", "S"), (group("S", dummy("disk")), "disk", "disk"), (SHARED, "disk:0", "disk:1")],
-    ids=["primitive", "group", "clone"],
+    [
+        (dummy("S"), "S", "S"),
+        (group("S", dummy("disk")), "disk", "disk"),
+        (SHARED, "disk:0", "disk:1"),
+        (COUNTED, "disk:0", "disk:1"),
+    ],
+    ids=["primitive", "group", "clone", "clone-min"],
 )
 def test_machines_stop_and_start_if_their_storage_moves_too(
     kind: str, storage: str, stopped: str, started: str
@@ -135,3 +141,24 @@ def test_a_group_of_machines_migrates_live_after_another_one() -> None:
     constraints = order("VMS", "U") + colocation("U", "VMS", "INFINITY") + location("VMS", "n1", "-INFINITY")
     plan = plan_of([SERVICES["group"][0], later], ["vm1", "vm2", "vm3"], [], constraints)
     assert plan.before("migrate_from vm2", "migrate_to vm3")
+
+
+@each_service
+def test_a_migration_waits_for_storage_with_a_minimum_of_instances(kind: str) -> None:
+    plan = planned(kind, COUNTED, "disk", leaving="VMS")
+    for name in SERVICES[kind][1]:
+        assert plan.before("start disk:1", f"migrate_to {name}")
+
+
+@each_service
+def test_a_migration_waits_for_a_set_of_which_one_resource_is_enough(kind: str) -> None:
+    service, machines = SERVICES[kind]
+    constraints = (
+        '<rsc_order id="o"><resource_set id="any" sequential="false" require-all="false">'
+        '<resource_ref id="A"/><resource_ref id="B"/></resource_set>'
+        '<resource_set id="then"><resource_ref id="VMS"/></resource_set></rsc_order>'
+    ) + location("VMS", "n1", "-INFINITY")
+    plan = plan_of([dummy("A"), group("B", dummy("b1"), dummy("b2")), service], machines, [], constraints)
+    for name in machines:
+        assert plan.before("start A", f"migrate_to {name}")
+        assert plan.before("start b2", f"migrate_to {name}")

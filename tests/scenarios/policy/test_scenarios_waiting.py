@@ -4,7 +4,7 @@ cannot start.
 
 from __future__ import annotations
 
-from policy_cib import NOW, cib, clone, colocation, location, parsed, primitive
+from policy_cib import NOW, cib, clone, colocation, group, location, parsed, primitive
 from policy_parts import DEVICE, FENCING, LOST, NO_PROBES, order
 
 from crm.policy.explain import explain_text
@@ -80,7 +80,8 @@ def test_a_bundle_counts_its_replicas_not_their_parts() -> None:
 
 def test_a_clone_counts_its_instances() -> None:
     text = cib(clone("c", primitive("y"), {"clone-max": "1"}), nodes=2, options=NO_PROBES)
-    assert any("only 1 instance" in line or "(1)" in line for line in why(text, "c", "n2"))
+    assert "only 1 instances" not in (said := " ".join(why(text, "c", "n2")))
+    assert "only 1 instance" in said or "(1)" in said
 
 
 def test_a_move_that_cannot_be_a_live_migration_says_what_is_in_its_way() -> None:
@@ -137,3 +138,11 @@ def test_an_interleaved_instance_without_a_partner_on_its_node_says_so() -> None
     assert partnerless == (
         "web:0 is not started: no instance that it would have to follow is to run on the same node (interleave)."
     )
+
+
+def test_a_member_of_a_group_says_which_start_costs_its_live_migration() -> None:
+    machines = group("G", primitive("web", {"allow-migrate": "true"}))
+    constraints = (order("db", "G"), location("G", "n2", "INFINITY"), location("db", "n2", "INFINITY"))
+    active = {"n1": ("web", "db")}
+    said = why(cib(machines, primitive("db"), nodes=2, options=NO_PROBES, constraints=constraints, active=active))
+    assert said[-1] == "web cannot migrate live: it needs the start of db on n2, which waits until web has stopped."
