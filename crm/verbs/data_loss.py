@@ -1,9 +1,9 @@
 """Refuse changes that would lose data, because they promote a standby that lacks changes of the running primary.
 
 Theory of operation. `careful` runs a verb first on a copy of the CIB. The policy engine returns the instances that the
-change would demote and promote. `replication` returns the standbys that lack data. If one of these would be promoted,
-the verb does not run. All clients use `careful`, so they all refuse the same changes. No copy is made while all
-standbys have their data. Changes of a file or a shadow are not checked, because they move nothing.
+DC would demote and promote until it is idle. `replication` returns the standbys that lack data. If one of these would
+be promoted, the verb does not run. All clients use `careful`, so they all refuse the same changes. No copy is made
+while all standbys have their data. Changes of a file or a shadow are not checked, because they move nothing.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable
 from copy import deepcopy
 from typing import TYPE_CHECKING, Final, Protocol, TypeVar
 
+from crm.policy.forecast import until_idle
 from crm.policy.schedule import schedule
 from crm.verbs import replication
 from crm.verbs.documents import DocumentTarget
@@ -64,8 +65,10 @@ def lost_by(cib: _Element, verb: Callable[[DocumentTarget], object]) -> str:
         return ""
     changed = deepcopy(cib)
     verb(DocumentTarget(changed, check=False))
-    summary = schedule(changed, int(time.time())).summary
-    return of(cib, [_Change(each.resource.id, each.details.strip()) for each in summary.changes])
+    now = int(time.time())
+    first = schedule(changed, now, for_dc=True)
+    changes = [each for step in (first, *until_idle(changed, first, now)) for each in step.summary.changes]
+    return of(cib, [_Change(each.resource.id, each.details.strip()) for each in changes])
 
 
 class _Change:

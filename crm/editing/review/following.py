@@ -10,12 +10,10 @@ from typing import Final
 
 from lxml import etree
 
-from crm.policy.schedule import Transition, schedule
-from crm.policy.simulate import execute
+from crm.policy.forecast import until_idle
+from crm.policy.schedule import Transition
 from crm.rehearsal import assumed
 
-MAX_ROUNDS: Final = 6
-"""Maximum number of further transitions. More are rare, and some configurations never come to rest."""
 MAX_RESOURCES: Final = 500
 """Maximum number of resources.
 
@@ -30,11 +28,6 @@ def following(cib: etree._Element, first: Transition, now: int, *, masked: bool 
     """
     if first.idle or sum(1 for _ in cib.iter("primitive")) > MAX_RESOURCES:
         return
-    copy, transition = deepcopy(cib), first
+    copy = deepcopy(cib)
     assumed.agents_are_content(copy)
-    for _ in range(MAX_ROUNDS):
-        execute(copy, transition, now, realistic=True)
-        transition = schedule(copy, now, masked=masked, for_dc=True)
-        if transition.idle:
-            return
-        yield transition
+    yield from until_idle(copy, first, now, masked=masked)

@@ -137,7 +137,9 @@ def distribute(run: Run, collective: Resource, instances: list[Resource], total:
         if run.settled[instance.index]:
             continue
         if placed >= total:
-            run.ban_everywhere(instance, Cause("clone-max", collective.id, f"only {total} instance{'' if total == 1 else 's'}"))
+            run.ban_everywhere(
+                instance, Cause("clone-max", collective.id, f"only {total} instance{'' if total == 1 else 's'}")
+            )
         elif _place(run, collective, instance, None, per_node, final=True) is not None:
             placed += 1
 
