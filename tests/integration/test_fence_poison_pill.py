@@ -35,6 +35,11 @@ VIGIL_SBD = (sys.executable, "-m", "fencing.poison.command")
 SERVICE = "while :; do echo alive >> {beats}; sleep 0.05; done"
 
 
+def children(pid: int) -> list[int]:
+    """Return the children of a process, oldest first."""
+    return [int(word) for word in Path(f"/proc/{pid}/task/{pid}/children").read_text().split()]
+
+
 class Node:
     """A machine in its own PID namespace, with a watcher and a service. Its watchdog is outside, like hardware."""
 
@@ -43,7 +48,7 @@ class Node:
         self.beats = folder / "beats"
         self._disk = disk
         watch = [*VIGIL_SBD, "-d", disk, "-n", "n2", "-w", str(folder / "watchdog"), "watch"]
-        script = f'{SERVICE.format(beats=self.beats)} & exec "$@"'
+        script = f'{SERVICE.format(beats=self.beats)} & "$@"; exit'  # The kernel hides signals from process 1.
         with (folder / "console").open("ab") as console:
             machine = ["unshare", "--pid", "--fork", "--kill-child", "sh", "-c", script, "sh", *watch]
             self._machine = subprocess.Popen(machine, stdout=subprocess.PIPE, stderr=console)
@@ -65,10 +70,10 @@ class Node:
             entry = disk.find("n2")
         return State.UNKNOWN if entry is None else entry.slot.sign.state
 
-    def hang(self) -> None:
-        """Suspend the watcher. All other processes continue."""
-        watcher = Path(f"/proc/{self._machine.pid}/task/{self._machine.pid}/children").read_text()
-        os.kill(int(watcher), signal.SIGSTOP)
+    def signal_watcher(self, number: int) -> None:
+        """Send a signal to the watcher, and to no other process."""
+        (first,) = children(self._machine.pid)
+        os.kill(children(first)[-1], number)
 
 
 @pytest.fixture
@@ -100,7 +105,7 @@ def test_a_pill_ends_the_node_before_it_counts_as_fenced(node: Node, disk: str) 
 
 
 def test_a_node_that_cannot_read_its_pill_is_ended_by_its_watchdog(node: Node, disk: str) -> None:
-    node.hang()
+    node.signal_watcher(signal.SIGSTOP)
 
     answer = Room([device("pill", "fence_vigil_sbd", devices=disk)]).fence("n2", "off")
 
@@ -113,6 +118,13 @@ def test_a_test_message_is_answered_and_resets_no_node(
 ) -> None:
     assert vigil_sbd(["-d", disk, "message", "n2", "test"]) == 0
     assert "n2 has read it" in capsys.readouterr().out
+    assert not node.ended.is_set()
+
+
+def test_the_watcher_goes_on_after_sighup(node: Node, disk: str) -> None:
+    node.signal_watcher(signal.SIGHUP)
+
+    assert vigil_sbd(["-d", disk, "message", "n2", "test"]) == 0
     assert not node.ended.is_set()
 
 
