@@ -13,8 +13,9 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
+import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -48,6 +49,7 @@ from crm.cib.xml import Version
 from crm.controller import status
 from crm.controller.messages import CibCopy
 from crm.controller.status import Update
+from crm.daemon.clock import epoch_s
 from crm.daemon.own_thread import in_own_thread
 from crm.daemon.reading_beside import Reader
 from crm.daemon.tasks import Broken, Tasks
@@ -245,7 +247,14 @@ class Replication:
         self.perform(self.replica.on_undelivered(request))
 
     async def request(self, operation: Operation, *, automatic: bool = False) -> Done:
-        """Make a change, and return when it is on every member's disk. Raise ApiError if it fails."""
+        """Make a change, and return when it is on every member's disk. Raise ApiError if it fails.
+
+        `automatic`: the cluster makes the change. It has no author, so the name of the last one is removed.
+        """
+        if automatic:
+            when = ("cib-last-written", time.ctime(epoch_s()))
+            stamp = (when, ("update-origin", self._name), ("update-client", ""), ("update-user", ""))
+            operation = replace(operation, stamp=stamp)
         self._last_request += 1
         number = self._last_request
         future: asyncio.Future[Done] = asyncio.get_running_loop().create_future()

@@ -59,5 +59,5 @@ def _settings(document: _Element, names: Collection[str]) -> dict[str, dict[str,
 
 def _words(document: _Element, written: int) -> str:
     user, node = document.get("update-user") or "", document.get("update-origin") or ""
-    who = f" by {user}{f' on {node}' if node else ''}" if user else ""
+    who = f" by {user}{f' on {node}' if node else ''}" if user else " by the cluster" if node else ""
     return f"set{who} at {time.strftime('%Y-%m-%d %H:%M', time.localtime(written))}"

@@ -16,7 +16,7 @@ STANDBY = '<nvpair id="s" name="standby" value="{}"/>'
 class History:
     """The configurations on a node's disk, newest first, each with its author and content."""
 
-    def __init__(self, *versions: tuple[str, str]) -> None:
+    def __init__(self, *versions: tuple[str | None, str]) -> None:
         self._versions = versions
 
     def call(self, method: str, /, **params: Any) -> Any:
@@ -25,7 +25,7 @@ class History:
                 "versions": [{"serial": place, "written": 6000 - place * 60} for place in range(len(self._versions))]
             }
         user, content = self._versions[params["serial"]]
-        head = f'<cib update-user="{user}" update-origin="n2">' if user else "<cib>"
+        head = "<cib>" if user is None else f'<cib update-user="{user}" update-origin="n2">'
         return {"xml": f"{head}<configuration>{content}</configuration></cib>"}
 
     def close(self) -> None:
@@ -54,9 +54,14 @@ def test_a_setting_that_is_older_than_the_record_or_not_configured_has_no_origin
 
 
 def test_an_unknown_user_is_left_out() -> None:
-    assert origins(History(("", BAN), ("bob", "")), ["cli-ban-web-on-n1"]) == {
+    assert origins(History((None, BAN), ("bob", "")), ["cli-ban-web-on-n1"]) == {
         "cli-ban-web-on-n1": f"set at {at(6000)}"
     }
+
+
+def test_a_change_with_a_node_and_without_a_user_is_the_clusters() -> None:
+    history = History(("", STANDBY.format("on")), ("bob", ""))
+    assert origins(history, ["s"]) == {"s": f"set by the cluster at {at(6000)}"}
 
 
 def test_a_user_who_may_not_read_the_history_gets_no_origins() -> None:
