@@ -31,7 +31,7 @@ from typing import Final
 from crm.cib import xml
 from crm.controller import failures, membership, properties, remote, status, surprises
 from crm.controller.dispatch import FENCING_PATIENCE_MS, FENCING_RETRY_MS, Dispatch, Hands
-from crm.controller.effects import AddNodes, CibPort, Decide, Effect, Record, Resign, UseFeatures
+from crm.controller.effects import AddNodes, CibPort, Decide, Disable, Effect, Record, Resign, UseFeatures
 from crm.controller.election import Facts, common_features
 from crm.controller.expected_members import ExpectedMembers
 from crm.controller.graph import INFINITY, ActionKind, Graph
@@ -357,6 +357,8 @@ class Coordinator:
         fields = {"number": number, "actions": len(graph.synapses), "plan": plan(graph), "after": list(causes[1:])}
         record = Record("transition", fields, causal.name_of(causes))
         effects: list[Effect] = [record] if graph.synapses else []
+        for resource in graph.keep_stopped or ():
+            effects += [Record("kept_stopped", {"resource": resource}, causal.name_of(causes)), Disable(resource)]
         if self._need is not None:
             # Start the actions that are ready now. The pending change aborts the rest.
             effects += self._walk(self.transition, now_ms)
@@ -608,6 +610,7 @@ class Coordinator:
             self._afterwards = (
                 surprises.left_of_removed(self.cib.document, transition)
                 or surprises.left_unprobed(self.cib.document, transition)
+                or surprises.left_of_doubles(transition.graph)
                 or self._left_of_capacity(transition)
             )
         afterwards = self._need is None and self._afterwards is not None

@@ -179,6 +179,13 @@ class UseFeatures:
 
 
 @dataclass(frozen=True, slots=True)
+class Disable:
+    """Set `target-role=Stopped` on a primitive in the configuration."""
+
+    resource: str
+
+
+@dataclass(frozen=True, slots=True)
 class Record:
     """Write a line to the event log. `cause` is the id of the event that led to it (`crm.events.causes`)."""
 
@@ -206,6 +213,7 @@ Effect = (
     | Leave
     | Refused
     | UseFeatures
+    | Disable
     | Record
 )
 

@@ -132,7 +132,10 @@ class Synapse:
 
 @dataclass(frozen=True, slots=True)
 class Graph:
-    """A transition to execute. `batch_limit` 0: none is configured. `recheck_by` is in epoch seconds."""
+    """A transition to execute. `batch_limit` 0: none is configured. `recheck_by` is in epoch seconds.
+
+    `keep_stopped` is None unless `multiple-active=stop_only` stops resources. It names those that must not start again.
+    """
 
     synapses: tuple[Synapse, ...]
     cluster_delay_ms: int = DEFAULT_CLUSTER_DELAY_MS
@@ -141,6 +144,11 @@ class Graph:
     migration_limit: int = -1
     recheck_by: int | None = None
     attributes: Mapping[str, str] = field(default_factory=dict)
+
+    @property
+    def keep_stopped(self) -> list[str] | None:
+        names = self.attributes.get("keep-stopped")
+        return None if names is None else names.split()
 
 
 def parse(data: bytes | str | etree._Element) -> Graph:

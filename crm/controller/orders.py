@@ -161,7 +161,7 @@ class LocalOrders:
                 took_ms, timeout_ms = _exec_ms(report), order.action.timeout_ms
                 if slow := slow_stops.after_stop(report.resource.id, took_ms, timeout_ms, present):
                     updates.append(Attributes(identity, name, slow))
-        result = Result(report.transition_key, report.ok, report.text or f"{report.task} gave {report.rc}")
+        result = Result(report.transition_key, report.ok, report.text or f"{report.task} gave exit code {report.rc}")
         fields = {
             "operation": report.task,
             "resource": report.resource.id if report.resource else "",

@@ -107,6 +107,15 @@ def left_unprobed(document: etree._Element, transition: Transition) -> str | Non
     return f"{min(replaced)} has another agent" if replaced else None
 
 
+def left_of_doubles(graph: Graph) -> str | None:
+    """Return why a new decision is needed after the stops of `multiple-active=stop_only`. None if it is not needed.
+
+    What is not kept stopped would otherwise start at a random moment: with the next event or recheck.
+    """
+    stopped = graph.keep_stopped is not None and any(each.action.task == "stop" for each in graph.synapses)
+    return "a resource that was active on several nodes has stopped" if stopped else None
+
+
 def to_find_out(document: etree._Element, view: View, refusal: Refusal, graph: Graph | None) -> list[Update]:
     """Return the updates that make the cluster look for a resource in the places that an interlock has named.
 

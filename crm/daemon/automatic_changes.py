@@ -1,15 +1,17 @@
-"""Makes the changes of the configuration that the cluster needs itself: new nodes, its software, its feature set.
+"""Makes the changes of the configuration that the cluster needs itself, such as new nodes and its feature set.
 
-A change that fails is only logged. The DC of the next view asks for it again.
+A change that fails is only logged. The DC asks for it again if it is still needed in the next view or decision.
 """
 
 from __future__ import annotations
 
 import logging
+from copy import deepcopy
 from typing import Final
 
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.cib import nvpairs, xml
 from crm.cib.operations import Kind, Operation
 from crm.controller import properties
 from crm.daemon.replication import Replication
@@ -58,3 +60,21 @@ async def use_features(cib: Replication, feature_set: str) -> None:
         await cib.request(Operation(Kind.BUMP, feature_set=feature_set), automatic=True)
     except ApiError as error:
         _log.warning("the cluster does not work with feature set %s yet: %s", feature_set, error)
+
+
+async def disable(cib: Replication, resource: str) -> None:
+    """Set `target-role=Stopped` on a primitive, as `crm resource stop` does."""
+    primitives = cib.document.iterfind("configuration/resources//primitive")
+    for primitive in [deepcopy(each) for each in primitives if each.get("id") == resource]:
+        nvpairs.put(cib.document, primitive, nvpairs.META, "target-role", "Stopped")
+        # Only these pairs are sent, so that a client's change at the same time is not undone.
+        sets = "".join(
+            f"<{nvpairs.META} {attribute('id', holder.get('id', ''))}>{xml.to_text(pair)}</{nvpairs.META}>"
+            for pair in nvpairs.pairs(primitive, nvpairs.META, "target-role")
+            for holder in pair.iterancestors(nvpairs.META)
+        )
+        text = f"<primitive {attribute('id', resource)}>{sets}</primitive>"
+        try:
+            await cib.request(Operation(Kind.MODIFY, xml=text, scope="resources"), automatic=True)
+        except ApiError as error:
+            _log.warning("%s is not disabled yet: %s", resource, error)

@@ -32,6 +32,7 @@ from crm.controller.effects import (
     AddNodes,
     ChangesAllowed,
     Decide,
+    Disable,
     Effect,
     Execute,
     Fence,
@@ -348,6 +349,8 @@ class Node:
                     self._tasks.start(automatic_changes.add_node(self.cib, node_id, name))
             case UseFeatures(feature_set):
                 self._tasks.start(automatic_changes.use_features(self.cib, feature_set))
+            case Disable(resource):
+                self._tasks.start(automatic_changes.disable(self.cib, resource))
             case Joined():
                 self.fencing.on_joined()
             case ChangesAllowed(True):

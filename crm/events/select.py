@@ -60,6 +60,7 @@ GROUPS: Final[Mapping[str, frozenset[str]]] = {
             "action_lost",
             "agent_said",
             "backing_off",
+            "kept_stopped",
             "maintenance_ending",
         )
     ),

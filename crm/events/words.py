@@ -56,6 +56,7 @@ _WARNINGS: Final = frozenset(
             "messaging_lost",
             "withdrawn",
             "backing_off",
+            "kept_stopped",
             "transition_held",
         ),
     )
@@ -74,6 +75,8 @@ _OCF: Final = {
     190: "running degraded",
     191: "running promoted degraded",
 }
+_ANSWERS: Final = (0, 7, 8)
+"""Results of a probe that are no failure, even if the cluster expected another one."""
 _TASKS: Final = {"monitor": "probe"}
 _OF_AGENTS: Final = re.compile(r"(?!.*\b(?:standby|maintenance|shutdown|terminate)\b).+ was (?:set|deleted)")
 """Pattern for attributes that agents renew all the time. It excludes those that people set to move resources."""
@@ -182,6 +185,8 @@ def _action_result(record: Record) -> str:
         found = f" ({_OCF.get(rc, rc)})" if record["operation"] == "monitor" else ""
         return f"{_operation(record)} ok{found}{took}"
     what = _OCF.get(rc, f"exit code {rc}")
+    if _operation(record).startswith("probe") and rc in _ANSWERS and not record.get("status"):
+        return f"{_operation(record)} found it {what}{took}"
     status = {2: "timed out", 1: "was cancelled"}.get(int(record.get("status", 0)), what)
     return f"{_operation(record)} failed{took}: {status}" + _tail(record.get("text"))
 
@@ -267,6 +272,10 @@ SENTENCES: Final[dict[str, Callable[[Record], str]]] = {
     "fencing_held": lambda r: str(r["text"]),
     "fencing_disproved": lambda r: str(r["text"]),
     "confirmed_off": lambda r: f"{r['by']} confirmed that {r['target']} is off",
+    "kept_stopped": lambda r: (
+        f"{r['resource']} is active on several nodes, and stays stopped (multiple-active=stop_only); "
+        f"check its data, then type: crm resource start {r['resource']}"
+    ),
     "shutdown_requested": lambda r: f"{r['who']} asks to leave",
     "leaving": lambda r: f"leaving the cluster: {r['reason']}",
     "crm_started": lambda r: (

@@ -81,6 +81,26 @@ def _is_multiply_active(rsc: Primitive) -> bool:
     return sum(1 for node in rsc.active_nodes if node.online and not node.unclean) > 1
 
 
+def stopped_only(state: ClusterState) -> list[Primitive]:
+    """Return the primitives that `multiple-active=stop_only` stops. Their ban ends with these stops."""
+    return [
+        rsc
+        for rsc in state.all_resources
+        if isinstance(rsc, Primitive) and rsc.multiple_active is MultipleActive.STOP_ONLY
+        if rsc.managed and _is_multiply_active(rsc)
+    ]
+
+
+def needs_disabling(rsc: Primitive) -> bool:
+    """Return whether a primitive needs a new target role to stay stopped after `stop_only`.
+
+    An instance of a clone has no target role of its own. An unfinished or failed live migration is no double start.
+    """
+    migrated = rsc.allow_migrate and (rsc.failed or rsc.partial_migration_source is not None)
+    disabled = rsc.meta.get("target-role", "").lower() == "stopped"
+    return not (migrated or disabled or rsc.removed or rsc.is_internal) and rsc.outermost.kind < Kind.CLONE
+
+
 def _apply_policy(state: ClusterState, rsc: Primitive) -> None:
     if rsc.multiple_active is MultipleActive.STOP_ONLY:
         replace_by_ban(state, rsc, Cause("multiple-active", rsc.id, "active on several nodes"))

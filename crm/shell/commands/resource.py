@@ -68,7 +68,7 @@ def _set_roles(
 
     for name, done in _set_meta(shell, resources, lifecycle.TARGET_ROLE, role, safe=safe, wait=wait):
         whole = f" of {done.resource}, which it is cloned by" if done.resource != name else ""
-        also = f"; {', '.join(done.members)} had one of their own, now gone" if done.members else ""
+        also = f"; removed the target-role of {', '.join(done.members)}" if done.members else ""
         shell.say(f"{verb} {name}: target-role={role}{whole}{also}")
 
 

@@ -87,6 +87,9 @@ def test_every_record_has_a_text_and_unknown_records_are_shown_raw() -> None:
     assert words.line(FAILOVER[4]) == "start of web ok in 12 ms [view-7.1]"
     failed = record("n3", 9, "action_result", "", operation="monitor", resource="db", interval_ms=5000, rc=7, ok=False)
     assert words.sentence(failed) == "monitor every 5 s of db failed: not running"
+    probe = {**failed, "interval_ms": 0, "rc": 0}
+    assert words.sentence(probe) == "probe of db found it running"
+    assert words.sentence({**probe, "rc": 1}) == "probe of db failed: failed"
     assert words.level(failed) == "warning"
     assert words.sentence(record("n1", 1, "fenced", "", pole="n2")) == "fenced pole=n2"
     assert words.sentence(record("n1", 1, "of_tomorrow", "", x=1)) == "of tomorrow x=1"

@@ -320,7 +320,7 @@ def test_the_target_role_of_a_group_replaces_those_of_its_members(
     assert crm("resource stop web") == 0
     capsys.readouterr()
     assert crm("resource start front") == 0
-    assert capsys.readouterr().out == "start front: target-role=Started; web had one of their own, now gone\n"
+    assert capsys.readouterr().out == "start front: target-role=Started; removed the target-role of web\n"
     assert meta(cib, "web") == {}
     assert meta(cib, "front") == {"target-role": "Started"}
 

@@ -1,0 +1,77 @@
+"""A resource with `multiple-active=stop_only` stays stopped after a double start, until somebody starts it."""
+
+from __future__ import annotations
+
+import pytest
+from calm_cluster import fence_device, play, primitive, seed_for
+
+from crm.cib.operations import Kind, Operation
+from crm.daemon.node import Node
+from crm.simulator.cluster import course
+from crm.simulator.cluster.box import STARTED
+from crm.simulator.cluster.configuration import Configuration
+
+STARTED_PAIR = '<meta_attributes id="own"><nvpair id="own-role" name="target-role" value="Started"/></meta_attributes>'
+SERVICES = {
+    "primitive": primitive("p0"),
+    "with-a-target-role": primitive("p0", inside=STARTED_PAIR),
+    "member-of-a-started-group": f'<group id="g0">{STARTED_PAIR}{primitive("p0")}</group>',
+}
+
+
+def configuration(service: str) -> Configuration:
+    return Configuration(
+        options={"stonith-enabled": "true"},
+        resources=[fence_device("n1 n2 n3"), service],
+        defaults={"multiple-active": "stop_only"},
+        primitives=["p0"],
+        tops=["g0" if "<group" in service else "p0"],
+    )
+
+
+def start_by_hand(run: course.Course) -> None:
+    """Start the service on a second node, and let the cluster find it."""
+    idle = next(box for box in run.world.boxes.values() if "p0" not in box.running)
+    idle.running["p0"] = STARTED
+    run.clients.cleanup(idle)
+
+
+@pytest.mark.parametrize("service", SERVICES.values(), ids=list(SERVICES))
+def test_neither_a_recheck_nor_another_dc_starts_it_again(service: str) -> None:
+    places: list[list[str]] = []
+
+    def story(run: course.Course) -> None:
+        world = run.world
+        start_by_hand(run)
+        world.run_for(5_000)
+        run.clients.recheck(world.boxes[1])
+        world.run_for(5_000)
+        places.append([box.name for box in world.boxes.values() if "p0" in box.running])
+        dc = next(box for box in world.boxes.values() if box.node and box.node.controller.coordinator)
+        world.cut_power(dc.node_id)
+        world.run_for(30_000)
+        places.append([box.name for box in world.boxes.values() if "p0" in box.running])
+
+    assert play(story, configuration(service)).failure == "", f"seed {seed_for(3)}"
+    assert places == [[], []]
+
+
+def test_the_change_is_not_blamed_on_the_last_user() -> None:
+    authors: list[str | None] = []
+
+    async def as_alice(node: Node) -> None:
+        text = '<primitive id="p0" description="mine"/>'
+        await node.cib.request(Operation(Kind.MODIFY, xml=text, scope="resources", stamp=(("update-user", "alice"),)))
+        await note_author(node)
+
+    async def note_author(node: Node) -> None:
+        authors.append(node.cib.document.get("update-user"))
+
+    def story(run: course.Course) -> None:
+        run.clients.ask(run.world.boxes[1], as_alice)
+        start_by_hand(run)
+        run.world.run_for(5_000)
+        run.clients.ask(run.world.boxes[1], note_author)
+
+    assert play(story, configuration(primitive("p0"))).failure == "", f"seed {seed_for(3)}"
+    assert authors == ["alice", ""]
