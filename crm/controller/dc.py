@@ -12,6 +12,8 @@ DC decides nothing in this time, because the missing vote may be that of this me
 If something changes while the policy engine decides, the decision is dropped and made again. After `MAX_OVERTAKEN`
 times it is carried out, and the change then aborts it. So a stream of changes cannot stop the cluster.
 
+After a transition with a stop, the DC decides once more (`surprises.second_look`).
+
 A plan that has failed several times is tried again after a pause (`crm.controller.pace`). If the interlock of a node
 refuses an order, the status section is wrong about the place of a resource. If later results do not correct it, the DC
 finds out: it probes nodes that are present, and fences absent ones.
@@ -106,8 +108,8 @@ class Coordinator:
     """When fencing is tried again after `fencing-max-attempts` have failed."""
     _afterwards: str | None = None
     """Why a new decision is needed after the current transition. This does not abort the transition."""
-    _sought_room: bool = False
-    """Whether a second decision has looked for free capacity since the last change of the configuration."""
+    _looks_again: bool = False
+    """Whether the latest decision is a second look. No third one follows: some placements never come to rest."""
     _again_ms: int | None = None
     """When a plan that has failed is tried again."""
     _setback: int = 0
@@ -277,7 +279,7 @@ class Coordinator:
         self._need_causes = causal.joined(self._need_causes, causes)
         if self.transition is not None:
             self.transition.abort(INFINITY, reason, connecting)
-        if self._need is None:
+        if self._need in (None, surprises.SECOND_LOOK):
             self._need = reason
 
     def _on_refused(self, refusal: Refusal, causes: Causes) -> list[Effect]:
@@ -303,7 +305,6 @@ class Coordinator:
         """
         self.memory.pace.forget()
         self.memory.fencing_failures.clear()
-        self._sought_room = False
         self.need(reason, (cause,))
         effects = self._add_strangers()
         if never_met:  # The decision follows when these changes are delivered.
@@ -357,7 +358,7 @@ class Coordinator:
         fields = {"number": number, "actions": len(graph.synapses), "plan": plan(graph), "after": list(causes[1:])}
         record = Record("transition", fields, causal.name_of(causes))
         effects: list[Effect] = [record] if graph.synapses else []
-        for resource in graph.keep_stopped or ():
+        for resource in graph.keep_stopped:
             effects += [Record("kept_stopped", {"resource": resource}, causal.name_of(causes)), Disable(resource)]
         if self._need is not None:
             # Start the actions that are ready now. The pending change aborts the rest.
@@ -552,6 +553,7 @@ class Coordinator:
             self._deciding = self.memory.transitions
             self._connecting_since_ms = 0
             self._asked_ms = now_ms
+            self._looks_again = self._need == surprises.SECOND_LOOK
             panics = self.memory.had_quorum and not self.view.quorate
             effects.append(Decide(self._deciding, self._need, self._need_causes, panics))
             self._deciding_causes, self._need_causes = self._need_causes, ()
@@ -607,12 +609,9 @@ class Coordinator:
         if self._need is None and transition.counts[State.FAILED] > self._given_up:
             self._need = reason
         if outcome is Outcome.COMPLETE and self._afterwards is None:
-            self._afterwards = (
-                surprises.left_of_removed(self.cib.document, transition)
-                or surprises.left_unprobed(self.cib.document, transition)
-                or surprises.left_of_doubles(transition.graph)
-                or self._left_of_capacity(transition)
-            )
+            self._afterwards = surprises.left_unprobed(self.cib.document, transition)
+            if self._afterwards is None and not self._looks_again:
+                self._afterwards = surprises.second_look(self.cib.document, transition.graph)
         afterwards = self._need is None and self._afterwards is not None
         self._need, self._afterwards = self._need or self._afterwards, None
         if self._need is not None and (afterwards or outcome is not Outcome.COMPLETE):
@@ -636,17 +635,3 @@ class Coordinator:
             else:
                 reachable.append(run)
         return reachable
-
-    def _left_of_capacity(self, transition: Transition) -> str | None:
-        """Return why a second decision is needed if nodes have a limited capacity. None if it is not needed.
-
-        The policy engine places running resources first. So after a start, it may find room for a service that had none
-        before. Without a second decision, that service would stay down until the next recheck. There is no third one,
-        because services could move to and fro for ever in a cluster that is too small.
-        """
-        limits = properties.option(self.cib.document, "placement-strategy") not in (None, "default")
-        placed = any(synapse.action.task in ("start", "stop") for synapse in transition.graph.synapses)
-        if self._sought_room or not limits or not placed:
-            return None
-        self._sought_room = True
-        return "services have started or stopped, so there may be room for others"

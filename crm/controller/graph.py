@@ -132,10 +132,7 @@ class Synapse:
 
 @dataclass(frozen=True, slots=True)
 class Graph:
-    """A transition to execute. `batch_limit` 0: none is configured. `recheck_by` is in epoch seconds.
-
-    `keep_stopped` is None unless `multiple-active=stop_only` stops resources. It names those that must not start again.
-    """
+    """A transition to execute. `batch_limit` 0: none is configured. `recheck_by` is in epoch seconds."""
 
     synapses: tuple[Synapse, ...]
     cluster_delay_ms: int = DEFAULT_CLUSTER_DELAY_MS
@@ -146,9 +143,9 @@ class Graph:
     attributes: Mapping[str, str] = field(default_factory=dict)
 
     @property
-    def keep_stopped(self) -> list[str] | None:
-        names = self.attributes.get("keep-stopped")
-        return None if names is None else names.split()
+    def keep_stopped(self) -> list[str]:
+        """The primitives that `multiple-active=stop_only` stops, and that must not start again."""
+        return self.attributes.get("keep-stopped", "").split()
 
 
 def parse(data: bytes | str | etree._Element) -> Graph:

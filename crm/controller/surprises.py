@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from lxml import etree
 
 from crm.controller import failures, membership, properties, remote, status
@@ -19,6 +21,8 @@ from crm.controller.status import (
 )
 from crm.controller.transition import Transition
 from messaging.types import View
+
+SECOND_LOOK: Final = "the last transition may have made more possible"
 
 
 def unforeseen(changes: Changes, effective: list[Update], matched: set[str]) -> str | None:
@@ -74,28 +78,6 @@ def found_where_it_had_failed(document: etree._Element, effective: list[Update])
     )
 
 
-def left_of_removed(document: etree._Element, transition: Transition) -> str | None:
-    """Return why a new decision is needed after a removed or replaced resource has stopped. None if it is not needed.
-
-    The stop usually deletes the history as well. A resource that counts as failed keeps it until the next decision.
-    """
-    stops = [each.action for each in transition.graph.synapses if each.action.task == "stop"]
-    known = {node: status.histories_by_id(document, node) for node in {action.node_id or "" for action in stops}}
-    failed = []
-    for action in stops:
-        resource = action.resource
-        history = None if resource is None else known[action.node_id or ""].get(resource.id)
-        if resource is None or history is None or status.entry_of(history, f"{resource.id}_last_failure_0") is None:
-            continue
-        agent = history.get("class"), history.get("provider"), history.get("type")
-        if agent != (resource.standard, resource.provider, resource.type):
-            return f"{resource.id} has stopped and has another agent"
-        failed.append(resource.id)
-    removed = remote.not_configured(document, map(failures.base, failed)) if failed else ()
-    first = next((name for name in failed if failures.base(name) in removed), None)
-    return None if first is None else f"{first} has stopped and is not configured any more"
-
-
 def left_unprobed(document: etree._Element, transition: Transition) -> str | None:
     """Return why a new decision is needed after histories were deleted. None if it is not needed.
 
@@ -107,13 +89,16 @@ def left_unprobed(document: etree._Element, transition: Transition) -> str | Non
     return f"{min(replaced)} has another agent" if replaced else None
 
 
-def left_of_doubles(graph: Graph) -> str | None:
-    """Return why a new decision is needed after the stops of `multiple-active=stop_only`. None if it is not needed.
+def second_look(document: etree._Element, graph: Graph) -> str | None:
+    """Return why a new decision is needed after a complete transition. None if it is not needed.
 
-    What is not kept stopped would otherwise start at a random moment: with the next event or recheck.
+    The policy engine can find more to do in the state that its own plan has left. A stop may end a ban, make a
+    blocked start possible, or leave the history of a removed resource. With a limited capacity, a start may change the
+    order of placing. Without a second look, a service would stay down until the next recheck.
     """
-    stopped = graph.keep_stopped is not None and any(each.action.task == "stop" for each in graph.synapses)
-    return "a resource that was active on several nodes has stopped" if stopped else None
+    limited = properties.option(document, "placement-strategy") not in (None, "default")
+    tasks = ("start", "stop") if limited else ("stop",)
+    return SECOND_LOOK if any(each.action.task in tasks for each in graph.synapses) else None
 
 
 def to_find_out(document: etree._Element, view: View, refusal: Refusal, graph: Graph | None) -> list[Update]:

@@ -16,7 +16,7 @@ from crm.policy.actions import notify
 from crm.policy.actions.model import ALWAYS, OPTIONAL, PSEUDO, RUNNABLE, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.actions.remote import router
-from crm.policy.history.activity import needs_disabling, stopped_only
+from crm.policy.history.activity import to_keep_stopped
 from crm.policy.model import Bundle, Clone, Group, Node, Primitive, Resource, Role
 from crm.policy.ordering.executable import Inputs, make_executable
 from crm.policy.ordering.propagate import Propagation
@@ -184,7 +184,6 @@ class GraphWriter:
         options = self.plan.options
         recheck = self.recheck_by()
         limit = options.migration_limit
-        doubles = stopped_only(self.plan.state) if self.plan.for_dc else []
         return [
             ("cluster-delay", options.cluster_delay),
             ("fencing-timeout", options.fencing_timeout),
@@ -194,7 +193,7 @@ class GraphWriter:
             ("transition_id", "1"),
             ("migration-limit", limit if limit.lstrip("+").isdigit() and (parse_integer(limit) or 0) > 0 else None),
             ("recheck-by", str(recheck) if recheck is not None else None),
-            ("keep-stopped", " ".join(rsc.id for rsc in doubles if needs_disabling(rsc)) if doubles else None),
+            ("keep-stopped", " ".join(to_keep_stopped(self.plan.state) if self.plan.for_dc else ()) or None),
         ]
 
     def _reference(self, action: Action) -> str:

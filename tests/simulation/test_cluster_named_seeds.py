@@ -11,6 +11,7 @@ from crm.simulator.cluster import editing, rare_options
 from crm.simulator.cluster.course import run
 
 ONCE_FAILED = {
+    "a-blocked-instance-that-kept-a-node-empty-until-the-recheck": 2910001022,
     "a-node-given-up-before-the-first-membership-was-delivered": 2860000964,
     "a-notification-that-missed-a-moving-connection": 2500001676,
     "a-stop-that-waited-behind-a-start": 2500001746,

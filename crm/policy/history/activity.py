@@ -81,17 +81,17 @@ def _is_multiply_active(rsc: Primitive) -> bool:
     return sum(1 for node in rsc.active_nodes if node.online and not node.unclean) > 1
 
 
-def stopped_only(state: ClusterState) -> list[Primitive]:
-    """Return the primitives that `multiple-active=stop_only` stops. Their ban ends with these stops."""
+def to_keep_stopped(state: ClusterState) -> list[str]:
+    """Return the ids of the primitives that `multiple-active=stop_only` stops. Their ban ends with these stops."""
     return [
-        rsc
+        rsc.id
         for rsc in state.all_resources
         if isinstance(rsc, Primitive) and rsc.multiple_active is MultipleActive.STOP_ONLY
-        if rsc.managed and _is_multiply_active(rsc)
+        if rsc.managed and _is_multiply_active(rsc) and _needs_disabling(rsc)
     ]
 
 
-def needs_disabling(rsc: Primitive) -> bool:
+def _needs_disabling(rsc: Primitive) -> bool:
     """Return whether a primitive needs a new target role to stay stopped after `stop_only`.
 
     An instance of a clone has no target role of its own. An unfinished or failed live migration is no double start.

@@ -8,7 +8,6 @@ from planned import Planned
 from policy_cib import clone, group
 
 from crm.controller.graph import Graph, parse
-from crm.controller.surprises import left_of_doubles
 
 STOP_ONLY = {"multiple-active": "stop_only"}
 MIGRATION = {"migrate_source": "n1", "migrate_target": "n2"}
@@ -31,24 +30,22 @@ def graph_of(resource: str, states: list[str], *, for_dc: bool = True) -> Graph:
 )
 def test_a_primitive_is_kept_stopped(resource: str) -> None:
     assert graph_of(resource, TWICE).keep_stopped == ["A"]
-    assert graph_of(resource, TWICE, for_dc=False).keep_stopped is None
+    assert graph_of(resource, TWICE, for_dc=False).keep_stopped == []
 
 
 @pytest.mark.parametrize("meta", [{}, STOP_ONLY | {"is-managed": "false"}], ids=["stop_start", "unmanaged"])
 def test_other_doubles_are_not_named(meta: dict[str, str]) -> None:
-    graph = graph_of(dummy("A", meta=meta), TWICE)
-    assert (graph.keep_stopped, left_of_doubles(graph)) == (None, None)
+    assert graph_of(dummy("A", meta=meta), TWICE).keep_stopped == []
 
 
 def test_a_disabled_primitive_is_not_named_again() -> None:
     assert graph_of(dummy("A", meta=STOP_ONLY | {"target-role": "Stopped"}), TWICE).keep_stopped == []
 
 
-def test_an_instance_of_a_clone_starts_again_at_once() -> None:
+def test_an_instance_of_a_clone_is_not_kept_stopped() -> None:
     unique = clone("C", dummy("A", meta=STOP_ONLY), {"globally-unique": "true", "clone-max": "1"})
     graph = graph_of(unique, [state(history("A:0", entry("start")))] * 2)
     assert graph.keep_stopped == []
-    assert left_of_doubles(graph)
 
 
 def test_a_failed_live_migration_is_no_double_start() -> None:
@@ -56,4 +53,3 @@ def test_a_failed_live_migration_is_no_double_start() -> None:
     target = state(history("A", entry("migrate_from", 1, **MIGRATION)))
     graph = graph_of(dummy("A", meta=STOP_ONLY | {"allow-migrate": "true"}), [source, target])
     assert graph.keep_stopped == []
-    assert left_of_doubles(graph)

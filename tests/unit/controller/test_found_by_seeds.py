@@ -108,32 +108,6 @@ def test_the_history_of_a_fenced_incarnation_is_removed_even_if_the_node_is_back
     assert status.lrm_resource(world.nodes[1].replica.document, "2", "web") is None
 
 
-@pytest.mark.parametrize(
-    ("name", "configured"), [("web", ""), ("web", '<primitive id="web"/>'), ("web-podman-0", '<bundle id="web"/>')]
-)
-def test_stopping_a_failed_and_removed_resource_triggers_another_decision(name: str, configured: str) -> None:
-    """Seed 465075810: otherwise its history stays until another event triggers a decision."""
-    world = two()
-    for node in world.nodes.values():
-        state = status.node_state(node.replica.document, "1")
-        assert state is not None
-        history = f'<lrm_resource id="{name}"><lrm_rsc_op id="{name}_last_failure_0"/></lrm_resource>'
-        state.append(etree.fromstring(f'<lrm id="1"><lrm_resources>{history}</lrm_resources></lrm>'))
-        if configured:
-            xml.ensure_section(node.replica.document, "resources").append(etree.fromstring(configured))
-    decided: list[str] = []
-    plans = Plans(graph((rsc_op(1, "stop", name, 1), ())))
-
-    def policy(document: etree._Element) -> str:
-        decided.append(plans(document))
-        return decided[-1]
-
-    world.policy = policy
-    world.perform(world.nodes[1], world.nodes[1].controller.on_configuration_changed("it is deleted", world.now_ms))
-    world.finish(world.nodes[1], world.nodes[1].run(f"{name}_stop_0"))
-    assert len(decided) == (1 if configured else 2)
-
-
 def test_a_history_loses_its_provider_when_its_agent_has_none() -> None:
     """Otherwise the history would differ from the definition, and the resource would restart once more."""
     document = xml.empty()

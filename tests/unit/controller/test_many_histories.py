@@ -12,11 +12,10 @@ import sys
 from copy import deepcopy
 
 import pytest
-from controller_world import graph, rsc_op
 from lxml import etree
 
 from crm.cib import live_migrations, xml
-from crm.controller.graph import ResourceDefinition, parse
+from crm.controller.graph import ResourceDefinition
 from crm.controller.status import (
     Applier,
     ForgetOperation,
@@ -31,8 +30,6 @@ from crm.controller.status import (
     reading,
 )
 from crm.controller.status.updates import DECLARED, LOCK
-from crm.controller.surprises import left_of_removed
-from crm.controller.transition import Transition
 
 MANY = 2_000
 ENTRY = '<lrm_resource id="{0}" class="ocf" provider="vigil" type="Dummy"><lrm_rsc_op id="{0}_last_0" operation="monitor" call-id="1" rc-code="7"/></lrm_resource>'
@@ -148,12 +145,10 @@ def test_no_loop_over_resources_searches_a_history_for_each_of_them() -> None:
         entry.attrib.update({"operation": "start", "rc-code": "0", "op-status": "0"})
     for entry in cib.iterfind("status/node_state[@id='2']//lrm_rsc_op"):
         entry.attrib.update({"interval": "0", "op-status": "0"})
-    stops = graph(*((rsc_op(number, "stop", name, 1), ()) for number, name in enumerate(names, 1)))
     updates: list[Update] = [Lock("1", name, "7") for name in names]
     updates += [ForgetOperation("2", name, f"{name}_last_0") for name in names]
     with cProfile.Profile() as profile:
         assert possible_arrivals(cib, "1") == [ForgetResource("2", name) for name in names]
-        assert left_of_removed(cib, Transition(parse(stops), 1, "uuid")) is None
         assert len(Applier()(cib, [*updates, History("1", "n1", history(1, 50))])) == 101
     assert reading.child_with_id.__code__ not in [each.code for each in profile.getstats()]
 

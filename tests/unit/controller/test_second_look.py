@@ -1,0 +1,41 @@
+"""The DC decides once more after a transition whose result may give the policy engine more to do."""
+
+from __future__ import annotations
+
+import pytest
+from controller_world import World, graph, rsc_op, two
+from lxml import etree
+
+from crm.cib import xml
+
+LIMITED = (
+    '<cluster_property_set id="o"><nvpair id="o1" name="placement-strategy" value="balanced"/></cluster_property_set>'
+)
+
+
+def decisions_after_a_change(world: World, task: str) -> int:
+    """Return how often the DC decides if its policy engine always wants this task."""
+    asked = []
+
+    def policy(document: etree._Element) -> str:
+        asked.append(document)
+        return graph((rsc_op(1, task, "web", 1), ()))
+
+    world.policy = policy
+    dc = world.nodes[1]
+    world.perform(dc, dc.controller.on_configuration_changed("a change", world.now_ms))
+    finished = 0
+    while finished < len(asked) < 5:
+        world.finish(dc, dc.run(f"web_{task}_0"))
+        finished += 1
+    return len(asked)
+
+
+@pytest.mark.parametrize(
+    ("task", "limited", "expected"), [("stop", False, 2), ("start", False, 1), ("stop", True, 2), ("start", True, 2)]
+)
+def test_each_event_gets_one_second_look_at_most(task: str, limited: bool, expected: int) -> None:
+    world = two()
+    for node in world.nodes.values() if limited else ():
+        xml.ensure_section(node.replica.document, "crm_config").append(etree.fromstring(LIMITED))
+    assert [decisions_after_a_change(world, task) for _ in range(2)] == [expected, expected]
