@@ -187,7 +187,9 @@ def _random_starts(dc: Coordinator, number: int) -> list[Synapse]:
             continue
         name, node = primitive.get("id", ""), rng.choice(sorted(dc.facts))
         definition = ResourceDefinition(name, None, "ocf", primitive.get("provider"), primitive.get("type", ""))
-        parameters = {"CRM_meta_timeout": "3000"}
+        # With other parameters, the agent would control another service, and report that this one does not run.
+        pairs = primitive.iterfind("instance_attributes/nvpair")
+        parameters = {pair.get("name", ""): pair.get("value", "") for pair in pairs} | {"CRM_meta_timeout": "3000"}
         place = (dc.facts[node].name, str(node), None)
         identity = RANDOM_IDS + len(found)
         start = Action(
