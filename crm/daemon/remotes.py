@@ -4,8 +4,8 @@ executors there.
 Theory of operation. A start connects to the machine and takes over from the member that held the connection before. The
 machine then sends its whole history, which goes into the status section. Orders for the remote node reach this member
 as its `router`, which passes them on. Reports of the machine are published like this node's own, with the remote node's
-id. A stop releases the machine. If the connection is no longer wanted and nothing runs on the machine, a start that is
-still trying to connect gives up.
+id. A stop releases the machine, unless the connection only restarts while resources run there. If the connection is no
+longer wanted and nothing runs on the machine, a start that is still trying to connect gives up.
 
 Either end counts as lost after some seconds of silence. A broken connection is resumed if possible: the machine keeps
 its results, and orders that never reached it are sent again. If the machine does not answer at all, this ends soon. If
@@ -61,6 +61,8 @@ PATIENCE_S: Final = 20.0
 """How long a broken connection is tried again while the machine answers. After the first monitor of the connection, the
 monitor's time-out is used instead."""
 PORT: Final = 3121
+RECONNECTS: Final = "CRM_meta_reconnects"
+"""Meta-attribute of the stop of a connection that the same transition starts again."""
 ACTIVATING: Final = frozenset(("start", "promote", "migrate_to", "migrate_from"))
 PENDING: Final = "-1"
 """The `op-status` of an operation in progress."""
@@ -145,7 +147,7 @@ class Remotes:
             case "monitor":
                 result = await self._monitor(operation)
             case "stop":
-                result = await self._stop(operation.resource)
+                result = await self._stop(operation.resource, reconnects=RECONNECTS in operation.meta)
             # migrate_to: the other member takes the connection over; reload-agent: parameters are read when they are
             # needed.
             case _:
@@ -220,18 +222,20 @@ class Remotes:
         going = held.to_be_stopped or held.name not in self._node.cib.inventory.remote_nodes
         return going and not remote.is_up(document, held.name)
 
-    async def _stop(self, name: str) -> OperationResult:
+    async def _stop(self, name: str, *, reconnects: bool) -> OperationResult:
+        """End a connection. `reconnects`: a start follows, and the machine's resources continue meanwhile."""
         held = self._held.pop(name, None)
         if held is None:
             return OperationResult(OcfCode.OK)
         # A lost remote node may still run resources until it is fenced.
-        known = held.stream is not None or not properties.fencing_enabled(self._node.cib.document)
+        known = not properties.fencing_enabled(self._node.cib.document)
         if (stream := held.stream) is not None:
-            held.leaving = True
-            stream.send({"do": "leave"})
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(frames.SILENCE_S):
-                    await held.parted.wait()
+            held.leaving, known = True, not reconnects
+            if known:
+                stream.send({"do": "leave"})
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(frames.SILENCE_S):
+                        await held.parted.wait()
             held.stream = None
             await stream.close()
         known = known and not held.successor  # the successor reports for the machine from now on

@@ -23,7 +23,7 @@ from crm.policy.actions.fencing import create_fencing
 from crm.policy.actions.model import Action
 from crm.policy.actions.plan import Plan
 from crm.policy.actions.probes import create_probes, hold_promotions
-from crm.policy.actions.remote import order_remote
+from crm.policy.actions.remote import mark_reconnects, order_remote
 from crm.policy.actions.requested import create_lock_deletions, create_requested
 from crm.policy.actions.successors import await_removed
 from crm.policy.actions.unfinished import show_running_starts, unfinished_operations
@@ -257,6 +257,8 @@ def _plan(
     if for_dc:
         propagation.await_counted_collectives()
     drop_invalid(plan)
+    if for_dc:
+        mark_reconnects(plan)
     return propagation
 
 

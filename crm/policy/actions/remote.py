@@ -74,6 +74,32 @@ def order_remote(plan: Plan) -> None:
             _on_remote(plan, action, node, node.connection)
 
 
+def mark_reconnects(plan: Plan) -> None:
+    """Mark the stops of connections that start again while their remote node may run resources.
+
+    A stop without this mark tells the cluster that the machine has left, and runs nothing.
+    """
+    for node in plan.state.nodes:
+        connection = node.connection
+        if connection is None or node.is_guest or plan.unclean[node.index]:
+            continue
+        stops = [action for action in plan.by_task(connection, "stop") if _happens(action)]
+        if stops and any(map(_happens, plan.by_task(connection, "start"))) and _may_run_on(plan, node):
+            for stop in stops:
+                stop.set_meta("reconnects", "true")
+
+
+def _happens(action: Action) -> bool:
+    return action.runnable and not action.flags & (OPTIONAL | PSEUDO)
+
+
+def _may_run_on(plan: Plan, node: Node) -> bool:
+    """Return whether a node keeps a resource in this transition, or has yet to be probed for one."""
+    here = [action for action in plan.actions if action.node is node and _happens(action)]
+    stopped = {action.rsc for action in here if action.task == "stop"}
+    return not stopped.issuperset(node.running) or any(a.task == "monitor" and not a.interval_ms for a in here)
+
+
 def _start_then(plan: Plan, rsc: Resource, action: Action, extra: int = 0) -> None:
     plan.declare_before(rsc, "start", action, GUESTOK | BLOCK | extra)
 

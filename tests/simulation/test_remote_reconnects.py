@@ -1,0 +1,52 @@
+"""A connection to a remote node can restart while services run there. The node then does not count as gone."""
+
+from __future__ import annotations
+
+import pytest
+from calm_cluster import fence_device, play, primitive, seed_for
+
+from crm.cib.operations import Kind, Operation
+from crm.daemon.node import Node
+from crm.simulator.cluster.configuration import Configuration
+from crm.simulator.cluster.course import Course
+
+CONNECTION = (
+    '<primitive id="r1" class="ocf" provider="pacemaker" type="remote"><meta_attributes id="r1-meta">'
+    '<nvpair id="r1-migrate" name="allow-migrate" value="false"/></meta_attributes>'
+    '<operations><op id="r1-monitor" name="monitor" interval="2s" timeout="6s"/></operations></primitive>'
+)
+CHANGES = {
+    "moved": '<constraints><rsc_location id="away" rsc="r1" node="HOLDER" score="-INFINITY"/></constraints>',
+    "edited": (
+        '<resources><primitive id="r1"><instance_attributes id="r1-ia">'
+        '<nvpair id="r1-server" name="server" value="r1"/></instance_attributes></primitive></resources>'
+    ),
+}
+
+
+@pytest.mark.parametrize("fencing", ["true", "false"])
+@pytest.mark.parametrize("change", CHANGES.values(), ids=list(CHANGES))
+def test_the_node_stays_online_and_its_service_is_not_started_again(change: str, fencing: str) -> None:
+    def story(run: Course) -> None:
+        world = run.world
+        holder = next(box for box in world.boxes.values() if "r1" in box.node.executing.core.active_resources())
+        starts, states = world.watch.counts.starts, set()
+
+        async def edit(node: Node) -> None:
+            node.cib.listeners.append(lambda _: states.update(node.cib.document.xpath("//node_state/@in_ccm")))
+            await node.cib.request(Operation(Kind.MODIFY, xml=change.replace("HOLDER", holder.name)))
+
+        run.clients.ask(holder, edit)
+        world.run_for(10_000)
+        assert states == {"true"}
+        assert world.watch.counts.starts == starts
+        assert [box.name for box in world.places if "p0" in box.running] == ["r1"]
+
+    configuration = Configuration(
+        options={"stonith-enabled": fencing},
+        resources=[fence_device("n1 n2 n3 r1"), primitive("p0"), CONNECTION],
+        constraints=['<rsc_location id="home" rsc="p0" node="r1" score="100"/>'],
+        primitives=["p0"],
+        tops=["p0"],
+    )
+    assert play(story, configuration, remotes=1).failure == "", f"seed {seed_for(3)}"
