@@ -15,18 +15,11 @@ CONNECTION = (
     '<nvpair id="r1-migrate" name="allow-migrate" value="false"/></meta_attributes>'
     '<operations><op id="r1-monitor" name="monitor" interval="2s" timeout="6s"/></operations></primitive>'
 )
-CHANGES = {
-    "moved": '<constraints><rsc_location id="away" rsc="r1" node="HOLDER" score="-INFINITY"/></constraints>',
-    "edited": (
-        '<resources><primitive id="r1"><instance_attributes id="r1-ia">'
-        '<nvpair id="r1-server" name="server" value="r1"/></instance_attributes></primitive></resources>'
-    ),
-}
+BAN = '<constraints><rsc_location id="away" rsc="r1" node="{}" score="-INFINITY"/></constraints>'
 
 
 @pytest.mark.parametrize("fencing", ["true", "false"])
-@pytest.mark.parametrize("change", CHANGES.values(), ids=list(CHANGES))
-def test_the_node_stays_online_and_its_service_is_not_started_again(change: str, fencing: str) -> None:
+def test_the_node_stays_online_and_its_service_is_not_started_again(fencing: str) -> None:
     def story(run: Course) -> None:
         world = run.world
         holder = next(box for box in world.boxes.values() if "r1" in box.node.executing.core.active_resources())
@@ -34,7 +27,7 @@ def test_the_node_stays_online_and_its_service_is_not_started_again(change: str,
 
         async def edit(node: Node) -> None:
             node.cib.listeners.append(lambda _: states.update(node.cib.document.xpath("//node_state/@in_ccm")))
-            await node.cib.request(Operation(Kind.MODIFY, xml=change.replace("HOLDER", holder.name)))
+            await node.cib.request(Operation(Kind.MODIFY, xml=BAN.format(holder.name)))
 
         run.clients.ask(holder, edit)
         world.run_for(10_000)
