@@ -266,7 +266,7 @@ class Executor:
             resource = Resource(saved.resource, saved.agent, unfinished=dict(saved.unfinished))
             self._resources[saved.resource] = resource
             if not saved.in_flight:
-                resource.role_rc = saved.role_rc
+                resource.role_rc, resource.proven = saved.role_rc, saved.proven
             if saved.in_flight or (saved.active and not saved.entries and not saved.left):
                 # The state is unknown, so the resource counts as active until a probe finds otherwise.
                 resource.active = True
@@ -304,6 +304,7 @@ class Executor:
                 last_call=self._last_call,
                 definition=each.definition,
                 left=True,
+                proven=each.proven,
             )
             for each in running
         )
@@ -558,6 +559,7 @@ class Executor:
             role_rc=resource.role_rc,
             definition=resource.running.order if in_flight and resource.running else resource.definition,
             unfinished=resource.unfinished,
+            proven=resource.proven,
         )
         return Persist(resource.id, state.dump(saved))
 

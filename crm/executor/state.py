@@ -32,7 +32,7 @@ class Saved:
     """Saved state of a resource.
 
     `definition`: an order with the parameters for checking the resource. `role_rc`: the exit code that a monitor should
-    return. `left`: the node has left the cluster while the resource was active.
+    return. `left`: the node has left the cluster while the resource was active. `proven`: see `Resource.proven`.
     """
 
     resource: str
@@ -46,6 +46,7 @@ class Saved:
     definition: Order | None
     left: bool = False
     unfinished: Mapping[str, int] = field(default_factory=dict)
+    proven: bool = False
 
 
 def dump(saved: Saved) -> str:
@@ -61,6 +62,7 @@ def dump(saved: Saved) -> str:
         "last_call": saved.last_call,
         "definition": None if saved.definition is None else _order(saved.definition),
         **({"left": True} if saved.left else {}),
+        **({"proven": True} if saved.proven else {}),
         **({"unfinished": dict(saved.unfinished)} if saved.unfinished else {}),
     }
     return json.dumps(data, separators=(",", ":"))
@@ -86,6 +88,7 @@ def load(text: str) -> Saved | None:
             last_call=int(data["last_call"]),
             definition=None if data["definition"] is None else _read_order(data["definition"]),
             left=bool(data.get("left")),
+            proven=bool(data.get("proven")),
             unfinished={action: int(count) for action, count in data.get("unfinished", {}).items()},
         )
     except (ValueError, KeyError, TypeError, AttributeError, AgentError):

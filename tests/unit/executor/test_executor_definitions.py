@@ -188,3 +188,17 @@ def test_a_deep_check_is_no_other_definition() -> None:
     world.order("monitor", interval_ms=5000, ip="10.0.0.1", OCF_CHECK_LEVEL="10", trace_ra="1")
     world.done(STOPPED)
     assert (world.running, world.reports[-1].rc) == ({}, OcfCode.NOT_RUNNING)
+
+
+@CHANGES
+def test_a_restarted_daemon_remembers_that_the_former_definition_has_run_the_service(new: dict[str, Any]) -> None:
+    """Seed 2930001771: one failure of the former monitor then counted as a stop, and the service ran on unknown."""
+    world = started()
+    world.order("monitor", interval_ms=1000, ip="10.0.0.1")
+    world.done()
+    world = world.restarted()
+    world.order("monitor", **new)
+    world.done(STOPPED)
+    world.done(OperationResult(OcfCode.UNKNOWN_ERROR))
+    assert world.reports[-1].rc == OcfCode.UNKNOWN_ERROR
+    assert world.executor.active()
