@@ -244,7 +244,8 @@ def _forget(
 ) -> bool:
     """Delete the history of a resource, and its shutdown lock.
 
-    `probed`: the cluster probes all resources without a history.
+    An empty history stays if the resource may run unseen. `probed`: the cluster probes all resources without a history.
+    That is not enough on a remote node, whose connection may end before the probe.
     """
     changed = False
     for state in node_states(document):
@@ -253,7 +254,8 @@ def _forget(
         known = find(state, update.resource_id)
         if known is None:
             continue
-        if known.get(live_migrations.SOURCE) is not None or not (probed or found_inactive(known)):
+        will_be_seen = probed and state.get("remote_node") != "true"
+        if known.get(live_migrations.SOURCE) is not None or not (will_be_seen or found_inactive(known)):
             changed |= len(known) > 0 or LOCK in known.attrib
             del known[:]
             known.attrib.pop(LOCK, "")

@@ -73,9 +73,12 @@ def _read_resource(reader: Reader, node: Node, element: _Element) -> None:
     arrived = reader.may_have_arrived(element)
     plain = not arrived and is_plain_probe(element)
     empty = not arrived and not plain and element.find("lrm_rsc_op") is None
-    if (arrived or (empty and element.get("shutdown-lock") is None)) and node.online:
+    unknown = arrived or (not plain and _was_forgotten(element))
+    if unknown and node.online:
         state.forgotten.setdefault(node, set()).add(name.partition(":")[0])
-    if empty and not state.options.shutdown_lock:
+    # Nobody can probe a remote node without a connection. It may run on, unless it was let go or fenced.
+    unseen = unknown and not node.online and node.is_remote and (arrived or not (node.let_go or node.is_guest))
+    if empty and not unseen and not state.options.shutdown_lock:
         return
     rsc = find_resource(reader, node, name)
     if rsc is None:
@@ -93,7 +96,16 @@ def _read_resource(reader: Reader, node: Node, element: _Element) -> None:
         _take_plain_probe(reader, rsc, node)
     else:
         # Only configured resources are probed, and only on nodes that can be reached.
-        _take_entries(reader, rsc, history, active=arrived and (rsc.removed if node.online else node.is_remote))
+        _take_entries(reader, rsc, history, active=unseen or (arrived and node.online and rsc.removed))
+
+
+def _was_forgotten(history: _Element) -> bool:
+    """Return whether a clean-up has emptied the history of a resource that may run, and no result has come since.
+
+    An earlier decision may have ordered a monitor meanwhile. That says nothing until it has a result.
+    """
+    waiting = (each.get("op-status") == str(PENDING) and each.get("interval", "0") != "0" for each in history)
+    return history.get("shutdown-lock") is None and all(waiting)
 
 
 def _take_entries(reader: Reader, rsc: Primitive, history: LrmResource, active: bool = False) -> None:
