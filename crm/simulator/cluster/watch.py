@@ -33,7 +33,7 @@ from crm.controller import remote, status
 from crm.controller.graph import INFINITY
 from crm.controller.messages import Orders
 from crm.executor.core import Executor
-from crm.simulator.cluster.box import PROMOTED, Box
+from crm.simulator.cluster.box import PROMOTED, STARTED, Box
 from fencing.cluster.configuration import read_configuration
 from messaging.types import View, ViewId
 
@@ -258,6 +258,7 @@ class Watch:
             case "interlock":
                 order = f"{record['operation']} of {record['resource']}"
                 self.refused.append(f"{box.name} had to refuse an order: {order}: {record['text']}")
+                self._check_refusal(record)
             case "fenced" if target := self._world.box_named(str(record["target"])):
                 if self._world.cluster_swarm.messaging.watchdog_ms:
                     # With watchdogs, only the cluster itself reports that the node is off. Check the real state.
@@ -271,6 +272,14 @@ class Watch:
                 self._fail(f"a transition of {box.name} cannot be carried out to its end: {record['actions'][:3]}")
             case _:
                 pass
+
+    def _check_refusal(self, record: dict[str, Any]) -> None:
+        """Check that the interlock was only cautious. It would not have stopped the same decision for a clone."""
+        name, places = str(record["resource"]), map(self._world.box_named, record["places"])
+        roles = {box.name: box.running.get(name) for box in places if box is not None and box.powered}
+        needed = (PROMOTED,) if record["operation"] == "promote" else (STARTED, PROMOTED)
+        if twice := [place for place, role in roles.items() if role in needed]:
+            self._fail(f"only the interlock prevented a second {record['operation']} of {name}, beside {twice[0]}")
 
     def _check_devices(self, box: Box, node: Node) -> None:
         """Check that the fencer knows the devices of the configuration when it gets a request."""
