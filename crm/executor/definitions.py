@@ -84,8 +84,10 @@ def takes_over(resource: Resource, job: Job, result: OperationResult) -> bool:
         return False
     if order.interval_ms:  # A monitor of the role Stopped may find a resource that somebody has started by hand.
         return not resource.active and _is_running(result)
-    if resource.definition is None or not resource.active or order.action == "monitor":
+    if resource.definition is None or not resource.active:
         return True
+    if order.action == "monitor":  # A probe that fails has seen nothing, for example because its agent is missing.
+        return not resource.proven or _is_running(result) or result.rc == OcfCode.NOT_RUNNING
     return result.ok and order.action != "migrate_to"
 
 

@@ -202,3 +202,14 @@ def test_a_restarted_daemon_remembers_that_the_former_definition_has_run_the_ser
     world.done(OperationResult(OcfCode.UNKNOWN_ERROR))
     assert world.reports[-1].rc == OcfCode.UNKNOWN_ERROR
     assert world.executor.active()
+
+
+@pytest.mark.parametrize("answer", [MISSING, OperationResult(OcfCode.NOT_INSTALLED)], ids=["agent", "program"])
+def test_a_probe_that_sees_nothing_does_not_take_a_running_service_over(answer: OperationResult) -> None:
+    """Seed 2930002321: the parameters were edited while a package was missing."""
+    world = started()
+    world.order("monitor", ip="10.0.0.2")
+    world.done(answer)
+    world.done(answer)
+    world.order("stop", ip="10.0.0.2")
+    assert at_work(world) == FORMER
