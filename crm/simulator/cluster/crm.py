@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 from agents.runner import Runner
 from crm.api.server import ApiServer
 from crm.cib.replica import Reply
+from crm.controller import properties
 from crm.controller.effects import Effect
 from crm.controller.graph import Graph, parse
 from crm.controller.messages import Orders
@@ -191,7 +192,9 @@ def _account(world: ClusterWorld, box: Box, node: Node, life: int) -> None:
     def ordered(given: Any) -> None:
         action = given.action
         changing = action.task in CHANGING and action.resource is not None
-        operation = f"{action.task} of {action.resource.id}" if changing else ""
+        # The end of a shutdown lock deletes the record of a running stop. A second stop waits for it, and does no harm.
+        harmless = action.task == "stop" and properties.option(node.cib.document, "shutdown-lock") == "true"
+        operation = f"{action.task} of {action.resource.id}" if changing and not harmless else ""
         world.watch.ordered(box, life, given.transition_key, operation)
         order(given)
 
