@@ -117,6 +117,7 @@ class Client:
         wait(self.answering, "the address does not answer")
         began = time.monotonic()
         cut()
+        time.sleep(QUIET_S)  # The search for the gap would take a processor from the failover.
         wait(
             lambda: self.widest_gap(began)[0] > 10 * EVERY_S and time.monotonic() - self.widest_gap(began)[1] > QUIET_S,
             "no failover",

@@ -124,13 +124,26 @@ class OwnRequests:
     def applied(self, number: int, mark: Mark, result: Applied, *, provisional: bool) -> list[Effect]:
         """Note that the change of a request is in effect. `provisional`: it was accepted without quorum."""
         pending = self._pending[number]
+        awaited = mark if result.durable else None if result.sections else self._unstored(pending, mark)
         pending.version = result.version
-        pending.mark = mark
+        pending.mark = awaited
         pending.warnings = result.warnings
         if result.durable and provisional:
             pending.warnings += (PROVISIONAL,)
-        pending.durable |= {node for node, known in self._durable.items() if mark <= known}
-        return self._settle(number) if result.durable else [self.end(number)]
+        if awaited is None:
+            return [self.end(number)]
+        pending.durable |= {node for node, known in self._durable.items() if awaited <= known}
+        return self._settle(number)
+
+    def _unstored(self, pending: _Pending, mark: Mark) -> Mark | None:
+        """Return what the disks must have before a request that has changed nothing is confirmed. None: nothing.
+
+        Its first attempt may have made the change, or an earlier request of this member that still waits for disks.
+        """
+        marks = [each.mark for each in self._pending.values() if each.mark is not None]
+        if pending.attempts > 1:
+            marks.append(Mark(mark.view_sequence, mark.view_leader, 0))
+        return max(marks, default=None)
 
     def _applied_numbers(self) -> list[int]:
         return [number for number, pending in self._pending.items() if pending.mark is not None]

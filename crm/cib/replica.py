@@ -343,7 +343,7 @@ class CibReplica:
                 short = xml.digest(mine)[:8]
                 effects.append(KeepAside(f"cib-{self.version}-{short}.xml", durable_bytes(self._document), reason))
             text = f"not applied: the cluster has taken another configuration, version {xml.version(new)}, meanwhile"
-            effects += self._requests.end_applied("not-applied", text)
+            effects += [] if passed else self._requests.end_applied("not-applied", text)
             self._lineage = Lineage()
             self._taken = True
         if lineage is not None:

@@ -226,6 +226,50 @@ def test_an_acknowledgement_may_arrive_before_the_sender_has_applied_its_change(
     assert _only(_persist(asker), Reply) == [Reply(7, Version(0, 1, 0))]
 
 
+_SET = Operation(Kind.MODIFY, xml='<primitive id="a" class="lsb" type="x"/>', scope="resources", allow_create=True)
+
+
+def test_a_repeated_change_is_not_confirmed_before_the_first_one() -> None:
+    replica = _replica()
+    for number in (7, 8):
+        assert _only(replica.on_delivered(number, 1, _payload(replica.request(number, _SET))), Reply) == []
+    assert [(reply.request, reply.error) for reply in _only(_persist(replica), Reply)] == [(7, ""), (8, "")]
+    assert _only(replica.on_delivered(9, 1, _payload(replica.request(9, _SET))), Reply), "nothing is left to write"
+
+
+def test_a_change_that_is_sent_again_waits_for_the_disks_of_its_first_attempt() -> None:
+    """Seed 2930002241: only the others had got the first attempt. The second changed nothing, and was confirmed."""
+    one, two = _replica(1, 1, 2), _replica(2, 1, 2)
+    two.on_delivered(1, 1, _payload(one.request(7, _SET)))
+    again = _payload(one.on_undelivered(7))
+    for replica in (one, two):
+        replica.on_view(GroupView(2, 1, frozenset({1, 2}), True))
+    one.adopt(two.copy())
+    for replica in (one, two):
+        replica.synchronised()
+        assert _only(replica.on_delivered(1, 1, again), Reply) == []
+    assert _only(_persist(one), Reply) == []
+    (told,) = _only(_persist(two), Send)
+    assert [(reply.request, reply.error) for reply in _only(one.on_direct(2, told.payload), Reply)] == [(7, "")]
+
+
+def test_a_change_that_the_others_have_built_on_is_not_reported_as_not_applied() -> None:
+    one, two = _replica(1, 1, 2), _replica(2, 1, 2)
+    payload = _payload(one.request(7, _create("a")))
+    for replica in (one, two):
+        replica.on_delivered(1, 1, payload)
+    _persist(two)  # Its confirmation and the next change do not reach the first member.
+    two.on_delivered(2, 2, _payload(two.request(1, _create("b"))))
+    for replica in (one, two):
+        replica.on_view(GroupView(2, 1, frozenset({1, 2}), True))
+    assert _only(one.adopt(two.copy()), Reply) == []
+    for replica in (one, two):
+        replica.synchronised()
+    _persist(one)
+    (told,) = _only(_persist(two), Send)
+    assert [(reply.request, reply.error) for reply in _only(one.on_direct(2, told.payload), Reply)] == [(7, "")]
+
+
 def test_an_acknowledgement_from_an_earlier_view_does_not_count() -> None:
     asker, other = _replica(1, 1, 2), _replica(2, 1, 2)
     first = _payload(asker.request(7, _create("a")))
