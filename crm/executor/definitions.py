@@ -86,8 +86,9 @@ def takes_over(resource: Resource, job: Job, result: OperationResult) -> bool:
         return not resource.active and _is_running(result)
     if resource.definition is None or not resource.active:
         return True
-    if order.action == "monitor":  # A probe that fails has seen nothing, for example because its agent is missing.
-        return not resource.proven or _is_running(result) or result.rc == OcfCode.NOT_RUNNING
+    if order.action == "monitor":  # A probe that fails has seen nothing. It replaces only a doubtful definition.
+        replaces = not resource.proven and result.rc != OcfCode.NOT_INSTALLED
+        return replaces or _is_running(result) or result.rc == OcfCode.NOT_RUNNING
     return result.ok and order.action != "migrate_to"
 
 

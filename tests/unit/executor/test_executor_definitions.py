@@ -205,9 +205,13 @@ def test_a_restarted_daemon_remembers_that_the_former_definition_has_run_the_ser
 
 
 @pytest.mark.parametrize("answer", [MISSING, OperationResult(OcfCode.NOT_INSTALLED)], ids=["agent", "program"])
-def test_a_probe_that_sees_nothing_does_not_take_a_running_service_over(answer: OperationResult) -> None:
-    """Seed 2930002321: the parameters were edited while a package was missing."""
+@pytest.mark.parametrize("failed_stops", [0, 1])
+def test_a_probe_that_sees_nothing_does_not_take_a_service_over(answer: OperationResult, failed_stops: int) -> None:
+    """Seeds 2930002321 and 2930002584: the parameters were edited while a package was missing."""
     world = started()
+    for _ in range(failed_stops):
+        world.order("stop", ip="10.0.0.1")
+        world.done(answer)
     world.order("monitor", ip="10.0.0.2")
     world.done(answer)
     world.done(answer)
