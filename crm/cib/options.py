@@ -219,7 +219,11 @@ CLUSTER_PROPERTIES: Final = _table(
         ("crmd-finalization-timeout",),
     ),
     Option(
-        "transition-delay", INTERVAL, "0s", "How long to gather events before deciding.", ("crmd-transition-delay",)
+        "transition-delay",
+        INTERVAL,
+        "0s",
+        "How long a DC with quorum gathers events before it decides.",
+        ("crmd-transition-delay",),
     ),
     Option("cluster-ipc-limit", NUMBER, "500", "Messages that a slow client may leave unread."),
     Option("enable-acl", BOOLEAN, "false", "Whether access control lists are enforced."),

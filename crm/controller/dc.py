@@ -248,9 +248,12 @@ class Coordinator:
             self.need(reason, causes)
 
     def _gathers(self, now_ms: int) -> bool:
-        """Return whether the DC still waits for related events before it decides (`transition-delay`)."""
+        """Return whether the DC still waits for related events before it decides (`transition-delay`).
+
+        It does not wait without quorum. The other side may start the same services after `cut-off-grace`.
+        """
         delay_ms = properties.transition_delay_ms(self.cib.document)
-        if not delay_ms:
+        if not delay_ms or not self.view.quorate:
             return False
         if self._gathering_ms is None:
             self._gathering_ms = self._not_before_ms = now_ms + delay_ms

@@ -21,6 +21,7 @@ from crm.controller import properties, remote
 from crm.controller.election import Facts
 from crm.controller.status import (
     Attributes,
+    History,
     NodeState,
     Quorum,
     Update,
@@ -61,7 +62,18 @@ def updates_for(
             updates += _no_longer_leaving(document, identity)
             if state.get("in_ccm") == "true" and not properties.fencing_enabled(document):
                 updates += possible_arrivals(document, identity)
+                updates += _unblocked(document, state)
     return updates
+
+
+def _unblocked(document: etree._Element, state: etree._Element) -> list[Update]:
+    """Return the update that lets the resources of a lost node start elsewhere in a cluster without fencing.
+
+    The policy engine ignores the history of such a node, unless it has to look for shutdown locks. It would then block
+    these resources for ever. The node sends its history again when it is back.
+    """
+    lost = state.get("expected") == "member" and properties.shutdown_lock(document)
+    return [History(state.get("id", ""), state.get("uname", ""), None)] if lost else []
 
 
 def _may_have_rivals(document: etree._Element, view: View, facts: Mapping[int, Facts]) -> bool:

@@ -139,6 +139,11 @@ def probes_at_startup(document: etree._Element) -> bool:
     return (option(document, "enable-startup-probes") or "true").lower() not in FALSE
 
 
+def shutdown_lock(document: etree._Element) -> bool:
+    """Return whether resources wait for a node that was shut down cleanly."""
+    return (option(document, "shutdown-lock") or "false").lower() not in FALSE
+
+
 def input_series_max(document: etree._Element, series: str) -> int:
     """Return how many inputs of decisions are kept per series (`error`, `warn`, `input`). Negative: all."""
     name, default = INPUT_SERIES[series]

@@ -58,7 +58,8 @@ def play(
     draw = swarm.draw
 
     def calm(dice: Dice) -> swarm.ClusterSwarm:
-        plain = {"fencing": True, "remotes": remotes, "parts": (), "restart_ms": 50, "decide_ms": 5, "lasting": None}
+        fencing = configuration.options.get("stonith-enabled") != "false"
+        plain = {"fencing": fencing, "remotes": remotes, "parts": (), "restart_ms": 50, "decide_ms": 5, "lasting": None}
         return replace(draw(dice), configuration=configuration, switches=swarm.Switches(), **plain)
 
     def tell(run: course.Course) -> None:

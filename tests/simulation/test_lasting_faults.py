@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 
 import pytest
 from calm_cluster import Story, fence_device, play, primitive, seed_for, set_role
@@ -287,6 +288,20 @@ def test_a_lost_remote_node_that_is_deleted_is_not_forgotten(noticed_ms: int, he
         assert place(world, "p0") == "n2"
 
     told(story, home="r1", remotes=1)
+
+
+def test_shutdown_lock_does_not_block_the_services_of_a_lost_node_without_fencing() -> None:
+    def story(run: Course) -> None:
+        world = run.world
+        world.cut_power(1)
+        world.run_for(10_000)
+        assert place(world, "p0") == "n2"
+        world.power_on(1)
+        world.run_for(10_000)
+        assert place(world, "p0") == "n1"
+
+    locking = replace(configuration("n1", 0), options={"stonith-enabled": "false", "shutdown-lock": "true"})
+    assert play(story, locking).failure == "", f"seed {seed_for(3)}"
 
 
 def test_a_refresh_does_not_forget_the_services_of_a_remote_node_that_nobody_may_connect_to() -> None:

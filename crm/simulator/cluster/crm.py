@@ -193,7 +193,7 @@ def _account(world: ClusterWorld, box: Box, node: Node, life: int) -> None:
         action = given.action
         changing = action.task in CHANGING and action.resource is not None
         # The end of a shutdown lock deletes the record of a running stop. A second stop waits for it, and does no harm.
-        harmless = action.task == "stop" and properties.option(node.cib.document, "shutdown-lock") == "true"
+        harmless = action.task == "stop" and properties.shutdown_lock(node.cib.document)
         operation = f"{action.task} of {action.resource.id}" if changing and not harmless else ""
         world.watch.ordered(box, life, given.transition_key, operation)
         order(given)

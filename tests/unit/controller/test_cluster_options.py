@@ -48,6 +48,17 @@ def test_transition_delay_gathers_events_before_a_decision() -> None:
     assert len(decisions) == 1
 
 
+def test_transition_delay_does_not_hold_up_the_stops_of_a_node_without_quorum() -> None:
+    """Seed 2930003037: without fencing, the other side started a service that still ran here."""
+    world = cluster(with_option("transition-delay", "60s"))
+    world.pass_time(61_000)
+    world.deciding = False
+    world.nodes[1].decisions.clear()
+    world.install(1, quorate=False)
+    world.pass_time(30_000)
+    assert world.nodes[1].decisions
+
+
 def test_without_transition_delay_the_decision_is_made_at_once() -> None:
     world = cluster()
     dc, decisions = world.dc(), asked(world)
