@@ -49,7 +49,7 @@ def test_an_instance_of_a_clone_is_not_kept_stopped() -> None:
 
 
 def test_a_failed_live_migration_is_no_double_start() -> None:
-    source = state(history("A", entry("start"), entry("migrate_to", **MIGRATION)))
-    target = state(history("A", entry("migrate_from", 1, **MIGRATION)))
+    source = state(history("A", entry("start"), entry("migrate_to", like=MIGRATION)))
+    target = state(history("A", entry("migrate_from", 1, like=MIGRATION)))
     graph = graph_of(dummy("A", meta=STOP_ONLY | {"allow-migrate": "true"}), [source, target])
     assert graph.keep_stopped == []
