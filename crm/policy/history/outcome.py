@@ -76,8 +76,7 @@ def _read_resource(reader: Reader, node: Node, element: _Element) -> None:
     unknown = arrived or (not plain and _was_forgotten(element))
     if unknown and node.online:
         state.forgotten.setdefault(node, set()).add(name.partition(":")[0])
-    # Nobody can probe a remote node without a connection. It may run on, unless it was let go or fenced.
-    unseen = unknown and not node.online and node.is_remote and (arrived or not (node.let_go or node.is_guest))
+    unseen = unknown and not node.online and node.is_remote and (arrived or _stays_unconnected(node))
     if empty and not unseen and not state.options.shutdown_lock:
         return
     rsc = find_resource(reader, node, name)
@@ -97,6 +96,16 @@ def _read_resource(reader: Reader, node: Node, element: _Element) -> None:
     else:
         # Only configured resources are probed, and only on nodes that can be reached.
         _take_entries(reader, rsc, history, active=unseen or (arrived and node.online and rsc.removed))
+
+
+def _stays_unconnected(node: Node) -> bool:
+    """Return whether a remote machine may run on, and nobody may connect to it for a probe.
+
+    A managed connection is probed or started first. A refresh may have deleted its history, too, so an active resource
+    would get a healthy machine fenced.
+    """
+    connection = node.connection
+    return connection is not None and not connection.managed and not (node.let_go or node.is_guest)
 
 
 def _was_forgotten(history: _Element) -> bool:

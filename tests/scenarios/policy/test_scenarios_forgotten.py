@@ -56,3 +56,13 @@ def test_it_may_still_run_on_a_remote_node_that_nobody_can_ask(service: str, ent
 @SERVICES
 def test_a_remote_node_that_was_let_go_holds_nothing_up(service: str) -> None:
     assert starts(without_connection(service, (), "false"))
+
+
+@SERVICES
+def test_a_refresh_fences_no_remote_node_whose_connection_may_not_start(service: str) -> None:
+    """Seed 2940004472: the forgotten service counted as active, and nobody could stop it."""
+    connection = '<primitive id="r1" class="ocf" provider="pacemaker" type="remote"/>'
+    states = [state(), state(), state(history("A"), remote="r1", in_ccm="true")]
+    bans = location("r1", "n1", "-INFINITY") + location("r1", "n2", "-INFINITY")
+    plan = Planned(text([service, connection, DEVICE], states, options=FENCING, constraints=bans), for_dc=True)
+    assert not [name for name in plan.real if name.startswith("stonith")]
