@@ -12,7 +12,7 @@ DC decides nothing in this time, because the missing vote may be that of this me
 If something changes while the policy engine decides, the decision is dropped and made again. After `MAX_OVERTAKEN`
 times it is carried out, and the change then aborts it. So a stream of changes cannot stop the cluster.
 
-After a transition with a stop, the DC decides once more (`surprises.second_look`).
+After a transition with a stop, the DC decides once more (`surprises.second_decision`).
 
 A plan that has failed several times is tried again after a pause (`crm.controller.pace`). If the interlock of a node
 refuses an order, the status section is wrong about the place of a resource. If later results do not correct it, the DC
@@ -108,8 +108,8 @@ class Coordinator:
     """When fencing is tried again after `fencing-max-attempts` have failed."""
     _afterwards: str | None = None
     """Why a new decision is needed after the current transition. This does not abort the transition."""
-    _looks_again: bool = False
-    """Whether the latest decision is a second look. No third one follows: some placements never come to rest."""
+    _decides_again: bool = False
+    """Whether the latest decision is a second one. No third follows, because some placements never come to rest."""
     _again_ms: int | None = None
     """When a plan that has failed is tried again."""
     _setback: int = 0
@@ -282,7 +282,7 @@ class Coordinator:
         self._need_causes = causal.joined(self._need_causes, causes)
         if self.transition is not None:
             self.transition.abort(INFINITY, reason, connecting)
-        if self._need in (None, surprises.SECOND_LOOK):
+        if self._need in (None, surprises.SECOND_DECISION):
             self._need = reason
 
     def _on_refused(self, refusal: Refusal, causes: Causes) -> list[Effect]:
@@ -556,7 +556,7 @@ class Coordinator:
             self._deciding = self.memory.transitions
             self._connecting_since_ms = 0
             self._asked_ms = now_ms
-            self._looks_again = self._need == surprises.SECOND_LOOK
+            self._decides_again = self._need == surprises.SECOND_DECISION
             panics = self.memory.had_quorum and not self.view.quorate
             effects.append(Decide(self._deciding, self._need, self._need_causes, panics))
             self._deciding_causes, self._need_causes = self._need_causes, ()
@@ -613,8 +613,8 @@ class Coordinator:
             self._need = reason
         if outcome is Outcome.COMPLETE and self._afterwards is None:
             self._afterwards = surprises.left_unprobed(self.cib.document, transition)
-            if self._afterwards is None and not self._looks_again:
-                self._afterwards = surprises.second_look(self.cib.document, transition.graph)
+            if self._afterwards is None and not self._decides_again:
+                self._afterwards = surprises.second_decision(self.cib.document, transition.graph)
         afterwards = self._need is None and self._afterwards is not None
         self._need, self._afterwards = self._need or self._afterwards, None
         if self._need is not None and (afterwards or outcome is not Outcome.COMPLETE):

@@ -22,7 +22,7 @@ from crm.controller.status import (
 from crm.controller.transition import Transition
 from messaging.types import View
 
-SECOND_LOOK: Final = "the last transition may have made more possible"
+SECOND_DECISION: Final = "resources have stopped or started, so others may start now"
 
 
 def unforeseen(changes: Changes, effective: list[Update], matched: set[str]) -> str | None:
@@ -89,16 +89,16 @@ def left_unprobed(document: etree._Element, transition: Transition) -> str | Non
     return f"{min(replaced)} has another agent" if replaced else None
 
 
-def second_look(document: etree._Element, graph: Graph) -> str | None:
+def second_decision(document: etree._Element, graph: Graph) -> str | None:
     """Return why a new decision is needed after a complete transition. None if it is not needed.
 
     The policy engine can find more to do in the state that its own plan has left. A stop may end a ban, make a
     blocked start possible, or leave the history of a removed resource. With a limited capacity, a start may change the
-    order of placing. Without a second look, a service would stay down until the next recheck.
+    order of placing. Without this decision, a service would stay down until the next recheck.
     """
     limited = properties.option(document, "placement-strategy") not in (None, "default")
     tasks = ("start", "stop") if limited else ("stop",)
-    return SECOND_LOOK if any(each.action.task in tasks for each in graph.synapses) else None
+    return SECOND_DECISION if any(each.action.task in tasks for each in graph.synapses) else None
 
 
 def to_find_out(document: etree._Element, view: View, refusal: Refusal, graph: Graph | None) -> list[Update]:
