@@ -108,7 +108,7 @@ class Lasting:
                 cut.update((box.node_id, other) for other in others if self._damage is not Damage.DEAF)
 
     def confirm_unreachable(self) -> None:
-        """Switch a lost member off by hand and confirm that, if the DC has no way to fence it."""
+        """Switch a member off by hand if the DC has no way to fence it. Confirm that for a lost member."""
         world = self._world
         dc = next((box for box in world.boxes.values() if _leads_quorum(box)), None) or world.dc()
         if dc is None or dc.node is None or (view := dc.node.controller.view) is None:
@@ -118,6 +118,12 @@ class Lasting:
             self._clients.confirm_off(dc, self.victims[0].name)
         barred = {name for _, name in world.configuration.barred}
         no_device = all(world.boxes[member].name in barred for member in view.group)
+        able = [member for member in view.group if world.boxes[member].name not in barred]
+        doomed = not view.quorate and world.configuration.options["no-quorum-policy"] == "suicide"
+        if doomed and barred and len(able) == 1 and dc.node.controller.busy:
+            for member in view.group:  # The only node that can use the device does not fence itself.
+                world.cut_power(member)
+            return
         for box in self._lost(dc):
             unwatched = world.swarm.config(1).watchdog.device and not world.watchdogs.answer(dc)["peers"].get(box.name)
             if no_device or unwatched:
