@@ -29,7 +29,7 @@ def create_fencing(plan: Plan) -> None:
             if plan.reset[node.index] and any_managed and plan.fenceable(node):
                 _fence_guest(plan, node, leaves)
             continue
-        if plan.unclean[node.index] and any_managed and plan.fenceable(node):
+        if plan.unclean[node.index] and any_managed and plan.fenceable(node) and not _waits_for_member(plan, node):
             fence = plan.fence_op(node, None, optional=False, reason="node is unclean")
             order_against_resources(plan, fence, leaves)
             if node.is_dc:
@@ -52,6 +52,18 @@ def create_fencing(plan: Plan) -> None:
             plan.relate(down, dc_down, ORD)
     for fence in fencings if plan.options.concurrent_fencing else fencings[-1:]:
         plan.relate(fence, dc_down, ORD)
+
+
+def _waits_for_member(plan: Plan, node: Node) -> bool:
+    """Return whether a remote machine lacks a connection only because all members are in standby or in maintenance.
+
+    Nothing says that the machine is broken, and its services could start nowhere else. So a running DC leaves it on.
+    """
+    connection = node.connection
+    if not plan.for_dc or connection is None or plan.failed[connection.index]:
+        return False
+    members = [each for each in plan.state.nodes if not each.is_remote and plan.clean(each)]
+    return all((each.standby or each.maintenance) and each not in connection.active_nodes for each in members)
 
 
 def _leaves(plan: Plan, rsc: Resource) -> list[Primitive]:

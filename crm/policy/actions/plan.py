@@ -59,6 +59,7 @@ class Plan(ActionStore):
         self.discovery = assignment.discovery
         self.exclusive = assignment.exclusive
         self.locks = assignment.locks
+        self._will_be_online = assignment.online
         self.resource_order: list[Resource] = state.resources
         self.online: list[bool] = [node.online for node in state.nodes]
         self.unclean: list[bool] = [node.unclean for node in state.nodes]
@@ -377,18 +378,20 @@ class Plan(ActionStore):
     def _add_device_digests(self, action: Action) -> None:
         """Add the digests of the devices that unfence a node.
 
-        If a device has changed since the last unfencing, a new one is required (spec: Unfencing digests).
+        If a device has changed since the last unfencing, a new one is required (spec: Unfencing digests). That is no
+        reason to switch a node off, and a node that is away gets its unfencing when it is back.
         """
         node = action.node
         assert node is not None
         everything: list[str] = []
         secure: list[str] = []
+        due = not self.for_dc or (action.get_meta("stonith_action") == "on" and self._will_be_online[node.index])
         for device in self._unfencing_devices():
             digests = self.state.digests.of(device, node, "stonith-on", 0)
             everything.insert(0, f"{device.id}:{device.type}:{digests.main},")
             secure.insert(0, f"{device.id}:{device.type}:{digests.secure or digests.main},")
             stored = node.attributes.get("#digests-all"), node.attributes.get("#digests-secure")
-            if _differs(stored, everything[0], secure[0]):
+            if due and _differs(stored, everything[0], secure[0]):
                 action.flags &= ~OPTIONAL
                 self.give_reason(action, f"Unfencing node {node.name} because the definition of {device.id} changed")
         action.set_meta("digests-all", "".join(everything))

@@ -190,7 +190,7 @@ class Course:
         world.remotes.end()
         self.parts.end()
         self.editor.end()
-        if self._swarm.sound and world.power.cuts > cuts and not world.watch.lacked_holder:
+        if self._swarm.sound and world.power.cuts > cuts:
             world.fail("a machine was fenced for one broken part")
 
     def _clients(self) -> None:

@@ -29,7 +29,7 @@ from typing import TYPE_CHECKING, Any, Final
 from agents.types import OcfCode, Operation, OperationResult, Standard
 from crm.cib.replica import GroupView, Reply
 from crm.cib.xml import Version
-from crm.controller import remote, status
+from crm.controller import status
 from crm.controller.graph import INFINITY
 from crm.controller.messages import Orders
 from crm.executor.core import Executor
@@ -42,6 +42,7 @@ if TYPE_CHECKING:
     from crm.simulator.cluster.world import ClusterWorld
 
 _INSTANCE: Final = re.compile(":[0-9]+")
+_CONNECTED: Final = re.compile("the remote node (.+) is connected")
 REPORT_MS: Final = 5_000
 """Maximum time until the DC knows a report of a member, within one view."""
 
@@ -94,8 +95,6 @@ class Watch:
         self.attributes: list[AttributePromise] = []
         self.refused: list[str] = []
         """Orders that an interlock refused. The decision was wrong, and a later one must correct it."""
-        self.lacked_holder = False
-        """Whether a remote node was fenced while all members were in standby, so that none could connect to it."""
         self.answered_in: dict[int, View] = {}
         """Node id -> the view in which this node last confirmed an attribute to a client."""
         self._world = world
@@ -210,7 +209,7 @@ class Watch:
                 self._without(name)
 
     def came_back(self, box: Box) -> None:
-        """Forget what a machine ran before its restart: it is a synchronised member again and reports for itself."""
+        """Forget what a machine ran before its restart: it is a member or connected again, and reports for itself."""
         for name, owners in self._owners.items():
             if owners.get(box.node_id, box.boots) != box.boots:
                 del owners[box.node_id]
@@ -255,6 +254,8 @@ class Watch:
             case "change" if str(record["reason"]).endswith("refreshed"):
                 # After a refresh, the cluster may order a stop again. It waits for the first one, and does no harm.
                 self._operations.clear()
+            case "change" if met := _CONNECTED.fullmatch(str(record["reason"])):
+                self.came_back(next(each for each in self._world.places if each.name == met[1]))
             case "interlock":
                 order = f"{record['operation']} of {record['resource']}"
                 self.refused.append(f"{box.name} had to refuse an order: {order}: {record['text']}")
@@ -267,7 +268,6 @@ class Watch:
                     self._left[target.node_id] = self._left.get(target.node_id, 0) + 1
             case "fence_requested":
                 self._check_devices(box, node)
-                self.lacked_holder |= record["target"] in remote.known(node.cib.document) and _all_in_standby(node)
             case "transition_stuck":
                 self._fail(f"a transition of {box.name} cannot be carried out to its end: {record['actions'][:3]}")
             case _:
@@ -375,11 +375,6 @@ class Watch:
             file = self._world.boxes[node_id].state_dir / "cib/cib.xml"
             if (f'"{element}"' in file.read_text()) != there:
                 self._fail(f"told before it is on the disk of n{node_id}: {element} there={there}")
-
-
-def _all_in_standby(node: Node) -> bool:
-    members = () if node.controller.view is None else node.controller.view.group
-    return all(status.permanent_attributes(node.cib.document, str(each)).get("standby") == "on" for each in members)
 
 
 def _roles(box: Box, base: str) -> set[str]:

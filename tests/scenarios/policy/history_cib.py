@@ -208,4 +208,7 @@ def dummy(
 
 
 DEVICE = '<primitive id="fencer" class="stonith" type="fence_dummy"/>'
+STORAGE = DEVICE.replace("/>", f">{pairs('meta_attributes', 'u', {'provides': 'unfencing'})}</primitive>")
+OUTDATED = {"#node-unfenced": "1", "#digests-all": "old", "#digests-secure": "old"}
+"""Attributes of a node that was unfenced with another definition of `STORAGE`."""
 FENCING = {"fencing-enabled": "true"}

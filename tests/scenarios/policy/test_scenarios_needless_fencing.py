@@ -1,0 +1,67 @@
+"""A running DC asks for no fencing or unfencing that cannot help."""
+
+from __future__ import annotations
+
+import pytest
+from history_cib import DEVICE, FENCING, OFFLINE, OUTDATED, STORAGE, dummy, entry, history, state, text
+from planned import Planned
+
+CONNECTION = '<primitive id="r1" class="ocf" provider="pacemaker" type="remote"/>'
+SERVING = state(history("A", entry("start")), remote="r1", in_ccm="true")
+STANDBY, MAINTENANCE = {"standby": "on"}, {"maintenance": "true"}
+LOST = {**OFFLINE, "expected": "member"}
+
+
+def planned(*states: str, device: str = DEVICE) -> Planned:
+    return Planned(text([dummy("A"), CONNECTION, device], states, options=FENCING), for_dc=True)
+
+
+def fencings(plan: Planned) -> dict[str, str]:
+    """Return the fencing action of each node that has one."""
+    found = (each for each in plan.transition.synapses if each.task == "stonith")
+    return {each.node.name: each.get_meta("stonith_action") or "" for each in found if each.node is not None}
+
+
+def connection(*entries: str) -> str:
+    return history("r1", *entries, agent="remote")
+
+
+@pytest.mark.parametrize("modes", [(STANDBY, STANDBY), (STANDBY, MAINTENANCE), (MAINTENANCE, MAINTENANCE)])
+def test_a_remote_node_waits_while_no_member_may_connect(modes: tuple[dict[str, str], ...]) -> None:
+    members = [state(connection(entry("monitor", 7)), transient=mode) for mode in modes]
+    plan = planned(*members, SERVING)
+    assert fencings(plan) == {}
+    assert not [name for name in plan.real if name.startswith(("start", "stop"))]
+
+
+def test_only_the_lost_holder_is_fenced_if_the_other_member_is_in_standby() -> None:
+    plan = planned(state(transient=STANDBY), state(connection(entry("start")), like=LOST), SERVING)
+    assert fencings(plan) == {"n2": "reboot"}
+
+
+def test_a_member_connects_again_when_its_standby_ends() -> None:
+    plan = planned(state(connection(entry("monitor", 7))), state(transient=STANDBY), SERVING)
+    assert fencings(plan) == {}
+    assert "start r1 on n1" in plan.real
+
+
+def test_a_failed_connection_is_still_a_reason_to_fence() -> None:
+    failed = connection(entry("start"), entry("monitor", 1, every=30))
+    assert fencings(planned(state(failed, transient=STANDBY), SERVING)) == {"r1": "reboot"}
+
+
+def test_a_failed_stop_is_still_a_reason_to_fence() -> None:
+    stuck = state(history("A", entry("start"), entry("stop", 1)), remote="r1", in_ccm="true")
+    assert fencings(planned(state(connection(entry("start")), transient=STANDBY), stuck)) == {"r1": "reboot"}
+
+
+def test_a_changed_device_unfences_only_the_nodes_that_are_there() -> None:
+    plan = planned(state(transient=OUTDATED), state(transient=OUTDATED, like=OFFLINE), device=STORAGE)
+    assert fencings(plan).get("n1") == "on"
+    assert "n2" not in fencings(plan)
+
+
+def test_a_changed_device_does_not_switch_off_a_remote_node_that_gets_a_new_connection() -> None:
+    machine = state(history("A", entry("start")), remote="r1", in_ccm="true", transient=OUTDATED)
+    plan = planned(state(connection(entry("monitor", 7))), machine, device=STORAGE)
+    assert not [each for each in plan.transition.synapses if each.key == "stonith-r1-reboot"]
