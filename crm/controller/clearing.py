@@ -7,9 +7,9 @@ resources lose only their failures and their recurring monitors. The cluster the
 run at once. A connection that was removed from the configuration keeps its whole history while resources may run on its
 node. Nothing else makes that node known, so it would not be fenced.
 
-If the cluster makes no startup probes (`enable-startup-probes=false`), it still probes each resource whose history was
-deleted while it might run. `crm.controller.status` keeps an empty history for that. It always does so on a remote node.
-If an unmanaged connection ends before the probe, the resource counts as active there.
+If the cluster saves probes (`enable-startup-probes=false`, `resource-discovery`), it still probes each resource whose
+history was deleted while it might run. `crm.controller.status` keeps an empty history for that. It always does so on a
+remote node. If the connection ends before the probe, the resource starts nowhere until the node is connected or off.
 
 An absent node cannot be probed. It may have left in maintenance, with running resources. Only their history keeps these
 resources from starting elsewhere. So the history stays, and only their fail counts are deleted. A failed operation

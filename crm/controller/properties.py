@@ -135,8 +135,10 @@ def start_failure_is_fatal(document: etree._Element) -> bool:
 
 
 def probes_at_startup(document: etree._Element) -> bool:
-    """Return whether the cluster probes each resource on each node where it has no history."""
-    return (option(document, "enable-startup-probes") or "true").lower() not in FALSE
+    """Return whether the cluster probes each resource on each member where it has no history."""
+    limits = xml.elements(xml.section(document, "constraints"), "rsc_location")
+    limited = any(each.get("resource-discovery", "always") != "always" for each in limits)
+    return not limited and (option(document, "enable-startup-probes") or "true").lower() not in FALSE
 
 
 def shutdown_lock(document: etree._Element) -> bool:

@@ -128,8 +128,8 @@ def to_find_out(document: etree._Element, view: View, refusal: Refusal, graph: G
 def _probe_again(document: etree._Element, node_id: str, name: str, resource: str, graph: Graph | None) -> list[Update]:
     """Return the updates after which a resource is probed on a node.
 
-    Without startup probes, only the deletion of a history that may be active causes a probe. If the node has none, such
-    a history is written first.
+    If the cluster saves probes, only the deletion of a history that may be active causes a probe. If the node has none,
+    such a history is written first.
     """
     forget, known = ForgetResource(node_id, resource), status.lrm_resource(document, node_id, resource)
     may_be_active = known is not None and not status.found_inactive(known)

@@ -604,9 +604,9 @@ class ClusterState:
     unfencing_in_use: bool = False  # 5
     dc_node: Node | None = None
     before_tickets: ClusterState | None = None  # what listings show: the state without what lost tickets demand
-    forgotten: dict[Node, set[str]] = field(
+    unseen: dict[Node, set[str]] = field(
         default_factory=dict
-    )  # ids of resources whose state on an online node is unknown although history names them
+    )  # ids of resources that may run on a node: its history names them, but has no result that counts
     contributions: list[Contribution] = field(default_factory=list)  # bans and freezes that history caused
     missing_promotion_tickets: dict[Resource, list[str]] = field(
         default_factory=dict

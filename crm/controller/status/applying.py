@@ -3,9 +3,9 @@
 `apply` never rejects an update. An update about an unknown node creates its `node_state`. Removing something that does
 not exist has no effect.
 
-A deleted history usually means that the cluster probes the resource. Without startup probes, nothing would look at the
-resource again, and it could start a second time elsewhere. So `apply` then leaves the empty `lrm_resource` of a
-resource that may run. The policy engine probes such a resource.
+A deleted history usually means that the cluster probes the resource. Without startup probes, or with a limit on
+`resource-discovery`, nothing might look at the resource again, and it could start a second time elsewhere. So `apply`
+then leaves the empty `lrm_resource` of a resource that may run. The policy engine probes such a resource.
 """
 
 from __future__ import annotations

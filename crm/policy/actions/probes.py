@@ -3,9 +3,10 @@
 Actions are created node by node, and for each node in the order of resources. The kind of a resource (primitive, group,
 clone, bundle) decides which of its primitives are considered. `_probe_leaf` decides whether a probe is necessary.
 
-`enable-startup-probes=false` saves the probes of resources that never ran on a node. It does not save those of
-resources that may run there unseen: after a clean-up or a refresh, and after an interrupted live migration. Otherwise,
-such a resource could start a second time. Pacemaker does not make these probes.
+`enable-startup-probes=false` and `resource-discovery` save the probes of resources that never ran on a node. Nothing
+saves the probe of a resource that may run there unseen, as after a refresh (`ClusterState.unseen`). If nobody is
+connected to its remote node, the probe cannot run, and so it blocks the start on every other node. Pacemaker does not
+make these probes, and may start such a resource a second time.
 """
 
 from __future__ import annotations
@@ -27,30 +28,36 @@ _Numbered = tuple[int, Resource]
 
 
 def create_probes(plan: Plan) -> None:
-    everything, forgotten = plan.options.enable_startup_probes, plan.state.forgotten
-    if not everything and not forgotten:
+    unseen = plan.state.unseen
+    if not plan.options.enable_startup_probes and not unseen:
         return
     everywhere, only_there = _places(plan)
     sorted_yet = False
     for node in plan.state.nodes:
-        if not everything and node not in forgotten:
+        if not plan.options.enable_startup_probes and node not in unseen:
             continue
-        if not plan.online[node.index] and not _runs_unseen(plan, node):
-            if node.kind is NodeKind.REMOTE and remote_state(plan, node) is RemoteState.FAILED:
-                plan.fence_node(node, "the connection is unrecoverable")
-            continue
-        if plan.unclean[node.index] or not node.probes_allowed:
+        lost = not plan.online[node.index] and node.kind is NodeKind.REMOTE
+        if lost and remote_state(plan, node) is RemoteState.FAILED:
+            plan.fence_node(node, "the connection is unrecoverable")
+        if plan.unclean[node.index] or not (node in unseen or _is_searched(plan, node)):
             continue
         if not sorted_yet:
             sorted_yet = True
             for rsc in plan.resource_order:
                 if isinstance(rsc, Clone):
                     plan.children[rsc.index].sort(key=instance_number)
-        for _, rsc in sorted(everywhere + only_there[node], key=itemgetter(0)):
+        usual = (rsc for _, rsc in sorted(everywhere + only_there[node], key=itemgetter(0)))
+        for rsc in plan.resource_order if node in unseen else usual:
             probe(plan, rsc, node)
 
 
-def _runs_unseen(plan: Plan, node: Node) -> bool:
+def _is_searched(plan: Plan, node: Node) -> bool:
+    """Return whether a node is probed for resources that its history does not name."""
+    reachable = plan.online[node.index] or _is_out_of_sight(plan, node)
+    return reachable and plan.options.enable_startup_probes and node.probes_allowed
+
+
+def _is_out_of_sight(plan: Plan, node: Node) -> bool:
     """Return whether an unconnected guest may run resources that the cluster does not know.
 
     Its container runs, but is not managed, as in maintenance. So nobody may connect to the guest or restart it. Its
@@ -95,9 +102,8 @@ def probe(plan: Plan, rsc: Resource, node: Node) -> bool:
 
 
 def _probe_clone(plan: Plan, clone: Clone, node: Node) -> bool:
-    if plan.exclusive[clone.index] and plan.discovery[clone.index].get(node) is not Discovery.EXCLUSIVE:
+    if _excludes(plan, clone, node):
         plan.tables[clone.index] = {n: s for n, s in plan.tables[clone.index].items() if n is not node}
-        return False
     instances = plan.children[clone.index]
     if clone.unique:
         made = False
@@ -150,22 +156,14 @@ def _before_other_containers(plan: Plan, bundle: Bundle, container: Primitive, n
 
 
 def _probe_leaf(plan: Plan, rsc: Primitive, node: Node) -> bool:
-    i = rsc.index
-    if node.is_remote and _unfit_for_remote(rsc, node):
+    i, top = rsc.index, rsc.top
+    if node.is_remote and (rsc.standard.lower() == "stonith" or rsc.is_connection):
         return False
     if rsc.launcher is not None and rsc.launcher is not rsc and not rsc.is_connection:
         return False
     if rsc.removed or node in rsc.known_on:
         return False
-    if not plan.options.enable_startup_probes and rsc.config_id not in plan.state.forgotten.get(node, ()):
-        return False
-    top = rsc.top
-    if (plan.exclusive[i] or plan.exclusive[top.index]) and (
-        node not in plan.tables[i] or plan.discovery[i].get(node) is not Discovery.EXCLUSIVE
-    ):
-        return False
-    # a constraint's entry for a bundle's node does not permit probes of other resources there
-    if plan.discovery[i].get(node, node.base_discovery) is Discovery.NEVER:
+    if rsc.config_id not in plan.state.unseen.get(node, ()) and not _is_discovered(plan, rsc, node):
         return False
     if node.is_guest and _guest_not_ready(plan, rsc, node, top):
         return False
@@ -190,6 +188,28 @@ def _probe_leaf(plan: Plan, rsc: Primitive, node: Node) -> bool:
         if target in plan.reload:
             plan.declare_after_probe(action, target, "reload-agent", ORD)
     return True
+
+
+def _is_discovered(plan: Plan, rsc: Primitive, node: Node) -> bool:
+    """Return whether the configuration lets the cluster look for a resource on a node."""
+    i = rsc.index
+    if not _is_searched(plan, node):
+        return False
+    if node.is_guest and any(isinstance(each, Primitive) and each.is_connection for each in rsc.launched):
+        return False
+    top = rsc.top
+    if isinstance(top, Clone) and _excludes(plan, top, node):
+        return False
+    if (plan.exclusive[i] or plan.exclusive[top.index]) and (
+        node not in plan.tables[i] or plan.discovery[i].get(node) is not Discovery.EXCLUSIVE
+    ):
+        return False
+    # a constraint's entry for a bundle's node does not permit probes of other resources there
+    return plan.discovery[i].get(node, node.base_discovery) is not Discovery.NEVER
+
+
+def _excludes(plan: Plan, clone: Clone, node: Node) -> bool:
+    return plan.exclusive[clone.index] and plan.discovery[clone.index].get(node) is not Discovery.EXCLUSIVE
 
 
 def hold_promotions(plan: Plan, *, only_unseen: bool) -> None:
@@ -220,12 +240,6 @@ def is_off(node: Node) -> bool:
     takes long. This differs from Pacemaker.
     """
     return node.kind is NodeKind.REMOTE and node.remote_fenced
-
-
-def _unfit_for_remote(rsc: Primitive, node: Node) -> bool:
-    if rsc.standard.lower() == "stonith" or rsc.is_connection:
-        return True
-    return node.is_guest and any(isinstance(r, Primitive) and r.is_connection for r in rsc.launched)
 
 
 def _guest_not_ready(plan: Plan, rsc: Primitive, node: Node, top: Resource) -> bool:

@@ -22,7 +22,12 @@ def order_start(plan: Plan, rsc: Primitive, node: Node | None, start: Action) ->
 
 
 def order_probe(plan: Plan, rsc: Primitive, node: Node, probe: Action) -> None:
-    _order(plan, rsc, node, probe, ORD)
+    """Order a probe after the first unfencing of its node.
+
+    It does not wait for a later one. That unfencing waits for the stops on the node, and these may need the probe.
+    """
+    if not plan.for_dc or never_unfenced(node):
+        _order(plan, rsc, node, probe, ORD)
 
 
 def _order(plan: Plan, rsc: Primitive, node: Node | None, action: Action, bits: int) -> None:

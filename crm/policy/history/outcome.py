@@ -4,6 +4,10 @@ A live migration may have moved a resource to a node that has sent no status sin
 node can be reached, the resource is probed there. Otherwise, the resource counts as active there, so that it starts on
 no other node.
 
+A history may also say nothing about the state: a refresh has emptied it, its only monitor has no result yet, or its
+only result is a failure that has expired. The resource may run there unseen, and `crm.policy.actions.probes` keeps it
+from starting elsewhere.
+
 Theory of operation. `read_resources` interprets the entries. Then it decides which recurring operations are running,
 whether the node must be fenced because the resource may be active there, what the reaction to a failure requires, and
 whether the resource is active on the node. The steps and their order are those of the specification.
@@ -42,6 +46,7 @@ if TYPE_CHECKING:
     from lxml.etree import _Element
 
     from crm.policy.history.reader import Reader
+    from crm.policy.model import ClusterState, HistoryEntry
 
 
 def read_resources(reader: Reader, node: Node, element: _Element) -> None:
@@ -73,11 +78,9 @@ def _read_resource(reader: Reader, node: Node, element: _Element) -> None:
     arrived = reader.may_have_arrived(element)
     plain = not arrived and is_plain_probe(element)
     empty = not arrived and not plain and element.find("lrm_rsc_op") is None
-    unknown = arrived or (not plain and _was_forgotten(element))
-    if unknown and node.online:
-        state.forgotten.setdefault(node, set()).add(name.partition(":")[0])
-    unseen = unknown and not node.online and node.is_remote and (arrived or _stays_unconnected(node))
-    if empty and not unseen and not state.options.shutdown_lock:
+    if arrived or (empty and element.get("shutdown-lock") is None):
+        _note_unseen(state, node, name)
+    if empty and not state.options.shutdown_lock:
         return
     rsc = find_resource(reader, node, name)
     if rsc is None:
@@ -95,26 +98,13 @@ def _read_resource(reader: Reader, node: Node, element: _Element) -> None:
         _take_plain_probe(reader, rsc, node)
     else:
         # Only configured resources are probed, and only on nodes that can be reached.
-        _take_entries(reader, rsc, history, active=unseen or (arrived and node.online and rsc.removed))
+        _take_entries(reader, rsc, history, active=arrived and (rsc.removed if node.online else node.is_remote))
 
 
-def _stays_unconnected(node: Node) -> bool:
-    """Return whether a remote machine may run on, and nobody may connect to it for a probe.
-
-    A managed connection is probed or started first. A refresh may have deleted its history, too, so an active resource
-    would get a healthy machine fenced.
-    """
-    connection = node.connection
-    return connection is not None and not connection.managed and not (node.let_go or node.is_guest)
-
-
-def _was_forgotten(history: _Element) -> bool:
-    """Return whether a clean-up has emptied the history of a resource that may run, and no result has come since.
-
-    An earlier decision may have ordered a monitor meanwhile. That says nothing until it has a result.
-    """
-    waiting = (each.get("op-status") == str(PENDING) and each.get("interval", "0") != "0" for each in history)
-    return history.get("shutdown-lock") is None and all(waiting)
+def _note_unseen(state: ClusterState, node: Node, name: str) -> None:
+    """Record that a resource may run on a node although no result says so. A machine that is off runs nothing."""
+    if node.online or (node.is_remote and not node.let_go):
+        state.unseen.setdefault(node, set()).add(name.partition(":")[0])
 
 
 def _take_entries(reader: Reader, rsc: Primitive, history: LrmResource, active: bool = False) -> None:
@@ -128,12 +118,19 @@ def _take_entries(reader: Reader, rsc: Primitive, history: LrmResource, active: 
         interpreter.take(entry)
     if active:
         rsc.role = max(rsc.role, Role.STARTED)
+    if entries and rsc.role is Role.UNKNOWN and not any(map(_is_awaited, entries)):
+        _note_unseen(reader.state, node, rsc.config_id)
     _note_recurring(reader, history)
     _Outcome(reader, rsc, node, interpreter.reaction).settle()
     role = target_role(reader.state, rsc)
     if role is not Role.UNKNOWN and (rsc.next_role is Role.UNKNOWN or rsc.next_role > role):
         rsc.next_role = role
     rsc.role = max(role_before, rsc.role)
+
+
+def _is_awaited(entry: HistoryEntry) -> bool:
+    """Return whether an operation is under way that will decide the state of its resource."""
+    return entry.status == PENDING and entry.operation != "monitor"
 
 
 def _take_plain_probe(reader: Reader, rsc: Primitive, node: Node) -> None:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import pytest
-from history_cib import DEVICE, FENCING, dummy, entry, history, state, text
+from history_cib import DEVICE, FENCING, OUTDATED, STORAGE, dummy, entry, history, pending, state, text
 from planned import Planned
-from policy_cib import clone, group, location
+from policy_cib import clone, group, location, pairs
 
 SERVICES = pytest.mark.parametrize(
     "service",
@@ -13,7 +13,15 @@ SERVICES = pytest.mark.parametrize(
     ids=["primitive", "member", "instance"],
 )
 WAITING = entry("monitor", 193, every=10, status=-1)
-FORGOTTEN = pytest.mark.parametrize("entries", [(), (WAITING,)], ids=["empty", "with-a-pending-monitor"])
+EXPIRED = entry("monitor", 1, status=4, age=600, name="last_failure_0")
+FORGOTTEN = pytest.mark.parametrize(
+    "entries",
+    [(), (WAITING,), (pending("monitor"),), (EXPIRED,)],
+    ids=["empty", "pending-monitor", "pending-probe", "expired-failure"],
+)
+EXPIRY = '<rsc_defaults><meta_attributes id="d"><nvpair id="d1" name="failure-timeout" value="10s"/></meta_attributes></rsc_defaults>'
+CONNECTION = '<primitive id="r1" class="ocf" provider="pacemaker" type="remote">{}</primitive>'
+NOT_CONNECTED = history("r1", entry("monitor", 7), agent="remote")
 STOPPED = history("A", entry("monitor", 7))
 
 
@@ -21,48 +29,115 @@ def starts(plan: Planned) -> list[str]:
     return [name for name in plan.real if name.startswith("start A")]
 
 
-@SERVICES
-@FORGOTTEN
-def test_a_member_is_probed_first_although_startup_probes_are_off(service: str, entries: tuple[str, ...]) -> None:
-    states = [state(STOPPED), state(history("A", *entries))]
-    top = service.split('"')[1]
-    cib = text([service], states, options={"enable-startup-probes": "false"}, constraints=location(top, "n1", "100"))
-    plan = Planned(cib, for_dc=True)
-    (probe,) = (name for name in plan.real if name.startswith("monitor A") and name.endswith("n2"))
+def assert_probed_first(plan: Planned, node: str) -> None:
+    (probe,) = (name for name in plan.real if name.startswith("monitor A") and name.endswith(node))
     assert starts(plan)
     assert all(plan.before(probe, start) for start in starts(plan))
 
 
-def without_connection(service: str, entries: tuple[str, ...], in_ccm: str) -> Planned:
-    """Return the plan when r1 is in maintenance, and no member is connected to it."""
-    connection = (
-        '<primitive id="r1" class="ocf" provider="pacemaker" type="remote"><meta_attributes id="m">'
-        '<nvpair id="m1" name="maintenance" value="true"/></meta_attributes></primitive>'
-    )
-    member = state(STOPPED, history("r1", entry("monitor", 7), agent="remote"))
-    machine = state(history("A", *entries), remote="r1", in_ccm=in_ccm)
-    return Planned(text([service, connection, DEVICE], [member, member, machine], options=FENCING), for_dc=True)
+def fencings(plan: Planned) -> list[str]:
+    return [name for name in plan.real if name.startswith("stonith")]
+
+
+@SERVICES
+@pytest.mark.parametrize("entries", [(), (WAITING,)], ids=["empty", "pending-monitor"])
+def test_a_member_is_probed_first_although_startup_probes_are_off(service: str, entries: tuple[str, ...]) -> None:
+    states = [state(STOPPED), state(history("A", *entries))]
+    top = service.split('"')[1]
+    cib = text([service], states, options={"enable-startup-probes": "false"}, constraints=location(top, "n1", "100"))
+    assert_probed_first(Planned(cib, for_dc=True), "n2")
+
+
+@SERVICES
+@pytest.mark.parametrize(("node", "discovery"), [("n2", "never"), ("n1", "exclusive")])
+def test_a_member_is_probed_first_although_discovery_is_limited(service: str, node: str, discovery: str) -> None:
+    top = service.split('"')[1]
+    limit = f'<rsc_location id="l" rsc="{top}" node="{node}" score="0" resource-discovery="{discovery}"/>'
+    states = [state(STOPPED), state(history("A"))]
+    assert_probed_first(Planned(text([service], states, constraints=limit), for_dc=True), "n2")
+
+
+@SERVICES
+def test_a_remote_node_is_probed_first_although_its_discovery_is_off(service: str) -> None:
+    holder = state(STOPPED, history("r1", entry("start"), agent="remote"))
+    machine = state(history("A"), remote="r1", in_ccm="true", transient={"resource-discovery-enabled": "false"})
+    cib = text([service, CONNECTION.format(""), DEVICE], [holder, machine], options=FENCING)
+    assert_probed_first(Planned(cib, for_dc=True), "r1")
+
+
+def test_a_guest_is_probed_for_a_resource_that_has_become_a_guest_itself() -> None:
+    """Seed 2940007191: a guest cannot contain a guest, so nobody looked for this resource there."""
+    outer = dummy("vm", meta={"remote-node": "r1"})
+    host = state(STOPPED, history("vm", entry("start")), history("r1", entry("start"), agent="remote"))
+    cib = text([outer, dummy("A", meta={"remote-node": "r2"})], [host, state(history("A"), remote="r1", in_ccm="true")])
+    assert_probed_first(Planned(cib, for_dc=True), "r1")
+
+
+UNCONNECTED = pytest.mark.parametrize(
+    ("meta", "bans"),
+    [
+        ({"maintenance": "true"}, ""),
+        ({"is-managed": "false"}, ""),
+        ({"target-role": "Stopped"}, ""),
+        ({}, location("r1", "n1", "-INFINITY") + location("r1", "n2", "-INFINITY")),
+    ],
+    ids=["in-maintenance", "unmanaged", "disabled", "banned"],
+)
+
+
+def without_connection(
+    services: list[str], there: str, meta: dict[str, str], bans: str, in_ccm: str = "true", here: str = STOPPED
+) -> Planned:
+    """Return the plan when no member is connected to r1, and none may connect. `there`: the history on r1."""
+    connection = CONNECTION.format(pairs("meta_attributes", "m", meta))
+    states = [state(here, NOT_CONNECTED), state(here, NOT_CONNECTED), state(there, remote="r1", in_ccm=in_ccm)]
+    cib = text([*services, connection, DEVICE], states, options=FENCING, constraints=bans, more=EXPIRY)
+    return Planned(cib, for_dc=True)
 
 
 @SERVICES
 @FORGOTTEN
-def test_it_may_still_run_on_a_remote_node_that_nobody_can_ask(service: str, entries: tuple[str, ...]) -> None:
-    assert starts(without_connection(service, entries, "true")) == starts(
-        without_connection(service, (entry("start"),), "true")
-    )
-    assert starts(without_connection(service, entries, "true")) == []
+@UNCONNECTED
+def test_it_waits_for_a_remote_node_that_nobody_can_ask(
+    service: str, entries: tuple[str, ...], meta: dict[str, str], bans: str
+) -> None:
+    plan = without_connection([service, dummy("B")], history("A", *entries), meta, bans)
+    assert starts(plan) == []
+    assert fencings(plan) == []
+    assert [name for name in plan.real if name.startswith("start B")]
+
+
+@UNCONNECTED
+def test_no_instance_is_promoted_beside_an_unseen_one(meta: dict[str, str], bans: str) -> None:
+    service = clone("C", dummy("A", agent="Stateful"), {"promotable": "true"})
+    bans += '<rsc_location id="p" rsc="C" role="Promoted" node="n1" score="100"/>'
+    running = history("A", entry("start"), agent="Stateful")
+
+    def promotions(there: str) -> list[str]:
+        plan = without_connection([service], there, meta, bans, here=running)
+        return [name for name in plan.real if name.startswith("promote")]
+
+    assert promotions(history("A", entry("monitor", 7), agent="Stateful"))
+    assert promotions(history("A", agent="Stateful")) == []
 
 
 @SERVICES
-def test_a_remote_node_that_was_let_go_holds_nothing_up(service: str) -> None:
-    assert starts(without_connection(service, (), "false"))
+@UNCONNECTED
+def test_a_remote_node_that_was_let_go_holds_nothing_up(service: str, meta: dict[str, str], bans: str) -> None:
+    assert starts(without_connection([service], history("A"), meta, bans, "false"))
 
 
 @SERVICES
 def test_a_refresh_fences_no_remote_node_whose_connection_may_not_start(service: str) -> None:
     """Seed 2940004472: the forgotten service counted as active, and nobody could stop it."""
-    connection = '<primitive id="r1" class="ocf" provider="pacemaker" type="remote"/>'
     states = [state(), state(), state(history("A"), remote="r1", in_ccm="true")]
     bans = location("r1", "n1", "-INFINITY") + location("r1", "n2", "-INFINITY")
-    plan = Planned(text([service, connection, DEVICE], states, options=FENCING, constraints=bans), for_dc=True)
-    assert not [name for name in plan.real if name.startswith("stonith")]
+    cib = text([service, CONNECTION.format(""), DEVICE], states, options=FENCING, constraints=bans)
+    assert fencings(Planned(cib, for_dc=True)) == []
+
+
+def test_a_group_is_not_stopped_from_below_while_a_later_member_is_unseen() -> None:
+    """Seed 2940006152: the probe waited for a new unfencing, which waits for the stop of the first member."""
+    member = state(history("first", entry("start")), history("A"), transient=OUTDATED)
+    plan = Planned(text([group("G", dummy("first"), dummy("A")), STORAGE], [member], options=FENCING), for_dc=True)
+    assert plan.before("monitor A on n1", "stop first on n1")

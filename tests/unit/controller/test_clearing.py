@@ -95,6 +95,15 @@ def test_without_startup_probes_a_refresh_leaves_an_empty_history(
     assert left is None or len(left) == 0
 
 
+@pytest.mark.parametrize(("discovery", "remains"), [("always", False), ("never", True), ("exclusive", True)])
+def test_with_limited_discovery_a_refresh_leaves_an_empty_history(discovery: str, remains: bool) -> None:
+    document = _document(RUNS)
+    limit = f'<rsc_location id="l" rsc-pattern="w.*" node="n2" score="0" resource-discovery="{discovery}"/>'
+    document.find("configuration").append(etree.fromstring(f"<constraints>{limit}</constraints>"))  # type: ignore[union-attr]
+    apply(document, [update for each in clear(document, {"web"}) for update in each.updates])
+    assert (document.find("status//lrm_resource[@id='web']") is not None) == remains
+
+
 @pytest.mark.parametrize("absent", [{"in_ccm": "false"}, {"in_ccm": "true", "crmd": "offline"}])
 def test_an_absent_node_may_still_run_its_resources(absent: dict[str, str]) -> None:
     """Vigil cannot probe an absent node, and a node in maintenance leaves its resources running."""
