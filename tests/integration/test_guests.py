@@ -14,13 +14,14 @@ pytestmark = pytest.mark.usefixtures("machines")
 MakeLab = Callable[..., LabCluster]
 MACHINE = """#!/bin/sh
 # A virtual machine, as far as a cluster can tell: the power switch of the lab turns it on and off.
+# The mark names its host. It outlives a crash of that host, so the next start removes it.
 switch() {{
     printf 'action=%s\\nplug=r1\\nip={ip}\\nipport={port}\\n' "$1" | {agent} >/dev/null 2>&1
 }}
 case "$1" in
 meta-data) echo '<resource-agent name="Machine"><version>1.1</version><actions><action name="start" timeout="20s"/>
 <action name="stop" timeout="20s"/><action name="monitor" timeout="20s" interval="10s"/></actions></resource-agent>' ;;
-start) switch on && touch {mark}.$OCF_RESKEY_CRM_meta_on_node ;;
+start) rm -f {mark}.* && switch on && touch {mark}.$OCF_RESKEY_CRM_meta_on_node ;;
 stop) test ! -e {mark}.$OCF_RESKEY_CRM_meta_on_node || {{ switch off && rm -f {mark}.*; }} ;;
 monitor) test -e {mark}.$OCF_RESKEY_CRM_meta_on_node && switch status || exit 7 ;;
 *) exit 3 ;;
