@@ -15,7 +15,7 @@ from collections import defaultdict
 from operator import itemgetter
 
 from crm.policy.actions import unfencing
-from crm.policy.actions.model import BLOCK, NESTPROBE, OPTIONAL, ORD, RUNNABLE, SAMENODE
+from crm.policy.actions.model import BLOCK, NESTPROBE, OPTIONAL, ORD, RUNNABLE, SAMENODE, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.actions.remote import RemoteState, remote_state
 from crm.policy.model import Bundle, Clone, Discovery, Group, Node, NodeKind, Primitive, Resource, Role
@@ -163,7 +163,7 @@ def _probe_leaf(plan: Plan, rsc: Primitive, node: Node) -> bool:
         return False
     if rsc.removed or node in rsc.known_on:
         return False
-    if rsc.config_id not in plan.state.unseen.get(node, ()) and not _is_discovered(plan, rsc, node):
+    if not _is_unseen(plan, rsc, node) and not _is_discovered(plan, rsc, node):
         return False
     if node.is_guest and _guest_not_ready(plan, rsc, node, top):
         return False
@@ -180,14 +180,28 @@ def _probe_leaf(plan: Plan, rsc: Primitive, node: Node) -> bool:
     waiting: list[Resource] = [clone or rsc]
     if is_off(node):
         waiting = [leaf for leaf in (clone or rsc).leaves() if plan.node[leaf.index] is node]
+    elif clone is not None and _is_unseen(plan, rsc, node):
+        waiting += [leaf for leaf in clone.leaves() if not leaf.active_nodes]
     for target in waiting:
         bits = ORD
-        if not action.flags & RUNNABLE and not target.active_nodes:
+        if _is_needed(plan, action) and not target.active_nodes:
             bits |= BLOCK
         plan.declare_after_probe(action, target, "start", bits)
         if target in plan.reload:
             plan.declare_after_probe(action, target, "reload-agent", ORD)
     return True
+
+
+def _is_unseen(plan: Plan, rsc: Resource | None, node: Node | None) -> bool:
+    return isinstance(rsc, Primitive) and node is not None and rsc.config_id in plan.state.unseen.get(node, ())
+
+
+def _is_needed(plan: Plan, probe: Action) -> bool:
+    """Return whether a probe blocks its resource if it cannot run.
+
+    An ordinary probe does not if only an ordering makes it impossible, as when its connection cannot start.
+    """
+    return not probe.flags & RUNNABLE or _is_unseen(plan, probe.rsc, probe.node)
 
 
 def _is_discovered(plan: Plan, rsc: Primitive, node: Node) -> bool:
@@ -228,7 +242,7 @@ def hold_promotions(plan: Plan, *, only_unseen: bool) -> None:
         for action in (each for leaf in leaves for each in plan.find(leaf, "monitor")):
             node = action.node
             if node is not None and not is_off(node) and not (only_unseen and plan.online[node.index]):
-                blocks = not promoted and not action.flags & RUNNABLE
+                blocks = not promoted and _is_needed(plan, action)
                 for then in (clone, *clone.leaves()) if blocks else (clone,):
                     plan.declare_after_probe(action, then, "promote", ORD | BLOCK if blocks else ORD)
 

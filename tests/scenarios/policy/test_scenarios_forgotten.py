@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from history_cib import DEVICE, FENCING, OUTDATED, STORAGE, dummy, entry, history, pending, state, text
+from history_cib import DEVICE, FENCING, OFFLINE, OUTDATED, STORAGE, dummy, entry, history, pending, state, text
 from planned import Planned
 from policy_cib import clone, group, location, pairs
 
@@ -80,8 +80,9 @@ UNCONNECTED = pytest.mark.parametrize(
         ({"is-managed": "false"}, ""),
         ({"target-role": "Stopped"}, ""),
         ({}, location("r1", "n1", "-INFINITY") + location("r1", "n2", "-INFINITY")),
+        ({}, '<rsc_order id="o" first="tunnel" then="r1"/>'),
     ],
-    ids=["in-maintenance", "unmanaged", "disabled", "banned"],
+    ids=["in-maintenance", "unmanaged", "disabled", "banned", "after-a-stopped-resource"],
 )
 
 
@@ -91,7 +92,8 @@ def without_connection(
     """Return the plan when no member is connected to r1, and none may connect. `there`: the history on r1."""
     connection = CONNECTION.format(pairs("meta_attributes", "m", meta))
     states = [state(here, NOT_CONNECTED), state(here, NOT_CONNECTED), state(there, remote="r1", in_ccm=in_ccm)]
-    cib = text([*services, connection, DEVICE], states, options=FENCING, constraints=bans, more=EXPIRY)
+    tunnel = dummy("tunnel", meta={"target-role": "Stopped"})
+    cib = text([*services, tunnel, connection, DEVICE], states, options=FENCING, constraints=bans, more=EXPIRY)
     return Planned(cib, for_dc=True)
 
 
@@ -101,10 +103,28 @@ def without_connection(
 def test_it_waits_for_a_remote_node_that_nobody_can_ask(
     service: str, entries: tuple[str, ...], meta: dict[str, str], bans: str
 ) -> None:
-    plan = without_connection([service, dummy("B")], history("A", *entries), meta, bans)
+    plan = without_connection([service, dummy("B")], history("A", *entries), meta, bans + location("B", "n1", 1))
     assert starts(plan) == []
     assert fencings(plan) == []
     assert [name for name in plan.real if name.startswith("start B")]
+
+
+@SERVICES
+def test_it_waits_if_the_holder_has_left_in_maintenance(service: str) -> None:
+    """Seed 2951001129: the history says that the connection is active on a member that is gone."""
+    gone = state(history("r1", entry("start"), agent="remote"), transient={"maintenance": "true"}, like=OFFLINE)
+    states = [state(STOPPED, NOT_CONNECTED), gone, state(history("A"), remote="r1", in_ccm="true")]
+    assert starts(Planned(text([service, CONNECTION.format(""), DEVICE], states, options=FENCING), for_dc=True)) == []
+
+
+@UNCONNECTED
+def test_a_clone_does_not_grow_beside_an_unseen_instance(meta: dict[str, str], bans: str) -> None:
+    connection = CONNECTION.format(pairs("meta_attributes", "m", meta))
+    services = [clone("C", dummy("A"), {"clone-max": "2"}), dummy("tunnel", meta={"target-role": "Stopped"})]
+    members = [state(history("A", entry("start")), NOT_CONNECTED), state(STOPPED, NOT_CONNECTED)]
+    states = [*members, state(history("A"), remote="r1", in_ccm="true")]
+    cib = text([*services, connection, DEVICE], states, options=FENCING, constraints=bans)
+    assert starts(Planned(cib, for_dc=True)) == []
 
 
 @UNCONNECTED
