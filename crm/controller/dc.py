@@ -213,7 +213,8 @@ class Coordinator:
                 else:
                     self.transition.fail(number, result.text)
                     self._setback = max(self._setback, 1)
-                matched.add(result.transition_key)
+                if not surprises.went_elsewhere(self.transition.action(number), result, changes):
+                    matched.add(result.transition_key)
         if self.transition is not None and surprises.found_where_it_had_failed(self.cib.document, effective):
             self._afterwards = "a resource with a fail count was probed"
         for refusal in changes.refused:

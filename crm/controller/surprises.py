@@ -7,8 +7,8 @@ from typing import Final
 from lxml import etree
 
 from crm.controller import failures, membership, properties, remote, status
-from crm.controller.graph import Graph
-from crm.controller.messages import Changes, Refusal
+from crm.controller.graph import Action, Graph
+from crm.controller.messages import Changes, Refusal, Result
 from crm.controller.status import (
     Attributes,
     EraseNode,
@@ -47,6 +47,15 @@ def unforeseen(changes: Changes, effective: list[Update], matched: set[str]) -> 
     if remote.started(changes):
         return changes.reason  # The node has restarted, so its resources must be probed again.
     return None
+
+
+def went_elsewhere(action: Action | None, result: Result, changes: Changes) -> bool:
+    """Return whether an action has waited for a live migration that an earlier transition had sent to another node."""
+    if action is None or action.task != "migrate_to":
+        return False
+    entries = (update.entry for update in changes.updates if isinstance(update, Operation))
+    ended = (entry for entry in entries if entry.get("transition-key") == result.transition_key)
+    return any(entry.get("migrate_target") != action.meta("migrate_target") for entry in ended)
 
 
 def connected_as_planned(transition: Transition | None, changes: Changes, effective: list[Update]) -> bool:

@@ -76,6 +76,9 @@ def _add_priority(rsc: Primitive, node: Node) -> None:
 
 
 def _is_multiply_active(rsc: Primitive) -> bool:
+    """Return whether a resource is active on several nodes. The two ends of a live migration count as one."""
+    if set(rsc.active_nodes) == {rsc.partial_migration_source, rsc.partial_migration_target}:
+        return False
     if needs_fencing(rsc):
         return len(rsc.active_nodes) > 1
     return sum(1 for node in rsc.active_nodes if node.online and not node.unclean) > 1
@@ -94,9 +97,9 @@ def to_keep_stopped(state: ClusterState) -> list[str]:
 def _needs_disabling(rsc: Primitive) -> bool:
     """Return whether a primitive needs a new target role to stay stopped after `stop_only`.
 
-    An instance of a clone has no target role of its own. An unfinished or failed live migration is no double start.
+    An instance of a clone has no target role of its own. A failed live migration is no double start.
     """
-    migrated = rsc.allow_migrate and (rsc.failed or rsc.partial_migration_source is not None)
+    migrated = rsc.allow_migrate and rsc.failed
     disabled = rsc.meta.get("target-role", "").lower() == "stopped"
     return not (migrated or disabled or rsc.removed or rsc.is_internal) and rsc.outermost.kind < Kind.CLONE
 

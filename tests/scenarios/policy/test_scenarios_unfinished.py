@@ -69,3 +69,14 @@ def test_a_starting_instance_restarts_nothing_that_runs_after_its_clone() -> Non
     states = [state(history("A", entry("start")), history("B", entry("start"))), state(history("A", pending("start")))]
     cib = text([clone("C", dummy("A")), dummy("B")], states, options=OPTIONS, constraints=order("C", "B"))
     assert Planned(cib, for_dc=True).real == ["start A:1 on n2"]
+
+
+@pytest.mark.parametrize("policy", ["block", "stop_only"])
+@pytest.mark.parametrize("target_first", [False, True])
+def test_the_two_ends_of_a_live_migration_are_no_double_start(policy: str, target_first: bool) -> None:
+    source, target = ("n2", "n1") if target_first else ("n1", "n2")
+    sent = entry("migrate_to", like={"migrate_source": source, "migrate_target": target})
+    states = [state(history("A", sent)), state(history("A", entry("monitor", 0)))]
+    service = dummy("A", meta={**MIGRATES, "multiple-active": policy})
+    cib = text([service], states[:: -1 if target_first else 1], options=OPTIONS, constraints=location("A", target, 100))
+    assert Planned(cib, for_dc=True).real == [f"migrate_from A on {target}", f"stop A on {source}"]

@@ -1,0 +1,58 @@
+"""The DC decides again while a live migration is under way. The resource stays on one machine, and is managed."""
+
+from __future__ import annotations
+
+import pytest
+from calm_cluster import fence_device, play, primitive, seed_for
+
+from crm.cib.operations import Kind, Operation
+from crm.daemon.node import Node
+from crm.simulator.cluster import course
+from crm.simulator.cluster.agents import Temper
+from crm.simulator.cluster.configuration import Configuration
+
+
+def prefer(run: course.Course, name: str, score: int) -> None:
+    async def change(node: Node) -> None:
+        text = f'<rsc_location id="to-{name}" rsc="p0" node="{name}" score="{score}"/>'
+        await node.cib.request(Operation(Kind.CREATE, xml=text, scope="constraints"))
+
+    run.clients.ask(run.world.boxes[1], change)
+
+
+def is_sending(run: course.Course) -> bool:
+    return any(job.operation.action == "migrate_to" for box in run.world.boxes.values() for job in box.jobs)
+
+
+@pytest.mark.parametrize("policy", ["stop_start", "block", "stop_only"])
+@pytest.mark.parametrize("last", ["n2", "n3"], ids=["same-target", "another-target"])
+def test_a_new_view_during_a_migration(policy: str, last: str) -> None:
+    configuration = Configuration(
+        options={"stonith-enabled": "true"},
+        resources=[fence_device("n1 n2 n3 n4"), primitive("p0", "Moving")],
+        constraints=['<rsc_location id="home" rsc="p0" node="n1" score="10"/>'],
+        defaults={"multiple-active": policy, "allow-migrate": "true"},
+        primitives=["p0"],
+        tops=["p0"],
+    )
+    places: list[list[str]] = []
+
+    def story(run: course.Course) -> None:
+        world = run.world
+        world.temper = Temper(slow=1.0, slow_ms=15_000)
+        prefer(run, "n2", 100)
+        world.run_for(100)
+        world.temper = Temper()
+        if last != "n2":
+            prefer(run, last, 200)
+        world.kill_crm(4)
+        world.run_for(500)
+        assert is_sending(run), "the story needs a slower migration"
+        if last == "n2":
+            prefer(run, "n4", 1)  # Any change ends the transition after `migrate_to`.
+        world.run_for(20_000)
+        places.append([box.name for box in world.boxes.values() if "p0" in box.running])
+
+    outcome = play(story, configuration, size=4)
+    assert (outcome.failure, outcome.refused) == ("", []), f"seed {seed_for(4)}"
+    assert places == [[last]]
