@@ -152,9 +152,10 @@ class Answer:
 
 @dataclass(frozen=True, slots=True)
 class Leave:
-    """Leave the cluster, and end this node's daemons."""
+    """Leave the cluster, and end this node's daemons. `released`: the cluster knows that no service depends on it."""
 
     reason: str
+    released: bool = True
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,7 @@
 
 Theory of operation. To shut down, a node sets its transient attribute `shutdown`. The cluster moves all resources away,
 and then orders the node to leave. The request may get lost when the view changes, so it is repeated. The time limit is
-`shutdown-escalation`.
+`shutdown-escalation`. A node that leaves then may still run services. It says no goodbye, so its watchdog goes on.
 
 After the order, the node waits until every member has its last messages. Its goodbye could overtake them. The others
 would then miss its last stops and the order itself, and would fence it.
@@ -65,7 +65,7 @@ class Shutdown:
         """Leave if the time for a clean shutdown, or for the last confirmation, is over."""
         if self.until_ms is None or self.until_ms > now_ms:
             return []
-        reason = "a member has not confirmed the last messages" if self.leaving else "shutdown-escalation is over"
-        self.leaving = True
+        released, self.leaving = self.leaving, True
+        reason = "a member has not confirmed the last messages" if released else "shutdown-escalation is over"
         self._last_ticket = self.until_ms = None
-        return [Leave(reason)]
+        return [Leave(reason, released)]

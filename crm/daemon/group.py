@@ -104,6 +104,8 @@ class Group:
         self.client: MessagingClient | None = None
         self.leaving = asyncio.Event()
         """Set when this node leaves the cluster on purpose."""
+        self.released = False
+        """Whether the cluster has let this node go. Only then may its watchdog stop."""
         self._parting: MessagingClient | None = None
         """The connection of a crm that leaves. It is used only for the goodbye."""
         self._surroundings = surroundings
@@ -181,12 +183,17 @@ class Group:
         self._welcome.clear()
         self.withdraw(reason)
 
+    def leave(self, released: bool) -> None:
+        """End this crm's part in the group. `released`: the cluster has let this node go."""
+        self.released = released
+        self.leaving.set()
+
     async def say_goodbye(self) -> None:
-        """Tell the group that this crm ends on purpose, after `take_part` has ended.
+        """Tell the group that the cluster has let this crm go, after `take_part` has ended.
 
         Without this, messaging leaves its watchdog running, and the node is reset.
         """
-        if self._parting is not None:
+        if self._parting is not None and self.released:
             with contextlib.suppress(OSError):
                 async with asyncio.timeout(GOODBYE_S):
                     await self._parting.leave()

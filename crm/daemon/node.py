@@ -361,9 +361,9 @@ class Node:
                 self.executing.forget(resource, entry_id)
             case Resign(reason) if self.cib.writable.is_set():  # With a full disk, the node could not join again.
                 self.group.withdraw(reason)
-            case Leave(reason):
+            case Leave(reason, released):
                 self.journal.record("leaving", {"reason": reason})
-                self.group.leaving.set()
+                self.group.leave(released)
 
     async def _decide_later(self, wanted: Decide) -> None:
         self.deciding.ask(wanted, await self.cib.reader.read(xml.to_bytes), self.fencing.refused)

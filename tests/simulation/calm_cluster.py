@@ -22,13 +22,12 @@ from crm.simulator.swarm import Mode
 Story = Callable[[course.Course], None]
 
 
-def seed_for(size: int) -> int:
-    """Return the first seed with this number of members, equal votes and no watchdogs."""
+def seed_for(size: int, watchdogs: bool = False) -> int:
+    """Return the first seed with this number of members and equal votes, with or without watchdogs."""
     mode = Mode.TWO_NODE if size == 2 else Mode.MAJORITY
     drawn = ((seed, swarm.draw(Dice(seed)).messaging) for seed in range(1, 200))
-    return next(
-        s for s, each in drawn if (each.size, each.mode) == (size, mode) and not (each.votes or each.watchdog_ms)
-    )
+    wanted = (size, mode, (), watchdogs)
+    return next(s for s, each in drawn if (each.size, each.mode, each.votes, bool(each.watchdog_ms)) == wanted)
 
 
 def primitive(name: str, agent: str = "Dummy", inside: str = "") -> str:
@@ -52,7 +51,12 @@ def set_role(run: course.Course, tag: str, top: str, role: str, at: int = 1) -> 
 
 
 def play(
-    story: Story, configuration: Configuration, size: int = 3, remotes: int = 0, trace: bool = False
+    story: Story,
+    configuration: Configuration,
+    size: int = 3,
+    remotes: int = 0,
+    trace: bool = False,
+    watchdogs: bool = False,
 ) -> course.Outcome:
     """Start the cluster, let it become idle, and play the story."""
     draw = swarm.draw
@@ -72,4 +76,4 @@ def play(
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(course, "draw", calm)
         patch.setattr(course.Course, "safety", tell)
-        return course.run(seed_for(size), trace)
+        return course.run(seed_for(size, watchdogs), trace)

@@ -14,6 +14,8 @@ from crm.simulator.cluster.configuration import Configuration
 SHARE: Final = 0.4
 """The share of the seeds that get such settings."""
 AT_A_TIME: Final = 2
+HASTY: Final = 0.2
+"""The share of these seeds in which a node that shuts down hardly waits for its services."""
 
 _OPTIONS: Final = {
     "shutdown-lock": ("true",),
@@ -57,6 +59,8 @@ def draw(made: Configuration, rng: random.Random, fencing: bool, remotes: int) -
             made.operations[name] = value
             operation, attribute = name.split()
             _set_in_operations(made, operation, attribute, value)
+    if fencing and rng.random() < HASTY:
+        made.options["shutdown-escalation"] = "1s"
     if remotes:  # A remote node runs on when all members restart. Only probes find its services before they start.
         made.options.pop("enable-startup-probes", None)
     if "shutdown-lock-limit" in made.options:

@@ -271,6 +271,20 @@ class ClusterWorld(World):
 
     def crm_left(self, box: Box, process: Process) -> None:
         """End messaging, as the supervisor does when crm has ended with 0."""
+        if box.node is None or box.node.group.released:
+            self._check_release(box)
+            self.watch.gone(box)
+        elif box.link is not None:
+            self.crm_hung_up(box.link)
+        box.left_running = frozenset(box.running)
+        self.note(f"{box.name} has left the cluster")
+        process.kill()
+        box.node = None
+        box.left = True
+        self.leave(box.node_id)
+
+    def _check_release(self, box: Box) -> None:
+        """Check a node that the cluster has let go."""
         if box.running and box.node is not None:
             # A node that leaves does not stop unmanaged resources, as with Pacemaker. They continue to run. If it
             # returns and leaves again before it has joined, only these may run.
@@ -280,13 +294,6 @@ class ClusterWorld(World):
                 self.fail(f"{box.name} has left while it runs {', '.join(sorted(managed))}")
         if box.link is not None and box.link.open:
             self.fail(f"the crm of {box.name} has ended without a goodbye, so a watchdog would reset the node")
-        box.left_running = frozenset(box.running)
-        self.watch.gone(box)
-        self.note(f"{box.name} has left the cluster")
-        process.kill()
-        box.node = None
-        box.left = True
-        self.leave(box.node_id)
 
     def _gone(self, node_id: int, text: str, at_once: bool) -> None:
         super()._gone(node_id, text, at_once)
