@@ -180,7 +180,7 @@ def _probe_leaf(plan: Plan, rsc: Primitive, node: Node) -> bool:
     waiting: list[Resource] = [clone or rsc]
     if is_off(node):
         waiting = [leaf for leaf in (clone or rsc).leaves() if plan.node[leaf.index] is node]
-    elif clone is not None and _is_unseen(plan, rsc, node):
+    elif plan.for_dc and clone is not None and _is_unseen(plan, rsc, node):
         waiting += [leaf for leaf in clone.leaves() if not leaf.active_nodes]
     for target in waiting:
         bits = ORD
