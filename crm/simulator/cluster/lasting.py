@@ -120,7 +120,8 @@ class Lasting:
         no_device = all(world.boxes[member].name in barred for member in view.group)
         able = [member for member in view.group if world.boxes[member].name not in barred]
         doomed = not view.quorate and world.configuration.options["no-quorum-policy"] == "suicide"
-        if doomed and barred and len(able) == 1 and dc.node.controller.busy:
+        coordinator = dc.node.controller.coordinator
+        if doomed and barred and len(able) == 1 and coordinator is not None and coordinator.memory.fencing_failures:
             for member in view.group:  # The only node that can use the device does not fence itself.
                 world.cut_power(member)
             return

@@ -14,8 +14,10 @@ from crm.simulator.cluster.configuration import Configuration
 SHARE: Final = 0.4
 """The share of the seeds that get such settings."""
 AT_A_TIME: Final = 2
-HASTY: Final = 0.2
-"""The share of these seeds in which a node that shuts down hardly waits for its services."""
+HASTY: Final = 0.4
+"""The share of these seeds that also get a short time limit. It only makes sense with fencing."""
+UNDISCOVERED: Final = 0.2
+"""The share of these seeds in which one node is not probed."""
 
 _OPTIONS: Final = {
     "shutdown-lock": ("true",),
@@ -23,6 +25,13 @@ _OPTIONS: Final = {
     "transition-delay": ("1s",),
     "node-action-limit": ("1",),
     "enable-startup-probes": ("false",),
+}
+_LIMITS: Final = {
+    "shutdown-escalation": "1s",
+    "crm-restart-grace": "1s",
+    "node-pending-timeout": "1s",
+    "fencing-timeout": "1s",
+    "fencing-max-attempts": "1",
 }
 _DEFAULTS: Final = {
     "multiple-active": ("block", "stop_only", "stop_unexpected"),
@@ -60,7 +69,13 @@ def draw(made: Configuration, rng: random.Random, fencing: bool, remotes: int) -
             operation, attribute = name.split()
             _set_in_operations(made, operation, attribute, value)
     if fencing and rng.random() < HASTY:
-        made.options["shutdown-escalation"] = "1s"
+        name = rng.choice(sorted(_LIMITS))
+        made.options[name] = _LIMITS[name]
+    if rng.random() < UNDISCOVERED:
+        made.constraints += [
+            f'<rsc_location id="blind-{top}" rsc="{top}" node="n1" score="0" resource-discovery="never"/>'
+            for top in made.tops
+        ]
     if remotes:  # A remote node runs on when all members restart. Only probes find its services before they start.
         made.options.pop("enable-startup-probes", None)
     if "shutdown-lock-limit" in made.options:
