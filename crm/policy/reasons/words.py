@@ -16,6 +16,8 @@ from crm.policy.model import (
     Clone,
     ClusterState,
     Contribution,
+    Kind,
+    MultipleActive,
     Node,
     Primitive,
     Resource,
@@ -129,7 +131,11 @@ def stopped_by_role(state: ClusterState, rsc: Resource, role: str = "its target-
     """
     where = facts.where_set(state, rsc, "target-role")
     own = rsc.config_id if isinstance(rsc, Primitive) else rsc.id
-    return f"{role} is Stopped" + (f" (target-role=Stopped is set in {where})" if where not in ("", own) else "")
+    if where not in ("", own):
+        return f"{role} is Stopped (target-role=Stopped is set in {where})"
+    if rsc.multiple_active is MultipleActive.STOP_ONLY and rsc.outermost.kind < Kind.CLONE:
+        return f"{role} is Stopped (with multiple-active=stop_only, the cluster sets that after a double start)"
+    return f"{role} is Stopped"
 
 
 _EXIT_CODE = re.compile(r"failed with rc (\d+)$")

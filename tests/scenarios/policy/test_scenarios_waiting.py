@@ -4,6 +4,7 @@ cannot start.
 
 from __future__ import annotations
 
+import pytest
 from policy_cib import NOW, cib, clone, colocation, group, location, parsed, primitive
 from policy_parts import DEVICE, FENCING, LOST, NO_PROBES, order
 
@@ -80,8 +81,20 @@ def test_a_bundle_counts_its_replicas_not_their_parts() -> None:
 
 def test_a_clone_counts_its_instances() -> None:
     text = cib(clone("c", primitive("y"), {"clone-max": "1"}), nodes=2, options=NO_PROBES)
-    assert "only 1 instances" not in (said := " ".join(why(text, "c", "n2")))
-    assert "only 1 instance" in said or "(1)" in said
+    assert why(text, "c", "n2") == ["All instances that c may have (1) are placed: on n1."]
+
+
+def test_an_instance_beyond_the_limit_is_told_the_limit() -> None:
+    both = {"n1": ("y",), "n2": ("y",)}
+    text = cib(clone("c", primitive("y"), {"clone-max": "1"}), nodes=2, options=NO_PROBES, active=both)
+    said = why(text, "y:1", "n2")
+    assert said == ["y:1 cannot run on n2: all instances of c that may run are placed (only 1 instance)."]
+
+
+@pytest.mark.parametrize("policy", ["stop_only", "stop_start"])
+def test_a_target_role_that_the_cluster_may_have_set_is_explained(policy: str) -> None:
+    text = cib(primitive("web", {"multiple-active": policy, "target-role": "Stopped"}), nodes=2, options=NO_PROBES)
+    assert ("the cluster sets that after a double start" in why(text, "web")[0]) == (policy == "stop_only")
 
 
 def test_a_move_that_cannot_be_a_live_migration_says_what_is_in_its_way() -> None:
