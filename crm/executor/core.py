@@ -267,6 +267,8 @@ class Executor:
             self._resources[saved.resource] = resource
             if not saved.in_flight:
                 resource.role_rc, resource.proven = saved.role_rc, saved.proven
+            elif saved.former is not None:  # The interrupted operation may have meant another service.
+                resource.definition, resource.proven = saved.former, saved.proven
             if saved.in_flight or (saved.active and not saved.entries and not saved.left):
                 # The state is unknown, so the resource counts as active until a probe finds otherwise.
                 resource.active = True
@@ -546,7 +548,8 @@ class Executor:
         return found
 
     def _persist(self, resource: Resource) -> Persist:
-        in_flight = resource.running is not None and resource.running.order.action not in HARMLESS
+        running = None if resource.running is None else resource.running.order
+        in_flight = running is not None and running.action not in HARMLESS
         repeats = tuple(state.SavedRepeat(r.order, r.call_id, r.last) for r in resource.repeats.values() if r.last)
         saved = state.Saved(
             resource=resource.id,
@@ -557,7 +560,8 @@ class Executor:
             in_flight=in_flight,
             last_call=self._last_call,
             role_rc=resource.role_rc,
-            definition=resource.running.order if in_flight and resource.running else resource.definition,
+            definition=running if in_flight else resource.definition,
+            former=definitions.replaced_by(resource, running) if running and in_flight else None,
             unfinished=resource.unfinished,
             proven=resource.proven,
         )

@@ -40,12 +40,16 @@ def as_started(resource: Resource, order: Order) -> Order:
     return order
 
 
+def replaced_by(resource: Resource, order: Order) -> Order | None:
+    """Return the definition of an active resource if an order has another one. Otherwise None."""
+    known = resource.definition
+    return known if known is not None and resource.active and _differ(order, known) else None
+
+
 def second_look(resource: Resource, order: Order, result: OperationResult) -> Order | None:
     """Return the same monitor with the former definition, if the new one has not found the resource. Otherwise None."""
-    known = resource.definition
-    if order.action != "monitor" or known is None or not resource.active or _is_running(result):
-        return None
-    return _with_definition(order, known) if _differ(order, known) else None
+    known = None if order.action != "monitor" or _is_running(result) else replaced_by(resource, order)
+    return None if known is None else _with_definition(order, known)
 
 
 def may_still_run(resource: Resource, order: Order, former: OperationResult) -> bool:

@@ -33,6 +33,7 @@ class Saved:
 
     `definition`: an order with the parameters for checking the resource. `role_rc`: the exit code that a monitor should
     return. `left`: the node has left the cluster while the resource was active. `proven`: see `Resource.proven`.
+    `former`: the definition of the active resource, while `definition` is that of a running operation.
     """
 
     resource: str
@@ -47,6 +48,7 @@ class Saved:
     left: bool = False
     unfinished: Mapping[str, int] = field(default_factory=dict)
     proven: bool = False
+    former: Order | None = None
 
 
 def dump(saved: Saved) -> str:
@@ -63,6 +65,7 @@ def dump(saved: Saved) -> str:
         "definition": None if saved.definition is None else _order(saved.definition),
         **({"left": True} if saved.left else {}),
         **({"proven": True} if saved.proven else {}),
+        **({"former": _order(saved.former)} if saved.former else {}),
         **({"unfinished": dict(saved.unfinished)} if saved.unfinished else {}),
     }
     return json.dumps(data, separators=(",", ":"))
@@ -89,6 +92,7 @@ def load(text: str) -> Saved | None:
             definition=None if data["definition"] is None else _read_order(data["definition"]),
             left=bool(data.get("left")),
             proven=bool(data.get("proven")),
+            former=_read_order(data["former"]) if "former" in data else None,
             unfinished={action: int(count) for action, count in data.get("unfinished", {}).items()},
         )
     except (ValueError, KeyError, TypeError, AttributeError, AgentError):

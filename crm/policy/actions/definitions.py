@@ -128,6 +128,8 @@ class DefinitionCheck:
         task = entry.operation
         if task in ("monitor", "migrate_from", "promote") and not entry.interval_ms:
             task = "start"
+        if task == "start":
+            self.plan.redefined.add(rsc)
         action = self.plan.request(rsc, task, None, optional=False, interval_ms=entry.interval_ms)
         self.plan.give_reason(action, "resource definition change", overwrite=True)
         unfencing.device_changed(self.plan, rsc, node, "Device parameters changed")

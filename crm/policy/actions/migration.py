@@ -15,6 +15,8 @@ def allowed(plan: Plan, rsc: Primitive, current: Node | None, assigned: Node | N
         rsc.allow_migrate
         and not rsc.not_migratable
         and rsc not in plan.not_live
+        # The new parameters may mean another service, and the target's history would say that they are in use.
+        and not (plan.for_dc and rsc in plan.redefined and not rsc.is_connection)
         and plan.managed[rsc.index]
         and not plan.failed[rsc.index]
         and rsc not in plan.start_pending

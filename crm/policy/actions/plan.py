@@ -73,6 +73,7 @@ class Plan(ActionStore):
         self.start_pending: set[Resource] = {r for r in everything if isinstance(r, Primitive) and r.start_pending}
         self.unfinished: dict[Resource, tuple[str, Node]] = {}  # see `actions.unfinished`
         self.for_dc = False  # see `crm.policy.schedule.schedule`
+        self.redefined: set[Resource] = set()  # resources that must restart because their parameters have changed
         self.not_live: Mapping[Resource, Action] = {}  # see `ordering.migrations`
         self.reload: set[Resource] = set()
         self.notify_sets: dict[tuple[Resource, str], NotifySet] = {}

@@ -79,7 +79,7 @@ class PlannedActions:
         self._why_nowhere = why_nowhere
         self.state = transition.state
         self._constraints = constraints
-        self._not_live = transition.plan.not_live
+        self._not_live, self._redefined = transition.plan.not_live, transition.plan.redefined
         self._online = {node.name: transition.plan.online[node.index] for node in self.state.nodes}
         self._fenced = {  # nodes that will be fenced, and why
             action.node.name: action.reason
@@ -146,7 +146,7 @@ class PlannedActions:
                 f"restarts on {start.node}" if start.node == stop.node else f"moves from {stop.node} to {start.node}"
             )
             found.append(f"{leaf.id} {where}{self._by_fencing(stop)}{self._because(leaf, start, stop)}.")
-            found += self._why_not_live(leaf)
+            found += self._why_not_live(leaf) if start.node != stop.node else []
         elif start is not None or stop is not None:
             action = start or stop
             assert action is not None
@@ -161,7 +161,9 @@ class PlannedActions:
         return found
 
     def _why_not_live(self, leaf: Primitive) -> list[str]:
-        """Return a sentence if a loop of orderings turns a live migration into a stop and a start."""
+        """Return a sentence if new parameters or a loop of orderings turn a live migration into a stop and a start."""
+        if leaf in self._redefined and leaf.allow_migrate:
+            return [f"{leaf.id} cannot migrate live: its parameters have changed, so it has to restart."]
         first = self._not_live.get(leaf)
         if first is None or first.node is None:
             return []

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import pytest
-from history_cib import dummy, entry, history, pending, state, text
+from history_cib import PLAIN, dummy, entry, history, pending, state, text
 from planned import Planned
 from policy_cib import clone, group, location
 from policy_parts import order
+
+from crm.policy.explain import explain_text
 
 OPTIONS = {"enable-startup-probes": "false"}
 STOPPING = (entry("start"), pending("stop"))
@@ -80,3 +82,15 @@ def test_the_two_ends_of_a_live_migration_are_no_double_start(policy: str, targe
     service = dummy("A", meta={**MIGRATES, "multiple-active": policy})
     cib = text([service], states[:: -1 if target_first else 1], options=OPTIONS, constraints=location("A", target, 100))
     assert Planned(cib, for_dc=True).real == [f"migrate_from A on {target}", f"stop A on {source}"]
+
+
+@pytest.mark.parametrize("arrival", ["start", "migrate_from", "monitor"])
+def test_a_service_with_changed_parameters_does_not_migrate_live(arrival: str) -> None:
+    def cib(digest: str) -> str:
+        states = [state(history("A", entry(arrival, op_digest=digest))), state()]
+        return text([dummy("A", meta=MIGRATES)], states, options=OPTIONS, constraints=location("A", "n2", 100))
+
+    assert "migrate_to A on n1" in Planned(cib(PLAIN), for_dc=True).real
+    changed = Planned(cib("of-other-parameters"), for_dc=True)
+    assert changed.real == ["start A on n2", "stop A on n1"]
+    assert "A cannot migrate live: its parameters have changed" in explain_text(changed.cib, "A", None, changed.now)

@@ -217,3 +217,18 @@ def test_a_probe_that_sees_nothing_does_not_take_a_service_over(answer: Operatio
     world.done(answer)
     world.order("stop", ip="10.0.0.2")
     assert at_work(world) == FORMER
+
+
+@CHANGES
+@pytest.mark.parametrize("action", ["migrate_to", "promote", "reload-agent", "start"])
+def test_a_crash_during_an_action_of_the_new_definition_loses_no_service(new: dict[str, Any], action: str) -> None:
+    """Seed 2955000209: only the interrupted action's definition was probed, and the service started a second time."""
+    world = started()
+    world.order(action, **new)
+    world = world.restarted()
+    world.done(STOPPED)
+    assert at_work(world) == FORMER
+    world.done(OK)
+    assert world.executor.active()
+    world.order("stop", **new)
+    assert at_work(world) == FORMER
