@@ -12,6 +12,7 @@ from crm.cib.connections import HOLDER
 from crm.policy.actions import notify
 from crm.policy.actions.model import BLOCK, GUESTOK, OPTIONAL, ORD, PSEUDO, RUNNABLE, THENREQ, Action
 from crm.policy.actions.plan import Plan
+from crm.policy.history.fencing import awaits_member
 from crm.policy.model import Clone, Kind, Node, Primitive, Resource
 from crm.policy.nodes import find_node
 
@@ -29,7 +30,8 @@ def create_fencing(plan: Plan) -> None:
             if plan.reset[node.index] and any_managed and plan.fenceable(node):
                 _fence_guest(plan, node, leaves)
             continue
-        if plan.unclean[node.index] and any_managed and plan.fenceable(node) and not _waits_for_member(plan, node):
+        lost = plan.unclean[node.index] and not (plan.for_dc and awaits_member(plan.state, node))
+        if lost and any_managed and plan.fenceable(node):
             fence = plan.fence_op(node, None, optional=False, reason="node is unclean")
             order_against_resources(plan, fence, leaves)
             if node.is_dc:
@@ -52,18 +54,6 @@ def create_fencing(plan: Plan) -> None:
             plan.relate(down, dc_down, ORD)
     for fence in fencings if plan.options.concurrent_fencing else fencings[-1:]:
         plan.relate(fence, dc_down, ORD)
-
-
-def _waits_for_member(plan: Plan, node: Node) -> bool:
-    """Return whether a remote machine lacks a connection only because all members are in standby or in maintenance.
-
-    Nothing says that the machine is broken, and its services could start nowhere else. So a running DC leaves it on.
-    """
-    connection = node.connection
-    if not plan.for_dc or connection is None or plan.failed[connection.index]:
-        return False
-    members = [each for each in plan.state.nodes if not each.is_remote and plan.clean(each)]
-    return all((each.standby or each.maintenance) and each not in connection.active_nodes for each in members)
 
 
 def _leaves(plan: Plan, rsc: Resource) -> list[Primitive]:

@@ -47,6 +47,18 @@ def can_fence(state: ClusterState, node: Node, inside: frozenset[Node] = frozens
     return all(other.online for other in node.connection.table)
 
 
+def awaits_member(state: ClusterState, node: Node) -> bool:
+    """Return whether a remote machine lacks a connection only because all members are in standby or in maintenance.
+
+    Nothing says that the machine is broken, and its services could start nowhere else. So a running DC leaves it on.
+    """
+    connection = node.connection
+    if node.kind is not NodeKind.REMOTE or connection is None or connection.failed:
+        return False
+    members = (each for each in state.nodes if each.online and not (each.is_remote or each.unclean))
+    return all((each.standby or each.maintenance) and each not in connection.active_nodes for each in members)
+
+
 def request_fencing(state: ClusterState, node: Node, reason: str, priority_delay: bool = False) -> None:
     """Request fencing of a node, for this reason."""
     if node.is_guest:

@@ -9,6 +9,7 @@ from typing import Any
 from crm.cib import slow_stops
 from crm.cib.member_names import misnamed
 from crm.cib.windows import Scope, windows
+from crm.policy.history.fencing import awaits_member
 from crm.policy.model import ClusterState, Kind, Primitive
 from crm.policy.reasons.facts import last_words
 from crm.policy.reasons.words import listed
@@ -235,11 +236,15 @@ def _correction(name: str, member: str, *, renamed: bool) -> str:
 
 
 def _nodes(state: ClusterState, waits: Sequence[Waiting], *, quorate: bool) -> list[Notice]:
-    """Return notices about lost nodes that will be fenced without a person's help."""
+    """Return notices about lost nodes that will be fenced without a person's help, or need no fencing."""
     named = {name for wait in waits for name in wait.nodes if wait.kind != QUORUM}
     found: list[Notice] = []
     for node in state.nodes:
-        if node.unclean and not node.online and node.name not in named:
+        if node.unclean and quorate and awaits_member(state, node):
+            text = f"No member may connect to {node.name}: all are in standby or in maintenance."
+            hint = "Its services run on, unwatched.\nTo end it:  crm node online NODE, or crm node ready NODE"
+            found.append(Notice(Level.WARNING, text, hint, about=(node.name,)))
+        elif node.unclean and not node.online and node.name not in named:
             text = (
                 f"{node.name} is lost and not known to be off: "
                 f"what it ran starts elsewhere when the cluster has switched it off (fencing)."

@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from lxml import etree
 
+from crm.policy.history.fencing import awaits_member
 from crm.policy.model import ClusterState, Node, Primitive
 from crm.verbs import lifecycle
 from crm.verbs.fence_reach import devices_in_words
@@ -72,7 +73,7 @@ def read(cib: etree._Element, state: ClusterState, about: Mapping[str, Any], *, 
 
 def fencing(cib: etree._Element, state: ClusterState, about: Mapping[str, Any]) -> Iterator[Waiting]:
     """Yield a wait for each node that must be fenced but cannot be."""
-    lost = [node for node in state.nodes if node.unclean and not node.is_guest]
+    lost = [node for node in state.nodes if node.unclean and not node.is_guest and not awaits_member(state, node)]
     if not lost or not state.options.fencing_enabled or not state.has_fence_device:
         return
     configuration = read_configuration(cib, {}, state.now)

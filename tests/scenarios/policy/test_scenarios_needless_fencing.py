@@ -6,6 +6,8 @@ import pytest
 from history_cib import DEVICE, FENCING, OFFLINE, OUTDATED, STORAGE, dummy, entry, history, state, text
 from planned import Planned
 
+from crm.verbs.status import notices
+
 CONNECTION = '<primitive id="r1" class="ocf" provider="pacemaker" type="remote"/>'
 SERVING = state(history("A", entry("start")), remote="r1", in_ccm="true")
 STANDBY, MAINTENANCE = {"standby": "on"}, {"maintenance": "true"}
@@ -32,6 +34,13 @@ def test_a_remote_node_waits_while_no_member_may_connect(modes: tuple[dict[str, 
     plan = planned(*members, SERVING)
     assert fencings(plan) == {}
     assert not [name for name in plan.real if name.startswith(("start", "stop"))]
+
+
+def test_the_status_announces_no_fencing_for_such_a_node() -> None:
+    plan = planned(state(connection(entry("monitor", 7)), transient=STANDBY), SERVING)
+    found = notices.read(plan.transition.state, {"dc": "n1"}, quorate=True, live=True)
+    said = [each.text for each in found if "r1" in each.about]
+    assert said == ["No member may connect to r1: all are in standby or in maintenance."]
 
 
 def test_only_the_lost_holder_is_fenced_if_the_other_member_is_in_standby() -> None:
