@@ -77,7 +77,7 @@ def entries(
         "last-rc-change": str(changed_epoch),
         "exec-time": str(result.run_ms),
         "queue-time": str(result.queued_ms),
-        **_migration(order),
+        **_places(order),
         **digests(order),
     }
     return (
@@ -107,7 +107,7 @@ def pending_entry(order: Order, node: str) -> Entry:
         "op-status": str(status),
         "interval": str(order.interval_ms),
         "op-digest": operation_digest(digested_parameters(order.parameters, order.interval_ms)),
-        **_migration(order),
+        **_places(order),
     }
 
 
@@ -192,6 +192,10 @@ def _names(names: tuple[str, ...]) -> str:
     return f" {' '.join(names)} "
 
 
-def _migration(order: Order) -> dict[str, str]:
-    values = {name: order.meta(name) for name in ("migrate_source", "migrate_target")}
+def _places(order: Order) -> dict[str, str]:
+    """Return the ends of a migration, and the resource that contains this one.
+
+    Only the history knows the container after both have left the configuration. They must still stop in order.
+    """
+    values = {name: order.meta(name) for name in ("migrate_source", "migrate_target", "container")}
     return {name: value for name, value in values.items() if value is not None}

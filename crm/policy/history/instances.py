@@ -16,6 +16,7 @@ from lxml import etree
 
 from crm.policy.history.activity import needs_fencing
 from crm.policy.history.bans import ban_everywhere
+from crm.policy.history.entries import sorted_entries
 from crm.policy.model import Bundle, Cause, Clone, Kind, Node, NodeKind, Primitive, Resource
 from crm.policy.nodes import add_node, find_node
 from crm.policy.resources.clone import extra_instance, mark_removed
@@ -127,11 +128,16 @@ def add_removed(reader: Reader, element: _Element) -> Primitive | None:
         rsc.managed = False
     if rsc.is_connection:
         _add_removed_node(reader, rsc)
-    container = element.get("container")
-    if container is not None:
-        rsc.leftover_container = container
+    rsc.leftover_container = _container_of(element)
+    if rsc.leftover_container is not None:
         reader.leftovers.append(rsc)
     return rsc
+
+
+def _container_of(history: _Element) -> str | None:
+    """Return the resource that contained this one. Pacemaker records it in the history, our executor in each entry."""
+    newest = sorted_entries(history)[-1:]
+    return history.get("container") or next((entry.xml.get("container") for entry in newest), None)
 
 
 def _add_removed_node(reader: Reader, rsc: Primitive) -> None:
@@ -149,7 +155,10 @@ def _add_removed_node(reader: Reader, rsc: Primitive) -> None:
 
 
 def attach_leftovers(reader: Reader) -> None:
-    """Attach connections that are no longer configured to the container that the status section names for them."""
+    """Attach connections that are no longer configured to the container that the status section names for them.
+
+    A container that was removed, too, may only appear in the history of a later node.
+    """
     for rsc in reader.leftovers:
         launcher = reader.state.by_id.get(rsc.leftover_container or "")
         if launcher is not None and launcher.kind is Kind.PRIMITIVE and isinstance(launcher, Primitive):
@@ -157,4 +166,4 @@ def attach_leftovers(reader: Reader) -> None:
             launcher.launched.append(rsc)
             if rsc.remote_node is not None:
                 rsc.remote_node.kind = NodeKind.GUEST
-    reader.leftovers.clear()
+    reader.leftovers[:] = [rsc for rsc in reader.leftovers if rsc.launcher is None]

@@ -74,3 +74,11 @@ def test_a_changed_device_does_not_switch_off_a_remote_node_that_gets_a_new_conn
     machine = state(history("A", entry("start")), remote="r1", in_ccm="true", transient=OUTDATED)
     plan = planned(state(connection(entry("monitor", 7))), machine, device=STORAGE)
     assert not [each for each in plan.transition.synapses if each.key == "stonith-r1-reboot"]
+
+
+def test_a_removed_guest_stops_in_order_although_only_a_later_node_knows_its_machine() -> None:
+    other = state(connection(entry("monitor", 7, container="vm")))
+    host = state(history("vm", entry("start")), connection(entry("start", container="vm")))
+    plan = Planned(text([dummy("A"), DEVICE], [other, host, SERVING], options=FENCING), for_dc=True)
+    assert fencings(plan) == {}
+    assert plan.before("stop A on r1", "stop vm on n2")
