@@ -226,8 +226,8 @@ class SimulatedRunner(Runner):
         ):
             return
         self._box.running.pop(operation.resource)
+        target.running[operation.resource] = STARTED  # first, so that a guest inside stays on
         self._world.watch.moved(self._box, operation.resource)
-        target.running[operation.resource] = STARTED
         target.started_by.pop(operation.resource, None)  # The executor there does not know the definition of the start.
         target.guests.add(operation.resource)
         self._world.watch.active(target, operation.resource)
