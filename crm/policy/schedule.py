@@ -37,6 +37,7 @@ from crm.policy.ordering.apply import apply_orderings, order_probes
 from crm.policy.ordering.internal import declare_internal
 from crm.policy.ordering.migrations import delay_migrations
 from crm.policy.ordering.pointless import pointless_restarts
+from crm.policy.ordering.promoted import left_unpromoted
 from crm.policy.ordering.propagate import Propagation
 from crm.policy.ordering.validate import drop_invalid
 from crm.policy.reasons.causes import Reason, reasons_of
@@ -195,23 +196,25 @@ def plan_transition(
     problems = list(state.problems)
     pointless: dict[tuple[str, str], None] = {}
     not_live: dict[Resource, Action] = {}
+    restarts: frozenset[Resource] = frozenset()
     plans_left = _REPLANS
     while True:
         plan = Plan(state, assignment)
-        plan.for_dc, plan.not_live = for_dc, dict(not_live)
+        plan.for_dc, plan.not_live, plan.known_restarts = for_dc, dict(not_live), restarts
         propagation = _plan(plan, constraints, assignment, pointless, problems)
         summary = summarize(plan)
         writer = GraphWriter(plan, propagation)
         writer.collect()
-        # Each such round has fewer live migrations than the one before, so the loop ends.
+        # Each round leaves fewer live migrations, uses one of the plans left, or knows more restarts. So the loop ends.
         if for_dc and (impossible := delay_migrations(plan, writer.synapses, writer.inputs)):
             not_live |= impossible
-        else:
-            found = pointless_restarts(plan)
+        elif plans_left > 1 and (found := pointless_restarts(plan)):
             plans_left -= 1
-            if not found or not plans_left:
-                break
             pointless.update(dict.fromkeys(found))
+        elif for_dc and (unpromoted := left_unpromoted(plan)):
+            restarts |= unpromoted
+        else:
+            break
         problems = list(state.problems)
     state.problems[:] = problems
     if plan.unreachable:

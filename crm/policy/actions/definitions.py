@@ -15,6 +15,8 @@ from crm.policy.digests import Change, DigestStore
 from crm.policy.model import CheckDefinition, Clone, HistoryEntry, LrmResource, Node, Primitive, Resource
 
 _CHECKED = frozenset(("monitor", "start", "promote", "migrate_from"))
+_CHECKED_BY_DC = _CHECKED | {"demote"}
+"""The entry of a demotion replaces that of the start. Without it, a demoted instance would keep its old parameters."""
 
 
 class DefinitionCheck:
@@ -87,7 +89,7 @@ class DefinitionCheck:
         for entry in lrm.entries[max(lrm.start_index, 0) :]:
             if entry.interval_ms and (rsc.maintenance or node.maintenance):
                 self._cancel(rsc, node, entry, "maintenance mode")
-            elif entry.interval_ms or entry.operation in _CHECKED:
+            elif entry.interval_ms or entry.operation in (_CHECKED_BY_DC if plan.for_dc else _CHECKED):
                 if rsc.is_connection and plan.state.operations.parameters(rsc, None).get("addr") == "#uname":
                     self.deferred.append((rsc, node, entry, False))
                 else:
@@ -126,7 +128,7 @@ class DefinitionCheck:
 
     def _restart(self, rsc: Primitive, node: Node, entry: HistoryEntry) -> None:
         task = entry.operation
-        if task in ("monitor", "migrate_from", "promote") and not entry.interval_ms:
+        if task in ("monitor", "migrate_from", "promote", "demote") and not entry.interval_ms:
             task = "start"
         if task == "start":
             self.plan.redefined.add(rsc)

@@ -47,7 +47,7 @@ def create_leaf_actions(plan: Plan, rsc: Primitive) -> None:
         current is not None and assigned is not None and current is not assigned and plan.next_role[i] >= Role.STARTED
     )
     unfinished = plan.unfinished[rsc][0] if rsc in plan.unfinished else None
-    need_stop = moving or unfinished == "stop"
+    need_stop = moving or unfinished == "stop" or rsc in plan.known_restarts
     allow_migrate = moving and unfinished is None and migration.allowed(plan, rsc, current, assigned)
     if rsc in plan.partial:
         if not _continue_partial(plan, rsc, current, allow_migrate):

@@ -74,6 +74,7 @@ class Plan(ActionStore):
         self.unfinished: dict[Resource, tuple[str, Node]] = {}  # see `actions.unfinished`
         self.for_dc = False  # see `crm.policy.schedule.schedule`
         self.redefined: set[Resource] = set()  # resources that must restart because their parameters have changed
+        self.known_restarts: frozenset[Resource] = frozenset()  # see `ordering.promoted`
         self.not_live: Mapping[Resource, Action] = {}  # see `ordering.migrations`
         self.reload: set[Resource] = set()
         self.notify_sets: dict[tuple[Resource, str], NotifySet] = {}

@@ -35,7 +35,8 @@ def find_resource(reader: Reader, node: Node, name: str) -> Primitive | None:
         return rsc
     found = reader.find(name)
     rsc = found if isinstance(found, Primitive) else None
-    if rsc is None:
+    removed = rsc if rsc is not None and rsc.removed and rsc.parent is None else None
+    if rsc is None or removed is not None:  # The history of a removed replica has the name of those that stay.
         zeroth = reader.state.by_id.get(f"{base_name(name)}:0")
         if isinstance(zeroth, Primitive) and not zeroth.unique:
             rsc = zeroth
@@ -44,7 +45,7 @@ def find_resource(reader: Reader, node: Node, name: str) -> Primitive | None:
     top = rsc.top
     if isinstance(top, Clone) and not top.unique:
         if isinstance(top.parent, Bundle):
-            rsc = next((replica.inner for replica in top.parent.replicas if replica.node is node), None)
+            rsc = next((replica.inner for replica in top.parent.replicas if replica.node is node), removed)
         else:
             rsc = _choose_instance(reader, top, node, base_name(name))
     elif name == rsc.id:

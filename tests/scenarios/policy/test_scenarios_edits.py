@@ -1,0 +1,63 @@
+"""An edit reaches every instance that it concerns, with its role, and no other one."""
+
+from __future__ import annotations
+
+import pytest
+from history_cib import FENCING, OUTDATED, PLAIN, STORAGE, dummy, entry, history, state, text
+from planned import Planned
+from policy_cib import clone, group
+
+SCORE = {"master-db": "10"}
+AFTER_PROMOTION = '<rsc_order id="o" first="ms" first-action="promote" then="web" then-action="start"/>'
+BEFORE = '<rsc_order id="below" first="disk" then="ms"/>'
+
+
+def restarted(cause: str, notify: str, grouped: bool) -> Planned:
+    """Return the plan in which a promoted instance on n1 has to restart."""
+    inner = dummy("db", agent="Other" if cause == "agent" else "Stateful")
+    ms = clone("ms", group("g", inner) if grouped else inner, {"promotable": "true", "notify": notify})
+    histories = [
+        history("db", entry("promote"), agent="Stateful"),
+        history("web", entry("start")),
+        history("disk", entry("start", op_digest="other" if cause == "ordering" else PLAIN)),
+    ]
+    unfenced = cause == "unfencing"
+    member = state(*histories, transient=SCORE | (OUTDATED if unfenced else {}))
+    resources = [ms, dummy("web"), dummy("disk"), *([STORAGE] if unfenced else [])]
+    options = {"enable-startup-probes": "false", **(FENCING if unfenced else {})}
+    return Planned(text(resources, [member], options=options, constraints=AFTER_PROMOTION + BEFORE), for_dc=True)
+
+
+@pytest.mark.parametrize("grouped", [False, True], ids=["primitive", "group"])
+@pytest.mark.parametrize("notify", ["false", "true"])
+@pytest.mark.parametrize("cause", ["agent", "ordering", "unfencing"])
+def test_a_promoted_instance_that_restarts_is_promoted_before_others_need_it(
+    cause: str, notify: str, grouped: bool
+) -> None:
+    plan = restarted(cause, notify, grouped)
+    assert plan.before("stop web", "demote db:0")
+    assert plan.before("start db:0", "promote db:0")
+    assert plan.before("promote db:0", "start web")
+    told = {each.get_meta("notify_operation") for each in plan.transition.synapses if each.task == "notify"}
+    assert ("promote" in told) == (notify == "true")
+
+
+@pytest.mark.parametrize(("digest", "changes"), [(PLAIN, []), ("other", ["start db:0 on n1", "stop db:0 on n1"])])
+def test_a_demoted_instance_restarts_for_new_parameters(digest: str, changes: list[str]) -> None:
+    ms = clone("ms", dummy("db", agent="Stateful"), {"promotable": "true"})
+    member = state(history("db", entry("demote", op_digest=digest), agent="Stateful"))
+    assert Planned(text([ms], [member]), for_dc=True).real == changes
+
+
+@pytest.mark.parametrize("order", [("B-0", "B-1", "B-2"), ("B-2", "B-1", "B-0")])
+def test_fewer_replicas_leave_the_remaining_one_alone(order: tuple[str, ...]) -> None:
+    bundle = f'<bundle id="B"><docker image="web" replicas="1"/><network control-port="3121"/>{dummy("in")}</bundle>'
+    around = [
+        history(f"B-docker-{n}", entry("monitor", 0), agent="docker").replace("pacemaker", "heartbeat")
+        + history(f"B-{n}", entry("monitor", 0, container=f"B-docker-{n}"), agent="remote")
+        for n in range(3)
+    ]
+    inside = [state(history("in", entry("start")), remote=name, in_ccm="true") for name in order]
+    plan = Planned(text([bundle], [state(*around), *inside]), for_dc=True)
+    assert plan.transition.state.by_id["in:0"].active_nodes == [plan.transition.state.nodes_by_id["b-0"]]
+    assert [name for name in plan.real if name.startswith("stop in ")] == ["stop in on B-1", "stop in on B-2"]
