@@ -17,7 +17,7 @@ from operator import itemgetter
 from crm.policy.actions import unfencing
 from crm.policy.actions.model import BLOCK, NESTPROBE, OPTIONAL, ORD, RUNNABLE, SAMENODE, Action
 from crm.policy.actions.plan import Plan
-from crm.policy.actions.remote import RemoteState, remote_state
+from crm.policy.actions.remote import RemoteState, is_probed_first, remote_state
 from crm.policy.model import Bundle, Clone, Discovery, Group, Node, NodeKind, Primitive, Resource, Role
 from crm.policy.ordering.internal import instance_number
 
@@ -165,7 +165,7 @@ def _probe_leaf(plan: Plan, rsc: Primitive, node: Node) -> bool:
         return False
     if not _is_unseen(plan, rsc, node) and not _is_discovered(plan, rsc, node):
         return False
-    if node.is_guest and _guest_not_ready(plan, rsc, node, top):
+    if node.is_guest and not is_probed_first(plan, rsc, node) and _guest_not_ready(plan, rsc, node, top):
         return False
     action = plan.request(rsc, "monitor", node, optional=False)
     action.flags &= ~OPTIONAL  # also of an unmanaged resource

@@ -68,10 +68,28 @@ def order_remote(plan: Plan) -> None:
             for stop in plan.by_task(rsc, "stop"):
                 if stop.node is not None and stop.node is not node:
                     plan.declare_before(node.connection, "start", stop, ORD)
-        if node.is_guest:
+        if action.task == "monitor" and not _is_recurring(action) and is_probed_first(plan, rsc, node):
+            for task in ("stop", "migrate_to"):
+                plan.declare_after(action, node.connection, task, GUESTOK)
+        elif node.is_guest:
             _on_guest(plan, action, node, node.connection)
         else:
             _on_remote(plan, action, node, node.connection)
+
+
+def is_probed_first(plan: Plan, rsc: Resource | None, node: Node) -> bool:
+    """Return whether a resource may run unseen behind a working connection.
+
+    A running DC probes it before that connection stops or moves. Otherwise the resource would get no stop when its
+    guest ends, and its machine could be let go.
+    """
+    if not plan.for_dc or not isinstance(rsc, Primitive) or rsc.config_id not in plan.state.unseen.get(node, ()):
+        return False
+    connection, container = node.connection, plan.container_of(node)
+    if connection is None or not node.online or plan.unclean[node.index] or plan.reset[node.index]:
+        return False
+    needed = (connection,) if container is None else (connection, container)
+    return all(not plan.failed[each.index] and all(map(plan.clean, each.active_nodes)) for each in needed)
 
 
 def mark_reconnects(plan: Plan) -> None:
@@ -185,6 +203,8 @@ def router(plan: Plan, action: Action) -> Node | None:
     began, ends = plan.current_node(connection), plan.node[connection.index]
     if began is None or ends is None or began is ends:
         return began if began is not None else ends
+    if action.task == "monitor" and not _is_recurring(action) and is_probed_first(plan, action.rsc, node):
+        return began
     task = (action.get_meta("notify_operation") or "") if action.task == "notify" else action.task
     target = plan.partial.get(connection, (None, None))[1]
     if task in ("cancel", "stop", "demote", "migrate_to", "migrate_from") and (node.is_guest or target is None):

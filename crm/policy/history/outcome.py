@@ -102,8 +102,11 @@ def _read_resource(reader: Reader, node: Node, element: _Element) -> None:
 
 
 def _note_unseen(state: ClusterState, node: Node, name: str) -> None:
-    """Record that a resource may run on a node although no result says so. A machine that is off runs nothing."""
-    if node.online or (node.is_remote and not node.let_go):
+    """Record that a resource may run on a node although no result says so.
+
+    A machine that is off or was let go runs nothing. A guest runs as long as its container does.
+    """
+    if node.online or node.is_guest or (node.is_remote and not node.let_go):
         state.unseen.setdefault(node, set()).add(name.partition(":")[0])
 
 

@@ -161,3 +161,29 @@ def test_a_group_is_not_stopped_from_below_while_a_later_member_is_unseen() -> N
     member = state(history("first", entry("start")), history("A"), transient=OUTDATED)
     plan = Planned(text([group("G", dummy("first"), dummy("A")), STORAGE], [member], options=FENCING), for_dc=True)
     assert plan.before("monitor A on n1", "stop first on n1")
+
+
+@pytest.mark.parametrize(
+    ("meta", "constraints"),
+    [({"target-role": "Stopped"}, ""), ({}, location("vm", "n2", 100))],
+    ids=["stops", "moves"],
+)
+def test_a_guest_is_probed_before_it_ends(meta: dict[str, str], constraints: str) -> None:
+    host = state(STOPPED, history("vm", entry("start")), history("r1", entry("start"), agent="remote"))
+    states = [host, state(STOPPED), state(history("A"), remote="r1", in_ccm="true")]
+    resources = [dummy("vm", meta={"remote-node": "r1", **meta}), dummy("A")]
+    plan = Planned(text(resources, states, constraints=constraints), for_dc=True)
+    assert plan.before("monitor A on r1", "stop r1 on n1")
+    assert plan.before("monitor A on r1", "stop vm on n1")
+    assert 'on_node="r1" on_node_uuid="r1" router_node="n1"' in plan.transition.to_xml()
+    assert plan.transition.contradictions == []
+
+
+@pytest.mark.parametrize("migrates", ["true", "false"])
+def test_a_remote_node_is_probed_before_its_connection_moves(migrates: str) -> None:
+    holder = state(STOPPED, history("r1", entry("start"), agent="remote"))
+    states = [holder, state(STOPPED, NOT_CONNECTED), state(history("A"), remote="r1", in_ccm="true")]
+    connection = CONNECTION.format(pairs("meta_attributes", "m", {"allow-migrate": migrates}))
+    plan = Planned(text([connection, dummy("A")], states, constraints=location("r1", "n2", 100)), for_dc=True)
+    assert plan.before("monitor A on r1", "migrate_from r1" if migrates == "true" else "stop r1")
+    assert plan.transition.contradictions == []
