@@ -27,7 +27,7 @@ def delay_migrations(plan: Plan, synapses: list[Action], inputs: list[list[Actio
     for ordering in _constraints(plan) if migrations else ():
         if ordering.then_task in ("stop", "start"):
             orderings_of.setdefault(ordering.then_rsc, []).append(ordering)
-    impossible: dict[Resource, Action] = {}
+    impossible = _half_migrations(plan, synapses, migrations)
     for migration in migrations:
         rsc = migration.rsc
         assert rsc is not None
@@ -46,6 +46,16 @@ def delay_migrations(plan: Plan, synapses: list[Action], inputs: list[list[Actio
             elif mandatory:
                 impossible.setdefault(rsc, first)
     return impossible
+
+
+def _half_migrations(plan: Plan, synapses: list[Action], migrations: list[Action]) -> dict[Resource, Action]:
+    """Return the resources whose `migrate_from` is in the graph although nothing sends them.
+
+    An ordering with a connection can cancel only the `migrate_to`. The resource would stop, and count as started.
+    """
+    sent = {*plan.partial, *plan.not_live, *(action.rsc for action in migrations)}
+    arrivals = (action for action in synapses if action.task == "migrate_from")
+    return {action.rsc: action for action in arrivals if action.rsc is not None and action.rsc not in sent}
 
 
 def _constraints(plan: Plan) -> Iterator[Ordering]:

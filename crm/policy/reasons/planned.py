@@ -165,7 +165,7 @@ class PlannedActions:
         if leaf in self._redefined and leaf.allow_migrate:
             return [f"{leaf.id} cannot migrate live: its parameters have changed, so it has to restart."]
         first = self._not_live.get(leaf)
-        if first is None or first.node is None:
+        if first is None or first.node is None or first.rsc is leaf:
             return []
         awaited = f"the {first.task} of {first.rsc.id} on" if first.rsc is not None else "the unfencing of"
         needs = f"it needs {awaited} {first.node.name}, which waits until {leaf.id} has stopped"

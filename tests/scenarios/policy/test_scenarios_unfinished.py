@@ -94,3 +94,14 @@ def test_a_service_with_changed_parameters_does_not_migrate_live(arrival: str) -
     changed = Planned(cib("of-other-parameters"), for_dc=True)
     assert changed.real == ["start A on n2", "stop A on n1"]
     assert "A cannot migrate live: its parameters have changed" in explain_text(changed.cib, "A", None, changed.now)
+
+
+def test_no_resource_arrives_by_a_migration_that_nobody_begins() -> None:
+    """The connection to the target has just moved, and its stop on the old member cancels only `migrate_to`."""
+    ends = {"migrate_source": "n1", "migrate_target": "n2"}
+    old = state(history("A", entry("start")), history("r1", entry("migrate_to", like=ends), agent="remote"))
+    new = state(history("r1", entry("migrate_from", like=ends), agent="remote"))
+    resources = [dummy("A", meta=MIGRATES), '<primitive id="r1" class="ocf" provider="pacemaker" type="remote"/>']
+    wishes = location("A", "r1", 100) + location("r1", "n2", 100)
+    cib = text(resources, [old, new, state(remote="r1", in_ccm="true")], options=OPTIONS, constraints=wishes)
+    assert [name for name in Planned(cib, for_dc=True).real if " A " in name] == ["start A on r1", "stop A on n1"]
