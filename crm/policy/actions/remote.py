@@ -99,12 +99,18 @@ def mark_reconnects(plan: Plan) -> None:
     """
     for node in plan.state.nodes:
         connection = node.connection
-        if connection is None or node.is_guest or plan.unclean[node.index]:
+        if connection is None or plan.unclean[node.index] or _ends_with_container(plan, node):
             continue
         stops = [action for action in plan.by_task(connection, "stop") if _happens(action)]
         if stops and any(map(_happens, plan.by_task(connection, "start"))) and _may_run_on(plan, node):
             for stop in stops:
                 stop.set_meta("reconnects", "true")
+
+
+def _ends_with_container(plan: Plan, node: Node) -> bool:
+    container = plan.container_of(node)
+    stops = () if container is None else plan.by_task(container, "stop")
+    return node.is_guest and (plan.reset[node.index] or any(not action.flags & OPTIONAL for action in stops))
 
 
 def _happens(action: Action) -> bool:

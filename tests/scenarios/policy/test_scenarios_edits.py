@@ -61,3 +61,15 @@ def test_fewer_replicas_leave_the_remaining_one_alone(order: tuple[str, ...]) ->
     plan = Planned(text([bundle], [state(*around), *inside]), for_dc=True)
     assert plan.transition.state.by_id["in:0"].active_nodes == [plan.transition.state.nodes_by_id["b-0"]]
     assert [name for name in plan.real if name.startswith("stop in ")] == ["stop in on B-1", "stop in on B-2"]
+
+
+@pytest.mark.parametrize(("digest", "mark"), [(None, "true"), ("other", None)], ids=["runs-on", "restarts"])
+def test_a_guest_counts_as_gone_only_if_its_container_stops_with_the_connection(
+    digest: str | None, mark: str | None
+) -> None:
+    machine = history("vm", entry("start", op_digest=digest or PLAIN))
+    host = state(machine, history("r1", entry("start", op_digest="other"), agent="remote"))
+    guest = state(history("A", entry("start")), remote="r1", in_ccm="true")
+    resources = [dummy("vm", meta={"remote-node": "r1"}), dummy("A", meta={"resource-stickiness": "100"})]
+    plan = Planned(text(resources, [host, guest]), for_dc=True)
+    assert plan.action("stop r1").get_meta("reconnects") == mark
