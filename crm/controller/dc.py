@@ -305,7 +305,7 @@ class Coordinator:
     ) -> list[Effect]:
         """Decide again after a change of the configuration.
 
-        `never_met`: remote nodes that were removed before any member had connected to them.
+        `never_met`: remote nodes that were removed or disabled before any member had connected to them.
         """
         self.memory.pace.forget()
         self.memory.fencing_failures.clear()

@@ -49,19 +49,30 @@ class Newcomers:
         self.added &= self.configured
 
     def on_configuration_changed(self, document: etree._Element, machines: frozenset[str]) -> tuple[str, ...]:
-        """Return the remote nodes that were removed before any member was connected to them."""
+        """Return the new remote nodes that were removed or disabled before any member was connected to them.
+
+        Nobody will connect to them, so they would be fenced like nodes that are missing after a start of the cluster.
+        """
         before, self.configured = self.configured, machines
         taken_out = self.added - self.configured
         self.added = (self.added | (self.configured - before)) & self.configured
-        return tuple(sorted(name for name in taken_out if not _was_met(document, name)))
+        waiting = {name for name in self.added if not _was_met(document, name)}
+        disabled = waiting.intersection(_disabled(document)) if waiting else ()
+        return tuple(sorted({*disabled, *(name for name in taken_out if not _was_met(document, name))}))
 
 
 def changes_when_never_met(names: Collection[str]) -> Changes:
-    """Return the changes that mark removed remote nodes as clean. No member was ever connected to them, so they need no
-    fencing.
-    """
+    """Return the changes that mark remote nodes as clean. No member was ever connected, so they need no fencing."""
     updates = tuple(NodeState(name, name, False, remote=True) for name in names)
     return Changes(updates, (), f"nobody was ever connected to {', '.join(names)}")
+
+
+def _disabled(document: etree._Element) -> Iterator[str]:
+    """Yield the ids of the primitives that have `target-role=Stopped` themselves, without a rule."""
+    for pair in document.iterfind("configuration/resources//primitive/meta_attributes/nvpair[@name='target-role']"):
+        holder, primitive, *_ = pair.iterancestors()
+        if pair.get("value", "").lower() == "stopped" and holder.find("rule") is None:
+            yield primitive.get("id", "")
 
 
 def _was_met(document: etree._Element, name: str) -> bool:

@@ -43,3 +43,25 @@ def test_the_node_stays_online_and_its_service_is_not_started_again(fencing: str
         tops=["p0"],
     )
     assert play(story, configuration, remotes=1).failure == "", f"seed {seed_for(3)}"
+
+
+def test_a_remote_node_that_is_added_disabled_is_not_fenced() -> None:
+    disabled = CONNECTION.replace('"allow-migrate" value="false"', '"target-role" value="Stopped"')
+
+    def story(run: Course) -> None:
+        world = run.world
+
+        async def add(node: Node) -> None:
+            await node.cib.request(Operation(Kind.CREATE, xml=disabled, scope="resources"))
+
+        run.clients.ask(world.boxes[1], add)
+        world.run_for(10_000)
+        assert "fence_requested" not in world.watch.counts.events
+
+    configuration = Configuration(
+        options={"stonith-enabled": "true"},
+        resources=[fence_device("n1 n2 n3 r1"), primitive("p0")],
+        primitives=["p0"],
+        tops=["p0"],
+    )
+    assert play(story, configuration, remotes=1).failure == "", f"seed {seed_for(3)}"
