@@ -51,9 +51,12 @@ def awaits_member(state: ClusterState, node: Node) -> bool:
     """Return whether a remote machine lacks a connection only because all members are in standby or in maintenance.
 
     Nothing says that the machine is broken, and its services could start nowhere else. So a running DC leaves it on.
+    That is not true while a ticket is missing: another site may start them.
     """
     connection = node.connection
     if node.kind is not NodeKind.REMOTE or connection is None or connection.failed:
+        return False
+    if any(ticket.standby or not ticket.granted for ticket in state.tickets.values()):
         return False
     members = (each for each in state.nodes if each.online and not (each.is_remote or each.unclean))
     return all((each.standby or each.maintenance) and each not in connection.active_nodes for each in members)
