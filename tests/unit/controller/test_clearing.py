@@ -99,7 +99,7 @@ def test_without_startup_probes_a_refresh_leaves_an_empty_history(
 def test_with_limited_discovery_a_refresh_leaves_an_empty_history(discovery: str, remains: bool) -> None:
     document = _document(RUNS)
     limit = f'<rsc_location id="l" rsc-pattern="w.*" node="n2" score="0" resource-discovery="{discovery}"/>'
-    document.find("configuration").append(etree.fromstring(f"<constraints>{limit}</constraints>"))  # type: ignore[union-attr]
+    document.findall("configuration")[0].append(etree.fromstring(f"<constraints>{limit}</constraints>"))
     apply(document, [update for each in clear(document, {"web"}) for update in each.updates])
     assert (document.find("status//lrm_resource[@id='web']") is not None) == remains
 
