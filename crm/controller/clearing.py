@@ -78,7 +78,7 @@ def clear(
             resource = history.get("id", "")
             if wanted is not None and failures.base(resource) not in wanted:
                 continue
-            counts = failures.cleared_attributes(attributes, resource, task, interval_ms)
+            counts = failures.cleared_attributes(attributes, failures.base(resource), task, interval_ms)
             if only_failed and not counts and not _has_failure(history, task, interval_ms):
                 continue
             updates: list[Update] = [Attributes(identity, name, counts)] if counts else []

@@ -62,7 +62,7 @@ def cleared_attributes(
 ) -> dict[str, str | None]:
     """Return the attributes to delete to clear a resource's fail counts, each with the value None.
 
-    `task` and `interval_ms` limit this to one operation.
+    `task` and `interval_ms` limit this to one operation. An id without a number stands for all instances.
     """
     wanted: dict[str, str | None] = {}
     for name in attributes:
@@ -70,7 +70,7 @@ def cleared_attributes(
             if not name.startswith(prefix):
                 continue
             resource, _, operation = name[len(prefix) :].rpartition("#")
-            if base(resource) != base(resource_id):
+            if not stands_for(resource_id, resource):
                 continue
             if task is not None and operation != f"{task}_{interval_ms or 0}":
                 continue
@@ -108,3 +108,8 @@ def base(resource_id: str) -> str:
     """Return a resource's id without the instance number of a clone."""
     head, colon, tail = resource_id.rpartition(":")
     return head if colon and tail.isdecimal() else resource_id
+
+
+def stands_for(resource_id: str, name: str) -> bool:
+    """Return whether `name` is this resource, or one of its instances."""
+    return resource_id in (name, base(name))

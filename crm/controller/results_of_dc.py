@@ -19,14 +19,20 @@ UNKNOWN_ERROR: Final = 1
 
 
 def cleared_failures(document: etree._Element, action: Action, key: str, cause: str) -> Changes:
-    """Return the changes of a `clear_failcount` action. They delete the fail counts and the last failure."""
+    """Return the changes of a `clear_failcount` action. They delete the fail counts and the last failure.
+
+    The instances of an anonymous clone share their failures on a node. They have numbers if the clone was unique.
+    """
     resource = action.resource.id if action.resource else ""
+    if action.meta("globally_unique") == "false":
+        resource = failures.base(resource)
     node_id, node = action.node_id or "", action.node or ""
     attributes = status.transient_attributes(document, node_id)
     task, interval = action.meta("operation"), action.meta("interval")
     wanted = failures.cleared_attributes(attributes, resource, task, int(interval) if interval else None)
     updates: list[Update] = [Attributes(node_id, node, wanted)] if wanted else []
-    updates.append(ForgetOperation(node_id, resource, f"{resource}_last_failure_0"))
+    names = (name for name in status.histories_by_id(document, node_id) if failures.stands_for(resource, name))
+    updates += [ForgetOperation(node_id, name, f"{name}_last_failure_0") for name in sorted({resource, *names})]
     return Changes(tuple(updates), (Result(key, True),), action.key, True, causes=(cause,))
 
 

@@ -81,7 +81,9 @@ def found_where_it_had_failed(document: etree._Element, effective: list[Update])
     Only now can the policy engine judge whether that count has expired.
     """
     return any(
-        failures.cleared_attributes(status.transient_attributes(document, update.node_id), update.resource.id)
+        failures.cleared_attributes(
+            status.transient_attributes(document, update.node_id), failures.base(update.resource.id)
+        )
         for update in effective
         if isinstance(update, Operation) and update.entry.get("operation_key") == f"{update.resource.id}_monitor_0"
     )

@@ -16,6 +16,7 @@ from crm.controller.effects import Decide, Forget, KeepAttributes, Record
 from crm.controller.graph import ResourceDefinition, parse
 from crm.controller.messages import Changes, CibCopy
 from crm.controller.properties import CRM_RESTART_GRACE_MS
+from crm.controller.results_of_dc import cleared_failures
 from crm.controller.shutdown import LAST_MESSAGES_MS
 from crm.controller.types import OperationReport, Settings
 
@@ -772,6 +773,34 @@ def test_clearing_a_fail_count_removes_the_counts_of_that_resource_only() -> Non
     answers.append(clear)
     world.perform(node, node.controller.set_attributes("2", "n2", values, "test"))
     assert status.transient_attributes(world.nodes[1].replica.document, "2") == {"fail-count-webby#start_0": "1"}
+
+
+@pytest.mark.parametrize(
+    ("name", "unique", "left"),
+    [
+        ("web", "false", ""),
+        ("web:0", "false", ""),
+        ("web:1", "true", "web web:2"),
+        ("web:0", "true", "web web:1 web:2"),
+    ],
+)
+def test_only_anonymous_instances_clear_the_failures_of_each_other(name: str, unique: str, left: str) -> None:
+    event = (
+        f'<crm_event id="4" operation="clear_failcount" operation_key="{name}_clear_failcount_0" on_node="n2" on_node_uuid="2">'
+        f'<primitive id="{name}" class="ocf" provider="vigil" type="Dummy"/><attributes CRM_meta_globally_unique="{unique}"/></crm_event>'
+    )
+    names = ("web", "web:1", "web:2")
+    failed = "".join(f'<lrm_resource id="{n}"><lrm_rsc_op id="{n}_last_failure_0"/></lrm_resource>' for n in names)
+    counts = "".join(f'<nvpair id="c{i}" name="fail-count-{n}#start_0" value="1"/>' for i, n in enumerate(names))
+    document = etree.fromstring(
+        f'<cib><status><node_state id="2" uname="n2"><lrm id="2"><lrm_resources>{failed}</lrm_resources></lrm>'
+        f'<transient_attributes id="2"><instance_attributes id="a">{counts}</instance_attributes></transient_attributes>'
+        "</node_state></status></cib>"
+    )
+    action = parse(graph((event, ()))).synapses[0].action
+    status.apply(document, cleared_failures(document, action, "key", "cause").updates)
+    assert [each.get("id") for each in document.iter("lrm_rsc_op")] == [f"{n}_last_failure_0" for n in left.split()]
+    assert list(status.transient_attributes(document, "2")) == [f"fail-count-{n}#start_0" for n in left.split()]
 
 
 def test_an_invalid_message_is_recorded_and_dropped() -> None:
