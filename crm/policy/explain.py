@@ -13,8 +13,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from crm.policy.assign import assign
-from crm.policy.constraints.read import read_constraints
 from crm.policy.model import (
     INFINITY,
     Assignment,
@@ -37,8 +35,7 @@ from crm.policy.reasons.hands_off import failures, stopped_after, why_hands_off
 from crm.policy.reasons.placement import FOR_ROLES, NodeView, Placement, is_to_be_stopped
 from crm.policy.reasons.planned import PlannedActions
 from crm.policy.reasons.words import listed, place_of, signed, stopped_by_role, why_chosen
-from crm.policy.schedule import plan_transition
-from crm.policy.state import unpack
+from crm.policy.schedule import schedule
 from crm.policy.values import ROLE_NAMES, show_score
 
 if TYPE_CHECKING:
@@ -71,10 +68,8 @@ class Explanation:
     @classmethod
     def of(cls, cib: _Element, now: int) -> Explanation:
         """Return the explanation of a CIB. The policy engine runs as in the cluster itself, with all values visible."""
-        state = unpack(cib, now, masked=False)
-        constraints = read_constraints(state)
-        assignment = assign(state, constraints.locations, constraints.colocations, for_dc=True, explain=True)
-        return cls(state, constraints, assignment, plan_transition(state, constraints, assignment, for_dc=True))
+        transition = schedule(cib, now, masked=False, for_dc=True, explain=True)
+        return cls(transition.state, transition.constraints, transition.assignment, transition)
 
     # --- looking up ---------------------------------------------------------------------------------------------------
 

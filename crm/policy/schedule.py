@@ -15,6 +15,7 @@ from __future__ import annotations
 import gc
 from collections.abc import Iterator
 from contextlib import contextmanager
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from crm.policy.actions.collective import create_actions
@@ -39,6 +40,7 @@ from crm.policy.ordering.migrations import delay_migrations
 from crm.policy.ordering.pointless import pointless_restarts
 from crm.policy.ordering.promoted import left_unpromoted
 from crm.policy.ordering.propagate import Propagation
+from crm.policy.ordering.unpaired import with_unpaired_banned
 from crm.policy.ordering.validate import drop_invalid
 from crm.policy.reasons.causes import Reason, reasons_of
 from crm.policy.render.summary import Summary, summarize
@@ -55,9 +57,10 @@ class Transition:
     """
 
     def __init__(
-        self, state: ClusterState, assignment: Assignment, plan: Plan, writer: GraphWriter, summary: Summary
+        self, constraints: Constraints, assignment: Assignment, plan: Plan, writer: GraphWriter, summary: Summary
     ) -> None:
-        self.state = state
+        self.state = plan.state
+        self.constraints = constraints
         self.assignment = assignment
         self.plan = plan
         self.writer = writer
@@ -156,16 +159,23 @@ def schedule(
     with without_collection():
         state = unpack(cib, now, masked)
         constraints = read_constraints(state)
-        assignment = assign(
-            state,
-            constraints.locations,
-            constraints.colocations,
-            for_dc=for_dc,
-            explain=explain,
-            show_scores=show_scores,
-            show_utilization=show_utilization,
-        )
-        return plan_transition(state, constraints, assignment, for_dc=for_dc)
+        problems = list(state.problems)
+        while True:
+            assignment = assign(
+                state,
+                constraints.locations,
+                constraints.colocations,
+                for_dc=for_dc,
+                explain=explain,
+                show_scores=show_scores,
+                show_utilization=show_utilization,
+            )
+            transition = plan_transition(state, constraints, assignment, for_dc=for_dc)
+            # Each round bans a clone from another node. So the loop ends.
+            if not for_dc or (locations := with_unpaired_banned(transition.plan, constraints.locations)) is None:
+                return transition
+            constraints = replace(constraints, locations=locations)
+            state.problems[:] = problems
 
 
 @contextmanager
@@ -219,7 +229,7 @@ def plan_transition(
     state.problems[:] = problems
     if plan.unreachable:
         summary = summarize(plan)
-    return Transition(state, assignment, plan, writer, summary)
+    return Transition(constraints, assignment, plan, writer, summary)
 
 
 def _plan(

@@ -81,6 +81,7 @@ class Plan(ActionStore):
         self.stop_unexpected: set[Resource] = set()
         self.restarting: Resource | None = None
         self.partners: dict[tuple[int, bool], dict[Node, Resource]] = {}  # see `ordering.interleave`
+        self.unpaired: dict[tuple[Resource, Node], Resource] = {}  # see `ordering.unpaired`
         self.problems: list[str] = []
         self.dropped: list[Dropped] = []  # orderings that contradicted others, and actions that nothing could reach:
         self.unreachable: list[Unreachable] = []  # see `ordering.executable`

@@ -429,8 +429,11 @@ class Propagation:
         for instance in instances_of(plan, then.rsc):
             mate = partner(plan, instance, first.rsc, current)
             if mate is None:
+                place = plan.location(instance)
                 if not current and bit in (THENREQ, BLOCK) and self._unassign(instance):
                     result |= _THEN
+                    if place is not None:
+                        plan.unpaired.setdefault((then.rsc, place), first.rsc)
                 continue
             first_action = self._partner_action(first, mate, first.rsc, is_first=True)
             then_action = self._partner_action(then, instance, then.rsc, is_first=False)

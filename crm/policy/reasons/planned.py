@@ -11,7 +11,7 @@ resource has a node, too, but does not start.
 
 from __future__ import annotations
 
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from crm.policy.actions.model import ELEMENTARY, OPTIONAL, RUNNABLE, Action
@@ -35,7 +35,7 @@ _PLAIN: Final = {
     "no quorum": "this part of the cluster has no quorum (no-quorum-policy={policy})",
     "quorum freeze": "this part of the cluster has no quorum (no-quorum-policy={policy}): nothing new is started",
 }
-_NO_PARTNER: Final = "no instance that it would have to follow is to run on the same node (interleave)"
+
 _INTERNAL: Final = ("required", "unrunnable", "contradictory", "unmigrateable")
 """A reason that begins with one of these words names an action of the policy engine."""
 _SAYS_NOTHING: Final = frozenset(("node availability",))  # the score, or the node's state, says more
@@ -97,10 +97,6 @@ class PlannedActions:
             if action.rsc is None or action.node is None or action.task not in _TASKS or hands_off[action.rsc.index]:
                 continue
             planned = PlannedAction.of(action)
-            if planned.task == "start" and not planned.runnable and planned.reason is None:
-                index = action.rsc.index
-                if transition.assignment.node[index] is not None and transition.plan.node[index] is None:
-                    planned = replace(planned, reason=_NO_PARTNER)
             if planned.required or (planned.task == "start" and not planned.runnable):
                 self._all.setdefault(action.rsc, []).append(planned)
 

@@ -150,6 +150,7 @@ _FIXED = {
     "shutdown-lock": "{detail}",
     "ticket": "{detail}",
     "no-partner": "colocation constraint {id} pairs it with an instance of {detail}, and there is none for it",
+    "unpaired": "it starts after {id} on the same node (interleave), and {id} is not to run on {node}",
     "on-fail": "{detail}",
     "failure": "{detail}",
     "removed": "{detail}",

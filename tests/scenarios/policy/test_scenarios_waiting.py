@@ -147,9 +147,8 @@ def test_an_interleaved_instance_without_a_partner_on_its_node_says_so() -> None
         options=NO_PROBES,
         constraints=(order("first", "then"),),
     )
-    partnerless = next(line for line in why(text, "then") if "is not started" in line)
-    assert partnerless == (
-        "web:0 is not started: no instance that it would have to follow is to run on the same node (interleave)."
+    assert "it starts after first on the same node (interleave), and first is not to run on n2" in " ".join(
+        why(text, "then")
     )
 
 

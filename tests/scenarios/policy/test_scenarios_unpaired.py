@@ -1,0 +1,61 @@
+"""An interleaved instance cannot run where the clone before it does not. A running DC places the rest by that."""
+
+from __future__ import annotations
+
+import pytest
+from history_cib import dummy, entry, history, state, text
+from planned import Planned
+from policy_cib import NOW, clone, colocation, group, location, parsed
+
+from crm.policy.explain import Explanation
+
+BELOW = clone("locks", dummy("dlm"))
+NOT_ON_N1 = location("locks", "n1", "-INFINITY") + '<rsc_order id="o" first="locks" then="mounts"/>'
+NO_PROBES = {"enable-startup-probes": "false"}
+MOUNTS = pytest.mark.parametrize("mount", [dummy("fs"), group("both", dummy("lv"), dummy("fs"))], ids=["one", "group"])
+
+
+def with_service(mount: str, *states: str) -> str:
+    resources = [BELOW, clone("mounts", mount, {"interleave": "true"}), dummy("web")]
+    constraints = NOT_ON_N1 + colocation("web", "mounts", "INFINITY") + location("web", "n1", 100)
+    return text(resources, states, options=NO_PROBES, constraints=constraints)
+
+
+def on_n1(plan: Planned) -> list[str]:
+    return [name for name in plan.real if name.endswith("on n1")]
+
+
+@MOUNTS
+def test_a_service_does_not_start_where_its_file_system_cannot(mount: str) -> None:
+    cib = with_service(mount, state(), state())
+    assert on_n1(Planned(cib)) == ["start web on n1"], "the decision of Pacemaker"
+    plan = Planned(cib, for_dc=True)
+    assert on_n1(plan) == []
+    assert "start web on n2" in plan.real
+
+
+def test_a_running_service_leaves_together_with_its_file_system() -> None:
+    base = [history(name, entry("start")) for name in ("dlm", "fs")]
+    plan = Planned(with_service(dummy("fs"), state(*base, history("web", entry("start"))), state(*base)), for_dc=True)
+    assert plan.before("stop web on n1", "start web on n2")
+    assert [name for name in plan.real if name.endswith("on n2")] == ["start web on n2"]
+
+
+def test_the_only_instance_goes_to_a_node_with_a_partner() -> None:
+    single = clone("mounts", dummy("fs"), {"interleave": "true", "clone-max": "1"})
+    banned = NOT_ON_N1 + location("locks", "n2", "-INFINITY")
+    plan = Planned(text([BELOW, single], [state()] * 3, options=NO_PROBES, constraints=banned), for_dc=True)
+    assert plan.real == ["start dlm:0 on n3", "start fs:0 on n3"]
+
+
+def test_an_instance_that_can_run_is_promoted() -> None:
+    database = clone("mounts", dummy("db"), {"interleave": "true", "promotable": "true"})
+    nodes = state(transient={"master-db": "10"}), state(transient={"master-db": "5"})
+    plan = Planned(text([BELOW, database], nodes, options=NO_PROBES, constraints=NOT_ON_N1), for_dc=True)
+    assert [name.rpartition(" on ")[2] for name in plan.real if name.startswith("promote")] == ["n2"]
+
+
+def test_the_explanation_names_the_missing_clone() -> None:
+    why = Explanation.of(parsed(with_service(dummy("fs"), state(), state())), NOW)
+    said = " ".join(why.why_not(why.resource("mounts"), why.node("n1")))
+    assert "it starts after locks on the same node (interleave), and locks is not to run on n1" in said
