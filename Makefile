@@ -48,12 +48,12 @@ machines: setup
 undisturbed: setup
 	$(PYTEST) -q -m undisturbed tests/integration
 
-# Further seeds of both scopes on all cores, each for half of MINUTES, from SEED on; fails when a checker did.
+# Further seeds of all scopes on all cores, each for a third of MINUTES, from SEED on; fails when a checker did.
 MINUTES ?= 10
 SEED ?= 1000001
 soak: setup
-	@minutes=$$(echo "$(MINUTES)" | awk '{ print $$1 / 2 }'); failed=0; \
-	for scope in membership cluster; do \
+	@minutes=$$(echo "$(MINUTES)" | awk '{ print $$1 / 3 }'); failed=0; \
+	for scope in membership cluster edits; do \
 		echo "$$scope: $$minutes minutes, from seed $(SEED) on"; \
 		$(BIN)/python -m crm.simulator --scope $$scope --minutes $$minutes --jobs 0 --seeds $(SEED) || failed=1; \
 	done; exit $$failed

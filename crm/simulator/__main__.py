@@ -1,4 +1,4 @@
-"""`python -m crm.simulator --scope membership|cluster --seeds 1-300 [--mutant NAME] [--trace] [--minutes N]
+"""`python -m crm.simulator --scope membership|cluster|edits --seeds 1-300 [--mutant NAME] [--trace] [--minutes N]
 [--jobs N]`.
 
 A line per failing seed with the command that replays it, the totals last. Exit code 0 when all checkers held, 1 when
@@ -35,14 +35,14 @@ def seeds(text: str) -> range:
 
 def parse(arguments: Sequence[str]) -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m crm.simulator", description=__doc__)
-    parser.add_argument("--scope", choices=["membership", "cluster"], default="membership")
+    parser.add_argument("--scope", choices=["membership", "cluster", "edits"], default="membership")
     parser.add_argument("--seeds", type=seeds, default=range(1, 301), help="one seed or a range: 1-300")
     parser.add_argument("--mutant", help="break this safety rule on purpose")
     parser.add_argument("--trace", action="store_true", help="print what happens in each run")
     parser.add_argument("--minutes", type=float, help="go on with further seeds for this long")
     parser.add_argument("--jobs", type=int, default=1, help="processes; 0 for one a core")
     options = parser.parse_args(arguments)
-    known = cluster_mutants.MUTANTS if options.scope == "cluster" else mutants.MUTANTS
+    known = mutants.MUTANTS if options.scope == "membership" else cluster_mutants.MUTANTS
     if options.mutant is not None and options.mutant not in known:
         parser.error(f"no mutant {options.mutant} in the scope {options.scope}; there are {', '.join(sorted(known))}")
     return options
@@ -98,8 +98,8 @@ def main(arguments: Sequence[str]) -> int:
         end, chosen = time.monotonic() + 60 * options.minutes, itertools.count(options.seeds.start)
     timely = itertools.takewhile(lambda _: end is None or time.monotonic() < end, chosen)
     jobs = options.jobs or os.cpu_count() or 1
-    if options.scope == "cluster":
-        return command.main(timely, options.mutant, options.trace, jobs)
+    if options.scope != "membership":
+        return command.main(timely, options.mutant, options.trace, jobs, options.scope)
     totals = Totals()
     outcomes = (
         _here(timely, options) if jobs == 1 else in_processes(timely, run_one, options.mutant, options.trace, jobs)

@@ -1,10 +1,11 @@
-"""Runs seeds for `python -m crm.simulator --scope cluster`. Prints a line for each failed seed, and then the totals."""
+"""Runs seeds of the scopes `cluster` and `edits`. Prints a line for each failed seed, and then the totals."""
 
 from __future__ import annotations
 
 import sys
 import time
 from collections.abc import Iterable
+from functools import partial
 
 from crm.simulator.cluster.course import Outcome, run
 from crm.simulator.cluster.mutants import installed
@@ -47,19 +48,20 @@ class Totals:
         ]
 
 
-def run_one(seed: int, mutant: str | None, trace: bool) -> Outcome:
+def run_one(scope: str, seed: int, mutant: str | None, trace: bool) -> Outcome:
     with installed(mutant):
-        return run(seed, trace)
+        return run(seed, trace, faultless=scope == "edits")
 
 
-def main(seeds: Iterable[int], mutant: str | None, trace: bool, jobs: int) -> int:
+def main(seeds: Iterable[int], mutant: str | None, trace: bool, jobs: int, scope: str = "cluster") -> int:
     """Run the seeds. Return 0 if all checkers passed, 1 if one failed.
 
     With a mutant, the run ends at the first seed that finds it.
     """
     totals = Totals()
-    here = (run_one(seed, mutant, trace) for seed in seeds)
-    for outcome in here if jobs == 1 else in_processes(seeds, run_one, mutant, trace, jobs):
+    one = partial(run_one, scope)
+    here = (one(seed, mutant, trace) for seed in seeds)
+    for outcome in here if jobs == 1 else in_processes(seeds, one, mutant, trace, jobs):
         totals.add(outcome)
         if trace:
             _say(f"seed {outcome.seed}", f"swarm: {outcome.swarm.describe()}", *outcome.log)
@@ -68,7 +70,7 @@ def main(seeds: Iterable[int], mutant: str | None, trace: bool, jobs: int) -> in
         outcome.failure = outcome.failure or (outcome.refused[0] if mutant and outcome.refused else "")
         if outcome.failure:
             chosen = f" --mutant {mutant}" if mutant else ""
-            replay = f"python -m crm.simulator --scope cluster --seeds {outcome.seed}{chosen} --trace"
+            replay = f"python -m crm.simulator --scope {scope} --seeds {outcome.seed}{chosen} --trace"
             _say(f"seed {outcome.seed} FAILED: {outcome.failure}", f"  replay: {replay}")
             if mutant:
                 break

@@ -42,7 +42,7 @@ from crm.simulator.cluster.lasting import Lasting
 from crm.simulator.cluster.parts import Parts
 from crm.simulator.cluster.power import Switches
 from crm.simulator.cluster.storm import Storm
-from crm.simulator.cluster.swarm import ClusterSwarm, draw
+from crm.simulator.cluster.swarm import ClusterSwarm, draw, draw_faultless
 from crm.simulator.cluster.watch import Counts, Promise
 from crm.simulator.cluster.world import ClusterWorld
 from crm.simulator.swarm import Mode
@@ -88,10 +88,10 @@ class Outcome:
     log: list[str] = field(default_factory=list)
 
 
-def run(seed: int, trace: bool = False) -> Outcome:
+def run(seed: int, trace: bool = False, faultless: bool = False) -> Outcome:
     """Run all phases of one seed. A Violation or any other error becomes the failure of the outcome."""
     dice = Dice(seed)
-    swarm = draw(dice)
+    swarm = draw_faultless(dice) if faultless else draw(dice)
     outcome = Outcome(seed, swarm)
     place = "/dev/shm" if Path("/dev/shm").is_dir() else None
     silenced = logging.root.manager.disable
@@ -373,6 +373,7 @@ class Course:
             if entry.get("op-status") == "-1":
                 raise Violation(f"still pending in the status section: {entry.get('id')} on {entry.get('on_node')}")
         self._audit_promises(first)
+        self._audit_definitions(first)
         if self.clients.waiting():
             raise Violation(f"no answer: {'; '.join(self.clients.waiting()[:3])}")
 
@@ -380,6 +381,16 @@ class Course:
         loaded = CibStore(box.state_dir / "cib").load()
         if loaded.document is None or configuration_bytes(loaded.document) != configuration_bytes(node.cib.document):
             raise Violation(f"the CIB on the disk of {box.name} is another than in memory")
+
+    def _audit_definitions(self, node: Node) -> None:
+        """Check that each service runs with the agent and the parameters that are configured now."""
+        for primitive in node.cib.document.iterfind("configuration/resources//primitive"):
+            fixed = "".join(pair.get("value", "") for pair in primitive.iterfind("*/nvpair[@name='fixed']"))
+            wanted = f"{primitive.get('type')} {fixed}"
+            for box in self.world.places:
+                for name in box.running:
+                    if name.partition(":")[0] == primitive.get("id") and box.started_by.get(name, wanted) != wanted:
+                        raise Violation(f"{name} runs on {box.name} as {box.started_by[name]}, not as {wanted}")
 
     def _audit_promises(self, node: Node) -> None:
         document = node.cib.document

@@ -31,6 +31,9 @@ SHARE: Final = 0.3
 OF_THE_CLUSTER: Final = 0.35
 """The share of the edits that concern the whole cluster."""
 GAP_MS: Final = (200, 4_000)
+FAULTLESS_GAP_MS: Final = (200, 2_500)
+DEPENDENTS: Final = 0.35
+"""The share of the edits in a run without faults that also add a dependent service."""
 OTHER_AGENT: Final = "Other"
 
 Edit = Callable[[etree._Element], None]
@@ -251,7 +254,8 @@ class Editor:
 
     def _next(self) -> None:
         if self._at_work:
-            self._world.clock.after(self._rng.randint(*GAP_MS), self._edit)
+            gap_ms = FAULTLESS_GAP_MS if self._world.cluster_swarm.faultless else GAP_MS
+            self._world.clock.after(self._rng.randint(*gap_ms), self._edit)
 
     def _edit(self) -> None:
         if not self._at_work:
@@ -262,6 +266,8 @@ class Editor:
             steps = self._edit_cluster()
         else:
             self._edit_resource()
+            if world.cluster_swarm.faultless and (rng := world.dice.of("dependents")).random() < DEPENDENTS:
+                self._edits.setdefault(rng.choice(world.configuration.tops), "with a dependent")
         box = self._rng.choice(list(world.boxes.values()))
         world.note(f"{box.name}   administrator loads the resources; edits: {self._edits or 'none'}")
         self._clients.load(box, (*replacement(self._base or world.configuration, self._edits.items()), *steps))

@@ -26,7 +26,7 @@ _OPTIONS: Final = {
     "node-action-limit": ("1",),
     "enable-startup-probes": ("false",),
 }
-_LIMITS: Final = {
+LIMITS: Final = {
     "shutdown-escalation": "1s",
     "crm-restart-grace": "1s",
     "node-pending-timeout": "1s",
@@ -69,8 +69,8 @@ def draw(made: Configuration, rng: random.Random, fencing: bool, remotes: int) -
             operation, attribute = name.split()
             _set_in_operations(made, operation, attribute, value)
     if fencing and rng.random() < HASTY:
-        name = rng.choice(sorted(_LIMITS))
-        made.options[name] = _LIMITS[name]
+        name = rng.choice(sorted(LIMITS))
+        made.options[name] = LIMITS[name]
     if rng.random() < UNDISCOVERED:
         made.constraints += [
             f'<rsc_location id="blind-{top}" rsc="{top}" node="n1" score="0" resource-discovery="never"/>'

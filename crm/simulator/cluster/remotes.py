@@ -157,7 +157,12 @@ class Remotes:
             guest = self.guest_in(resource)
             hosted = any(box.powered and resource in box.running for box in self._world.boxes.values())
             if guest is not None and hosted != guest.powered:
-                self._switch_on(guest) if hosted else self.cut_power(guest.node_id)
+                self._switch_on(guest) if hosted else self._end_guest(guest)
+
+    def _end_guest(self, guest: RemoteBox) -> None:
+        if self._world.cluster_swarm.faultless and guest.running:
+            self._world.fail(f"the guest {guest.name} ends below {', '.join(sorted(guest.running))}")
+        self.cut_power(guest.node_id)
 
     def _look(self) -> None:
         self.follow()

@@ -127,6 +127,8 @@ class ClusterSwarm:
     """A fault that stays when all others end."""
     edited: bool = False
     """True if an administrator edits the definitions of the resources."""
+    faultless: bool = False
+    """True if nothing breaks at all. The rules of `faultless` hold then, too."""
 
     @property
     def size(self) -> int:
@@ -189,6 +191,26 @@ def draw(dice: Dice) -> ClusterSwarm:
         client_gap_ms=pace.choice([0, 200, 500, 500, 1500]),
         restart_ms=pace.choice([50, 300, 1000]),
         decide_ms=pace.choice([5, 30, 200]),
+    )
+
+
+def draw_faultless(dice: Dice) -> ClusterSwarm:
+    """Draw the cluster of a seed with edits, and without any fault."""
+    drawn = draw(dice)
+    for name in rare_options.LIMITS:  # Healthy nodes and agents would exceed them.
+        drawn.configuration.options.pop(name, None)
+    return replace(
+        drawn,
+        faultless=True,
+        sound=True,
+        edited=True,
+        parts=(),
+        lasting=None,
+        temper=Temper(),
+        switches=Switches(),
+        messaging=replace(drawn.messaging, loss=0.0),
+        safety_ms=20_000,
+        client_gap_ms=drawn.client_gap_ms and 1_500,
     )
 
 

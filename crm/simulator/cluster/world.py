@@ -25,6 +25,7 @@ from crm.simulator.cluster.box import Box, Write
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.crm import live
 from crm.simulator.cluster.dice import Dice
+from crm.simulator.cluster.faultless import FaultlessWatch
 from crm.simulator.cluster.link import Link
 from crm.simulator.cluster.loop import Process, VirtualLoop
 from crm.simulator.cluster.moment import Moment
@@ -95,7 +96,7 @@ class ClusterWorld(World):
         self.power = Power(self)
         self.power.switches = swarm.switches
         self.watchdogs = Watchdogs(self)
-        self.watch = Watch(self, self.fail)
+        self.watch = (FaultlessWatch if swarm.faultless else Watch)(self, self.fail)
         self.processes: list[Process] = []
         self.remotes = Remotes(self, swarm.remotes)
         self.moments: list[Callable[[Moment, Box], None]] = []
@@ -251,8 +252,9 @@ class ClusterWorld(World):
             return
         self.kill(node_id)
         delay_ms = self.dice.of("boot").randint(1, self.cluster_swarm.restart_ms)
-        if self.cluster_swarm.sound:  # a node that is silent for deadtime is rightly fenced
+        if self.cluster_swarm.sound:  # A node is rightly fenced after deadtime, and reset after its watchdog's timeout.
             delay_ms = min(delay_ms, self.swarm.timers.deadtime_ms - 2 * self.swarm.timers.keepalive_ms)
+            delay_ms = min(delay_ms, self.cluster_swarm.messaging.watchdog_ms // 2 or delay_ms)
         self.clock.after(delay_ms, partial(self._start_messaging, box, box.boots))
 
     def stand_still(self, node_id: int, how_long_ms: int) -> None:
