@@ -208,13 +208,15 @@ class Coordinator:
             for number in self._dispatch.ended(result.transition_key):
                 if self.transition is None:
                     continue
+                if surprises.went_elsewhere(self.transition.action(number), result, changes):
+                    self.transition.not_sent(number, "an earlier migration has gone to another node")
+                    continue
+                matched.add(result.transition_key)
                 if result.ok:
                     self.transition.confirm(number)
                 else:
                     self.transition.fail(number, result.text)
                     self._setback = max(self._setback, 1)
-                if not surprises.went_elsewhere(self.transition.action(number), result, changes):
-                    matched.add(result.transition_key)
         if self.transition is not None and surprises.found_where_it_had_failed(self.cib.document, effective):
             self._afterwards = "a resource with a fail count was probed"
         for refusal in changes.refused:

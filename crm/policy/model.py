@@ -345,6 +345,7 @@ class Primitive(Resource):
     changing: tuple[str, Node] | None = None  # a pending start, stop, demote or promote, and where
     partial_migration_source: Node | None = None
     partial_migration_target: Node | None = None
+    sent_to: Node | None = None  # the target of a `migrate_to` that is still running
     dangling_sources: list[Node] = field(default_factory=list)
     lock_node: Node | None = None  # shutdown lock (spec: Shutdown locks)
     lock_time: int = 0

@@ -36,7 +36,7 @@ from crm.policy.graph import GraphWriter
 from crm.policy.model import Assignment, ClusterState, Primitive, ReportItem, Resource
 from crm.policy.ordering.apply import apply_orderings, order_probes
 from crm.policy.ordering.internal import declare_internal
-from crm.policy.ordering.migrations import delay_migrations
+from crm.policy.ordering.migrations import delay_migrations, finish_despite_aborts
 from crm.policy.ordering.pointless import pointless_restarts
 from crm.policy.ordering.promoted import left_unpromoted
 from crm.policy.ordering.propagate import Propagation
@@ -226,6 +226,8 @@ def plan_transition(
         else:
             break
         problems = list(state.problems)
+    if for_dc:
+        finish_despite_aborts(writer.synapses, writer.inputs)
     state.problems[:] = problems
     if plan.unreachable:
         summary = summarize(plan)

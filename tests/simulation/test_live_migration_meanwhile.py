@@ -5,16 +5,18 @@ from __future__ import annotations
 import pytest
 from calm_cluster import fence_device, play, primitive, seed_for
 
+from agents.types import Operation as AgentCall
 from crm.cib.operations import Kind, Operation
 from crm.daemon.node import Node
-from crm.simulator.cluster import course
+from crm.simulator.cluster import course, watch
 from crm.simulator.cluster.agents import Temper
+from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.configuration import Configuration
 
 
-def prefer(run: course.Course, name: str, score: int) -> None:
+def prefer(run: course.Course, name: str, score: int | str) -> None:
     async def change(node: Node) -> None:
-        text = f'<rsc_location id="to-{name}" rsc="p0" node="{name}" score="{score}"/>'
+        text = f'<rsc_location id="to-{name}-{score}" rsc="p0" node="{name}" score="{score}"/>'
         await node.cib.request(Operation(Kind.CREATE, xml=text, scope="constraints"))
 
     run.clients.ask(run.world.boxes[1], change)
@@ -56,3 +58,53 @@ def test_a_new_view_during_a_migration(policy: str, last: str) -> None:
     outcome = play(story, configuration, size=4)
     assert (outcome.failure, outcome.refused) == ("", []), f"seed {seed_for(4)}"
     assert places == [[last]]
+
+
+@pytest.mark.parametrize("inside", ["{}", '<group id="g">{}</group>'], ids=["alone", "group"])
+@pytest.mark.parametrize(
+    ("node", "score", "last", "new_view"),
+    [
+        ("n1", "INFINITY", "n1", False),
+        ("n3", 200, "n3", False),
+        ("n2", "-INFINITY", "n1", False),
+        ("n1", "INFINITY", "n1", True),
+        ("n3", 200, "n3", True),
+        ("n3", 1, "n2", True),
+    ],
+)
+def test_a_change_of_mind_does_not_stop_the_machine(
+    node: str, score: int | str, last: str, new_view: bool, inside: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monitor = '<operations><op id="m" name="monitor" interval="1s"/></operations>'
+    configuration = Configuration(
+        options={"stonith-enabled": "true"},
+        resources=[fence_device("n1 n2 n3"), inside.format(primitive("p0", "Moving", monitor))],
+        constraints=['<rsc_location id="home" rsc="p0" node="n1" score="10"/>'],
+        defaults={"allow-migrate": "true"},
+        primitives=["p0"],
+        tops=["g" if "group" in inside else "p0"],
+    )
+    stopped: list[str] = []
+    check = watch.Watch.action_begun
+
+    def begun(self: watch.Watch, box: Box, call: AgentCall) -> None:
+        stopped.extend([box.name] if call.action == "stop" and call.resource == "p0" and "p0" in box.running else [])
+        check(self, box, call)
+
+    def story(run: course.Course) -> None:
+        world = run.world
+        world.temper = Temper(slow=1.0, slow_ms=15_000)
+        prefer(run, "n2", 100)
+        world.run_for(100)
+        world.temper = Temper()
+        assert is_sending(run), "the story needs a slower migration"
+        prefer(run, node, score)
+        if new_view:
+            world.run_for(100)
+            world.kill_crm(3)
+        world.run_for(20_000)
+        assert [box.name for box in world.boxes.values() if "p0" in box.running] == [last]
+
+    monkeypatch.setattr(watch.Watch, "action_begun", begun)
+    outcome = play(story, configuration)
+    assert (outcome.failure, outcome.refused, stopped) == ("", [], []), f"seed {seed_for(3)}"

@@ -78,6 +78,7 @@ def choose(run: Run, rsc: Primitive, prefer: Node | None) -> Node | None:
 
     The node may still be unusable.
     """
+    prefer = run.migrates_to(rsc) or prefer
     if run.strategy != "default":
         prefer = utilization.limit(run, rsc, prefer)
     node, choice = _choose(run, rsc, run.tables[rsc.index], prefer)

@@ -141,6 +141,8 @@ def _add_location(run: Run, rsc: Resource, record: Location, scores: Scores) -> 
 
 
 def _stick(run: Run, leaf: Primitive) -> None:
+    if (target := run.migrates_to(leaf)) is not None and target in run.tables[leaf.index]:
+        run.add(leaf, target, INFINITY, Cause("arrival", leaf.id))
     if leaf.stickiness < 1 or len(leaf.active_nodes) != 1 or not run.managed[leaf.index]:
         return
     node = leaf.active_nodes[0]

@@ -161,6 +161,16 @@ class Run:
         self.available[node.index] = self.result.available(node)
         self.all_available = all(self.available)
 
+    def migrates_to(self, rsc: Primitive) -> Node | None:
+        """Return the target of a live migration that has begun, if the resource is to finish it before it moves again.
+
+        Any other node would mean a stop and a start. The DC decides again after the stop on the source.
+        """
+        if not self.for_dc or rsc.failed:
+            return None
+        awaits_stop = any(node.online and not node.maintenance for node in rsc.dangling_sources)
+        return rsc.partial_migration_target or rsc.sent_to or (self.current_node(rsc) if awaits_stop else None)
+
     def current_node(self, rsc: Resource) -> Node | None:
         """Return the node on which a resource is now (spec: Current and assigned node). For a bundle, this is the node
         of its containers.

@@ -341,6 +341,8 @@ class Interpreter:
             rsc.role = Role.PROMOTED
         elif entry.operation == "migrate_to" and node.unclean:
             self._stop_at_target(entry)
+        elif entry.operation == "migrate_to":
+            rsc.sent_to = self.state.nodes_by_name.get(entry.xml.get("migrate_target", "").lower())
         if entry.operation in _CHANGING:
             before = rsc.changing
             if before is None or before[1] is not node or _CHANGING.index(before[0]) < _CHANGING.index(entry.operation):

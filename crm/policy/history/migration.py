@@ -136,7 +136,9 @@ def migrated_to(reader: Reader, rsc: Primitive, node: Node, entry: HistoryEntry)
         else:
             move.recover()
         return
-    if (target_online or move.may_be_at_target) and move.unknown_on(move.target):
+    # The target has no results, because the migration has outdated them. The resource has left its source nevertheless.
+    has_arrived = target_online and not source_newer and reader.has_arrived_from(move.source, move.target, rsc.id)
+    if (target_online or move.may_be_at_target) and move.unknown_on(move.target) and not has_arrived:
         return
     if active_on_target:
         move.add_active(target, failed=False)

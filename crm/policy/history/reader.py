@@ -99,6 +99,11 @@ class Reader:
         there = node is not None and (node.online or node.is_remote)
         return not (there and any(is_sending(each) for each in self._elements(source, history.get("id", ""))))
 
+    def has_arrived_from(self, source: str, target: str, resource_id: str) -> bool:
+        """Return whether a migration between these nodes has ended, and the target has sent no status since."""
+        histories = self._elements(target, resource_id)
+        return any(each.get(SOURCE) == source and self.may_have_arrived(each) for each in histories)
+
     def is_marked(self, node_name: str, resource_id: str) -> bool:
         """Return whether the resource was migrating to the node, and the node has sent no status since."""
         return any(SOURCE in each.attrib for each in self._elements(node_name, resource_id))

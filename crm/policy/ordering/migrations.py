@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from crm.policy.actions.model import ANTI, ASYM, MIGRATABLE, MIN, PSEUDO, THENREQ, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.actions.store import Ordering, is_ancestor
-from crm.policy.model import Kind, Resource
+from crm.policy.model import INFINITY, Kind, Primitive, Resource
 
 
 def delay_migrations(plan: Plan, synapses: list[Action], inputs: list[list[Action]]) -> dict[Resource, Action]:
@@ -46,6 +46,22 @@ def delay_migrations(plan: Plan, synapses: list[Action], inputs: list[list[Actio
             elif mandatory:
                 impossible.setdefault(rsc, first)
     return impossible
+
+
+def finish_despite_aborts(synapses: list[Action], inputs: list[list[Action]]) -> None:
+    """Give the steps after `migrate_to` a priority with which no change of the cluster aborts them.
+
+    From a half-finished migration, a resource can reach another node only by a stop and a start.
+    """
+    arrivals = {
+        action.rsc: action
+        for action in synapses
+        if action.task == "migrate_from" and isinstance(action.rsc, Primitive) and not action.rsc.is_connection
+    }
+    for action in synapses if arrivals else ():
+        arrival = arrivals.get(action.rsc) if isinstance(action.rsc, Primitive) else None
+        if action is arrival or (action.task == "stop" and arrival in inputs[action.synapse]):
+            action.priority = INFINITY
 
 
 def _half_migrations(plan: Plan, synapses: list[Action], migrations: list[Action]) -> dict[Resource, Action]:

@@ -1,0 +1,43 @@
+"""A running DC finishes a live migration from n1 to n2 that has begun, before the resource moves anywhere else."""
+
+from __future__ import annotations
+
+import pytest
+from history_cib import dummy, entry, history, pending, state, text
+from planned import Planned
+from policy_cib import colocation, location
+
+ENDS = {"migrate_source": "n1", "migrate_target": "n2"}
+VM = dummy("vm", "monitor 10s", meta={"allow-migrate": "true"})
+SENT = history("vm", entry("start"), entry("migrate_to", like=ENDS))
+ABSENT = history("vm", entry("monitor", 7))
+MARKED = history("vm", migrating_from="n1")
+STEPS = {
+    "sending": (history("vm", entry("start"), pending("migrate_to", like=ENDS)), ABSENT),
+    "sent": (SENT, MARKED),
+    "probed": (SENT, history("vm", entry("monitor"))),
+    "received": (SENT, history("vm", entry("migrate_from", like=ENDS))),
+}
+
+
+def plan_at(step: str, constraints: str, *more: str) -> Planned:
+    states = [state(each) for each in (*STEPS[step], ABSENT)]
+    return Planned(text([VM, *more], states, constraints=constraints), for_dc=True)
+
+
+@pytest.mark.parametrize("step", STEPS)
+@pytest.mark.parametrize("better", ["n1", "n3"])
+def test_a_better_node_has_to_wait(step: str, better: str) -> None:
+    plan = plan_at(step, location("vm", better, "INFINITY"))
+    assert [name for name in plan.real if name.startswith(("start", "stop"))] == ["stop vm on n1"]
+    assert [name for name in plan.real if name.startswith("monitor=")] == ["monitor=10000 vm on n2"]
+
+
+@pytest.mark.parametrize("step", STEPS)
+def test_a_service_that_needs_the_resource_starts_on_the_target(step: str) -> None:
+    assert "start web on n2" in plan_at(step, colocation("web", "vm", "INFINITY"), dummy("web")).real
+
+
+def test_a_ban_of_the_target_still_holds() -> None:
+    plan = plan_at("sent", location("vm", "n2", "-INFINITY"))
+    assert plan.before("stop vm on n2", "start vm")
