@@ -179,7 +179,7 @@ def _with_clone(run: Run, colocation: Colocation, dependent: Resource, clone: Cl
             return 0
         if colocation.dependent_role is Role.PROMOTED:
             return _promote_beside(run, colocation, dependent, clone)
-    if _interleaves(run, colocation.dependent, clone):
+    if _interleaves(run, colocation.dependent, clone) and not _avoids_all(run, colocation):
         instance = compatible(run, dependent, run.children[clone.index], Role.UNKNOWN, None)
         return _pair(run, colocation, dependent, instance)
     instances = run.children[clone.index]
@@ -244,6 +244,14 @@ def _interleaves(run: Run, dependent: Resource, primary: Clone) -> bool:
     return False
 
 
+def _avoids_all(run: Run, colocation: Colocation) -> bool:
+    """Return whether an instance must avoid every instance of the primary.
+
+    Pacemaker keeps an interleaved instance away from one partner only, so it may run beside another one.
+    """
+    return run.for_dc and colocation.score <= -INFINITY
+
+
 def _pair(run: Run, colocation: Colocation, dependent: Resource, partner: Resource | None) -> int:
     if partner is not None:
         return apply(run, colocation, dependent, partner)
@@ -258,7 +266,7 @@ def _pair(run: Run, colocation: Colocation, dependent: Resource, partner: Resour
 
 def _with_bundle(run: Run, colocation: Colocation, dependent: Resource, bundle: Bundle) -> int:
     containers: list[Resource] = [replica.container for replica in bundle.replicas]
-    if isinstance(colocation.dependent, Clone | Bundle):
+    if isinstance(colocation.dependent, Clone | Bundle) and not _avoids_all(run, colocation):
         return _pair(run, colocation, dependent, _compatible_container(run, dependent, containers))
     if colocation.score < INFINITY:
         return sum(apply(run, colocation, dependent, container) for container in containers)

@@ -2,7 +2,7 @@
 
 - No node is fenced, no operation fails or is lost, and the interlock refuses no order.
 - A service starts after the resource that it depends on, and stops before it.
-- A guest ends only when its services have stopped (`remotes` checks this).
+- A guest ends only when its services have stopped.
 
 Runs with faults cannot check these rules. There, breaking one of them may be the right answer to a fault.
 """
@@ -14,6 +14,7 @@ from typing import Any, Final
 from lxml import etree
 
 from agents.types import ExecStatus, Operation
+from crm.controller import status
 from crm.simulator.cluster.box import PROMOTED, Box
 from crm.simulator.cluster.configuration import DEPENDENT
 from crm.simulator.cluster.watch import Watch
@@ -44,6 +45,13 @@ class FaultlessWatch(Watch):
     def _lacks_ticket(self) -> bool:
         """Return whether a resource may run without a ticket whose loss demands fencing."""
         return any('loss-policy="fence"' in text for text in self._world.configuration.constraints)
+
+    def guest_ends(self, guest: Box) -> None:
+        dc = self._world.dc()
+        known = {} if dc is None or dc.node is None else status.histories_by_id(dc.node.cib.document, guest.name)
+        # The cluster forgets a service that is removed during its refresh (docs/reliability.md).
+        if left := [name for name in sorted(guest.running) if name not in known or len(known[name])]:
+            self._fail(f"the guest {guest.name} ends below {', '.join(left)}")
 
     def action_begun(self, box: Box, operation: Operation) -> None:
         super().action_begun(box, operation)

@@ -160,8 +160,7 @@ class Remotes:
                 self._switch_on(guest) if hosted else self._end_guest(guest)
 
     def _end_guest(self, guest: RemoteBox) -> None:
-        if self._world.cluster_swarm.faultless and guest.running:
-            self._world.fail(f"the guest {guest.name} ends below {', '.join(sorted(guest.running))}")
+        self._world.watch.guest_ends(guest)
         self.cut_power(guest.node_id)
 
     def _look(self) -> None:

@@ -201,6 +201,9 @@ class Watch:
         for owners in self._owners.values() if guest is not None and not guest.powered else ():
             owners.pop(guest.node_id, None)  # type: ignore[union-attr]
 
+    def guest_ends(self, guest: Box) -> None:
+        """Check a guest whose containing resource is gone. After a fault, anything may still run in it."""
+
     def fencing_confirmed(self, target: Box) -> None:
         self.counts.fencings += 1
         for name, owners in self._owners.items():

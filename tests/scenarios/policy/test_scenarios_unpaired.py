@@ -59,3 +59,13 @@ def test_the_explanation_names_the_missing_clone() -> None:
     why = Explanation.of(parsed(with_service(dummy("fs"), state(), state())), NOW)
     said = " ".join(why.why_not(why.resource("mounts"), why.node("n1")))
     assert "it starts after locks on the same node (interleave), and locks is not to run on n1" in said
+
+
+@pytest.mark.parametrize("nodes", [2, 3, 4])
+@pytest.mark.parametrize("inside", [dummy("fs"), group("both", dummy("lv"), dummy("fs"))], ids=["one", "group"])
+def test_an_interleaved_clone_keeps_away_from_all_instances_of_another_one(nodes: int, inside: str) -> None:
+    resources = [clone("locks", dummy("dlm"), {"clone-max": "2"}), clone("mounts", inside, {"interleave": "true"})]
+    apart = colocation("mounts", "locks", "-INFINITY")
+    plan = Planned(text(resources, [state()] * nodes, options=NO_PROBES, constraints=apart), for_dc=True)
+    places = {word: {name.split()[-1] for name in plan.real if f"start {word}" in name} for word in ("dlm", "fs")}
+    assert places == {"dlm": {"n1", "n2"}, "fs": {f"n{number}" for number in range(3, nodes + 1)}}
