@@ -266,7 +266,11 @@ def _pair(run: Run, colocation: Colocation, dependent: Resource, partner: Resour
 
 def _with_bundle(run: Run, colocation: Colocation, dependent: Resource, bundle: Bundle) -> int:
     containers: list[Resource] = [replica.container for replica in bundle.replicas]
-    if isinstance(colocation.dependent, Clone | Bundle) and not _avoids_all(run, colocation):
+    # Pacemaker pairs an instance with a container in any role. For other dependents it knows only the promoted role.
+    role = colocation.primary_role
+    follows_role = run.for_dc and bundle.promoted_max > 0 and role is not Role.UNKNOWN
+    follows_role = follows_role and colocation.dependent_role is Role.UNKNOWN
+    if isinstance(colocation.dependent, Clone | Bundle) and not (follows_role or _avoids_all(run, colocation)):
         return _pair(run, colocation, dependent, _compatible_container(run, dependent, containers))
     if colocation.score < INFINITY:
         return sum(apply(run, colocation, dependent, container) for container in containers)
@@ -275,9 +279,7 @@ def _with_bundle(run: Run, colocation: Colocation, dependent: Resource, bundle: 
         if run.is_blocked(container):
             continue
         inner = run.inner_of.get(container)
-        if colocation.primary_role is Role.PROMOTED and (
-            inner is None or run.next_role[inner.index] is not Role.PROMOTED
-        ):
+        if (follows_role or role is Role.PROMOTED) and (inner is None or run.next_role[inner.index] is not role):
             continue
         places.add(run.node[container.index])
     _only_on(run, colocation, dependent, places)

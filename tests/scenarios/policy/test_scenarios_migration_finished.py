@@ -13,7 +13,7 @@ SENT = history("vm", entry("start"), entry("migrate_to", like=ENDS))
 ABSENT = history("vm", entry("monitor", 7))
 MARKED = history("vm", migrating_from="n1")
 STEPS = {
-    "sending": (history("vm", entry("start"), pending("migrate_to", like=ENDS)), ABSENT),
+    "sending": (history("vm", entry("start"), pending("migrate_to", migrate_source="n1", migrate_target="n2")), ABSENT),
     "sent": (SENT, MARKED),
     "probed": (SENT, history("vm", entry("monitor"))),
     "received": (SENT, history("vm", entry("migrate_from", like=ENDS))),

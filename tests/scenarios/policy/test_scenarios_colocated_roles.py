@@ -1,0 +1,66 @@
+"""A running DC keeps a mandatory colocation with a role, whatever the kinds of the two resources are."""
+
+from __future__ import annotations
+
+import pytest
+from history_cib import dummy, state, text
+from policy_cib import NOW, clone, colocation, group, pairs, parsed
+
+from crm.policy.model import Bundle, ClusterState, Role
+from crm.policy.schedule import schedule
+from crm.policy.simulate import execute
+
+NODES = {"n1", "n2", "n3"}
+SCORES_ON_HOSTS = (
+    f"<rsc_defaults>{pairs('meta_attributes', 'd', {'container-attribute-target': 'host'})}</rsc_defaults>"
+)
+
+
+def bundle(name: str, inner: str, more: str = "") -> str:
+    return f'<bundle id="{name}"><podman image="i" replicas="3" {more}/><network control-port="3121"/>{inner}</bundle>'
+
+
+PRIMARIES = {
+    "bundle": bundle("P", dummy("db"), 'promoted-max="1"'),
+    "clone": clone("P", dummy("db"), {"promotable": "true"}),
+}
+DEPENDENTS = {
+    "primitive": dummy("D"),
+    "group": group("D", dummy("a"), dummy("b")),
+    "clone": clone("D", dummy("a")),
+    "interleaved": clone("D", group("g", dummy("a"), dummy("b")), {"interleave": "true"}),
+    "bundle": bundle("D", dummy("a")),
+}
+
+
+def settled(resources: list[str], constraint: str) -> ClusterState:
+    scores = {"master-db": "10"}
+    cib = parsed(text(resources, [state()] * 3, constraints=constraint, node_attributes=scores, more=SCORES_ON_HOSTS))
+    for second in range(4):
+        execute(cib, schedule(cib, NOW + second, for_dc=True), NOW + second, realistic=True)
+    return schedule(cib, NOW + 5, for_dc=True).state
+
+
+def machines(found: ClusterState, name: str, promoted: bool = False) -> set[str]:
+    """Return the members on which a resource runs, or on which it is promoted."""
+    top = found.by_id[name]
+    parts = (
+        [(r.container, r.inner) for r in top.replicas] if isinstance(top, Bundle) else [(r, r) for r in top.leaves()]
+    )
+    wanted = (outer for outer, inner in parts if not promoted or (inner is not None and inner.role is Role.PROMOTED))
+    return {node.name for outer in wanted for node in outer.active_nodes}
+
+
+@pytest.mark.parametrize("primary", PRIMARIES)
+@pytest.mark.parametrize("dependent", DEPENDENTS)
+@pytest.mark.parametrize(
+    ("score", "role", "beside"),
+    [("INFINITY", "Promoted", True), ("-INFINITY", "Promoted", False), ("INFINITY", "Unpromoted", False)],
+)
+def test_the_dependent_runs_only_where_the_role_allows(
+    primary: str, dependent: str, score: str, role: str, beside: bool
+) -> None:
+    found = settled([PRIMARIES[primary], DEPENDENTS[dependent]], colocation("D", "P", score, with_rsc_role=role))
+    promoted = machines(found, "P", promoted=True)
+    assert len(promoted) == 1
+    assert set() < machines(found, "D") <= (promoted if beside else NODES - promoted)
