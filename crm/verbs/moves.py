@@ -17,7 +17,7 @@ from lxml import etree
 from crm.api import errors
 from crm.cib import xml
 from crm.policy.dates import parse_date, show_utc
-from crm.policy.model import Bundle, Clone, ClusterState, Group, Primitive, Resource
+from crm.policy.model import Bundle, Clone, ClusterState, Group, Primitive, Resource, Role
 from crm.policy.reasons.facts import BAN, PREFER
 from crm.verbs.problems import NOT_SO, SEVERAL, VerbError, bad_request
 from crm.verbs.resources import find, find_node, places, state_in
@@ -180,6 +180,9 @@ def _meant(cib: _Element, resource: str, promoted: bool) -> tuple[ClusterState, 
 
 def _active(rsc: Resource, promoted: bool) -> list[str]:
     """Return the nodes where a resource is active. `promoted`: only those where it is promoted."""
+    if promoted and isinstance(rsc, Bundle):  # Constraints name the machine, not the node of the container.
+        leading = (each for each in rsc.replicas if each.inner is not None and each.inner.role is Role.PROMOTED)
+        return list(dict.fromkeys(node.name for each in leading for node in each.container.active_nodes))
     return list(dict.fromkeys(place.node for place in places(rsc) if place.promoted or not promoted))
 
 
@@ -191,8 +194,8 @@ def _where_it_is(rsc: Resource, promoted: bool) -> str:
     active = _active(rsc, promoted)
     if isinstance(rsc, Primitive | Group) and len(active) == 1:
         return active[0]
-    masters = [place.node for place in places(rsc) if place.promoted]
-    if isinstance(rsc, Clone) and rsc.promotable and len(masters) == 1:
+    masters = _active(rsc, promoted=True)
+    if len(masters) == 1 and (isinstance(rsc, Clone) or promoted):
         return masters[0]
     count = f"{len(masters)} promoted" if masters else f"{len(active)}"
     raise VerbError(

@@ -235,6 +235,33 @@ def _promote_beside(run: Run, colocation: Colocation, dependent: Resource, clone
     return 0
 
 
+def forbid_lonely_promotion(run: Run, colocation: Colocation, instance: Resource) -> None:
+    """Forbid the promotion of an instance if that needs a clone or bundle which is not to run on its machine.
+
+    Pacemaker does that only for interleaved clones, and for a role of a clone.
+    """
+    primary, mine = colocation.primary, run.location(instance)
+    if colocation.score < INFINITY or colocation.dependent_role is not Role.PROMOTED or mine is None:
+        return
+    if not isinstance(primary, Clone | Bundle) or not run.settled[primary.index]:
+        return
+    if isinstance(primary, Bundle):
+        parts: list[Resource] = [replica.container for replica in primary.replicas]
+        role = colocation.primary_role if primary.promoted_max > 0 else Role.UNKNOWN
+    else:
+        parts, role = run.children[primary.index], colocation.primary_role if primary.promotable else Role.UNKNOWN
+    in_role = (part for part in parts if role in (Role.UNKNOWN, run.next_role_of(run.inner_of.get(part, part))))
+    places = (node for node in map(run.location, in_role) if node is not None)
+    attribute = colocation.attribute
+    machines = [mine, *([run.host_of(mine)] if mine.is_guest else [])]
+    wanted = {run.value(node, attribute, instance) for node in machines}
+    if run.priority[instance.index] > -INFINITY and not any(run.value(n, attribute, primary) in wanted for n in places):
+        run.priority[instance.index] = -INFINITY
+        if run.explaining:
+            cause = Cause("promotion-colocation", colocation.id, primary.id)
+            run.result.contributions.append(Contribution(instance, mine, -INFINITY, -INFINITY, cause))
+
+
 def _interleaves(run: Run, dependent: Resource, primary: Clone) -> bool:
     """Return whether instances of the dependent are paired with instances of the primary."""
     if isinstance(dependent, Clone) and dependent.interleave:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from crm.policy.assign import colocate, gather
 from crm.policy.assign.choice import merge_sort
 from crm.policy.assign.instances import InstanceOrder
-from crm.policy.model import INFINITY, Cause, Clone, Contribution, Node, Primitive, Resource, Role
+from crm.policy.model import INFINITY, Cause, Clone, Contribution, Node, NodeKind, Primitive, Resource, Role
 from crm.policy.render.scores import promotion_line
 from crm.policy.values import add_scores, base_name, parse_score
 
@@ -134,15 +134,20 @@ def _set_priority(
         run.priority[index] = score if is_set else -1
     elif role is not Role.PROMOTED:
         run.priority[index] = -INFINITY
+    # In a bundle, a constraint names the machine of the container. Pacemaker ignores it.
+    host = run.host_of(node) if run.for_dc and node.kind is NodeKind.BUNDLE else None
     for holder in (instance, clone):
         for record in run.locations_of.get(holder, ()):
-            if record.role is Role.PROMOTED and node in record.scores:
-                result = run.priority[index] = add_scores(run.priority[index], record.scores[node])
+            named = host if host is not None and host in record.scores else node
+            if record.role is Role.PROMOTED and named in record.scores:
+                result = run.priority[index] = add_scores(run.priority[index], record.scores[named])
                 if run.explaining:
                     cause = Cause("promotion-location", record.cause.id, record.cause.detail)
-                    run.result.contributions.append(Contribution(instance, node, record.scores[node], result, cause))
+                    run.result.contributions.append(Contribution(instance, node, record.scores[named], result, cause))
     for colocation in run.effective.of_dependent(instance):
         colocate.apply(run, colocation, instance, colocation.primary)
+        if run.for_dc:
+            colocate.forbid_lonely_promotion(run, colocation, instance)
     rank[instance] = INFINITY if role is Role.PROMOTED else run.priority[index]
 
 

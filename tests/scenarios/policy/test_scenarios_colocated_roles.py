@@ -1,14 +1,16 @@
-"""A running DC keeps a mandatory colocation with a role, whatever the kinds of the two resources are."""
+"""A running DC keeps constraints with a role, whatever the kinds of the resources are."""
 
 from __future__ import annotations
 
 import pytest
 from history_cib import dummy, state, text
-from policy_cib import NOW, clone, colocation, group, pairs, parsed
+from policy_cib import NOW, clone, colocation, group, location, pairs, parsed
 
 from crm.policy.model import Bundle, ClusterState, Role
 from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
+from crm.verbs import moves
+from crm.verbs.documents import DocumentTarget
 
 NODES = {"n1", "n2", "n3"}
 SCORES_ON_HOSTS = (
@@ -34,7 +36,7 @@ DEPENDENTS = {
 
 
 def settled(resources: list[str], constraint: str) -> ClusterState:
-    scores = {"master-db": "10"}
+    scores = {f"master-{name}": "10" for name in ("db", "a", "b")}
     cib = parsed(text(resources, [state()] * 3, constraints=constraint, node_attributes=scores, more=SCORES_ON_HOSTS))
     for second in range(4):
         execute(cib, schedule(cib, NOW + second, for_dc=True), NOW + second, realistic=True)
@@ -64,3 +66,34 @@ def test_the_dependent_runs_only_where_the_role_allows(
     promoted = machines(found, "P", promoted=True)
     assert len(promoted) == 1
     assert set() < machines(found, "D") <= (promoted if beside else NODES - promoted)
+
+
+PROMOTABLE = {
+    "bundle": bundle("D", dummy("a"), 'promoted-max="1"'),
+    "clone": clone("D", dummy("a"), {"promotable": "true"}),
+    "group": clone("D", group("g", dummy("a"), dummy("b")), {"promotable": "true"}),
+}
+
+
+@pytest.mark.parametrize("primary", [clone("P", dummy("fs")), bundle("P", dummy("fs"))], ids=["clone", "bundle"])
+@pytest.mark.parametrize("dependent", PROMOTABLE)
+@pytest.mark.parametrize("allowed", [{"n2"}, {"n3"}, set()], ids=["n2", "n3", "nowhere"])
+def test_an_instance_is_promoted_only_beside_what_it_needs(primary: str, dependent: str, allowed: set[str]) -> None:
+    bans = "".join(location("P", node, "-INFINITY") for node in sorted(NODES - allowed))
+    found = settled([primary, PROMOTABLE[dependent]], bans + colocation("D", "P", "INFINITY", rsc_role="Promoted"))
+    assert machines(found, "D", promoted=True) == allowed
+
+
+@pytest.mark.parametrize("kind", PROMOTABLE)
+@pytest.mark.parametrize("node", sorted(NODES))
+@pytest.mark.parametrize("by_bans", [False, True], ids=["preferred", "others-banned"])
+def test_a_location_of_the_promoted_role_names_the_machine(kind: str, node: str, by_bans: bool) -> None:
+    scores = dict.fromkeys(sorted(NODES - {node}), "-INFINITY") if by_bans else {node: "500"}
+    found = settled([PROMOTABLE[kind]], "".join(location("D", *pair, role="Promoted") for pair in scores.items()))
+    assert (machines(found, "D", promoted=True), machines(found, "D")) == ({node}, NODES)
+
+
+def test_a_ban_of_the_promoted_role_of_a_bundle_finds_its_machine() -> None:
+    before = settled([PROMOTABLE["bundle"]], "")
+    banned = moves.ban(DocumentTarget(before.cib), "D", promoted=True)
+    assert {banned.node} == machines(before, "D", promoted=True)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from history_cib import dummy, entry, history, pending, state, text
+from history_cib import dummy, entry, history, state, text
 from planned import Planned
 from policy_cib import colocation, location
 
@@ -13,7 +13,7 @@ SENT = history("vm", entry("start"), entry("migrate_to", like=ENDS))
 ABSENT = history("vm", entry("monitor", 7))
 MARKED = history("vm", migrating_from="n1")
 STEPS = {
-    "sending": (history("vm", entry("start"), pending("migrate_to", migrate_source="n1", migrate_target="n2")), ABSENT),
+    "sending": (history("vm", entry("start"), entry("migrate_to", 193, status=-1, call=-1, like=ENDS)), ABSENT),
     "sent": (SENT, MARKED),
     "probed": (SENT, history("vm", entry("monitor"))),
     "received": (SENT, history("vm", entry("migrate_from", like=ENDS))),
