@@ -1,7 +1,7 @@
 """Resolves the ids in constraints: to a resource, the members of a tag, or the resources made from a template.
 
 Theory of operation. A resource is found by its id. The id of a primitive inside an anonymous clone or a bundle stands
-for the whole clone or bundle. Pacemaker ignores such a constraint until an instance has a history, so the first start
+for all of its instances. Pacemaker ignores such a constraint until an instance has a history, so the first start
 would break it. If a template and a tag have the same id, the template is used.
 
 Spec: Tags, templates and sets in constraints; Resources in constraints.

@@ -16,7 +16,7 @@ from crm.policy.constraints.sets import read_role, read_sets
 from crm.policy.history.bans import ban_everywhere
 from crm.policy.history.fencing import request_fencing
 from crm.policy.lookup import Lookup
-from crm.policy.model import Cause, Clone, ClusterState, Primitive, Resource, Role, Ticket
+from crm.policy.model import Bundle, Cause, Clone, ClusterState, Primitive, Resource, Role, Ticket
 from crm.policy.values import truthy
 
 if TYPE_CHECKING:
@@ -64,8 +64,9 @@ def _apply(state: ClusterState, lookup: Lookup, element: _Element) -> bool:
     changed = False
     for rsc, role in _targets(state, lookup, element):
         policy = _loss_policy(state, element, role)
-        if role is Role.PROMOTED and (not ticket.granted or ticket.standby) and isinstance(rsc, Clone):
-            state.missing_promotion_tickets.setdefault(rsc, []).append(name)
+        clone = rsc.inner_clone if isinstance(rsc, Bundle) else rsc
+        if role is Role.PROMOTED and (not ticket.granted or ticket.standby) and isinstance(clone, Clone):
+            state.missing_promotion_tickets.setdefault(clone, []).append(name)
         for leaf in rsc.leaves():
             changed |= _demand(state, leaf, ticket, role, policy, cause)
     return changed
@@ -75,7 +76,7 @@ def _targets(state: ClusterState, lookup: Lookup, element: _Element) -> list[tup
     """Return the resources that a constraint names, each with the role that it concerns."""
     if element.find("resource_set") is not None:
         sets = read_sets(element, lookup, state.config.problems)
-        return [(rsc, listed.role) for listed in sets for rsc in listed.resources]
+        return [(_whole(rsc), listed.role) for listed in sets for rsc in listed.resources]
     report = state.config.report
     role = read_role(element.get("rsc-role"))
     if role is None:
@@ -88,7 +89,12 @@ def _targets(state: ClusterState, lookup: Lookup, element: _Element) -> list[tup
     if not resources:
         message = f"there is no resource, template or tag '{wanted}'"
         report("error", "unknown-resource", element, message, attribute="rsc")
-    return [(rsc, role) for rsc in resources if rsc is not None]
+    return [(_whole(rsc), role) for rsc in resources if rsc is not None]
+
+
+def _whole(rsc: Resource) -> Resource:
+    """Return the bundle for the service inside it. No ban keeps that service from starting in a running container."""
+    return rsc.parent if isinstance(rsc, Clone) and isinstance(rsc.parent, Bundle) else rsc
 
 
 def active_without(state: ClusterState) -> dict[str, list[Primitive]]:

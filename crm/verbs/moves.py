@@ -173,6 +173,8 @@ def _meant(cib: _Element, resource: str, promoted: bool) -> tuple[ClusterState, 
     rsc = find(state, resource)
     if base_name(resource) != resource and isinstance(rsc.parent, Clone):
         raise VerbError(NOT_SO, f"Cannot operate on clone resource instance '{resource}'", subject="resource")
+    if isinstance(rsc, Clone) and isinstance(rsc.parent, Bundle):  # The service runs wherever the containers do.
+        rsc = rsc.parent
     if promoted and not (isinstance(rsc, Clone) and rsc.promotable) and not isinstance(rsc, Bundle):
         raise VerbError(NOT_SO, f"{rsc.id} is no promotable clone", subject="resource")
     return state, rsc

@@ -34,7 +34,8 @@ _REPLICA: Final = re.compile(r"(.+)-\d+\Z")
 
 
 def overlooked(root: etree._Element) -> list[ReportItem]:
-    return [*_nodes(root), *_inside_clones(root), *_underscores(root), *_fractions(root), *_too_many_instances(root)]
+    checks = (_nodes, _inside_clones, _inside_bundles, _underscores, _fractions, _too_many_instances)
+    return [item for check in checks for item in check(root)]
 
 
 def _nodes(root: etree._Element) -> Iterator[ReportItem]:
@@ -74,6 +75,18 @@ def _inside_clones(root: etree._Element) -> Iterator[ReportItem]:
             if name in hidden:
                 clone = hidden[name]
                 yield _item(constraint, f"it has no effect, because {name} is inside a clone; expected {clone}", key)
+
+
+def _inside_bundles(root: etree._Element) -> Iterator[ReportItem]:
+    """Report locations of the service in a bundle. It runs wherever the containers do; only its role has a choice."""
+    bundles = root.iterfind("configuration/resources/bundle")
+    hidden = {inner.get("id"): bundle.get("id") for bundle in bundles for inner in bundle.iter("primitive")}
+    for location in xml.elements(xml.section(root, "constraints"), "rsc_location") if hidden else ():
+        name = location.get("rsc")
+        if name in hidden and not any(each.get("role") in ("Promoted", "Master") for each in location.iter("*")):
+            yield _item(
+                location, f"it has no effect, because {name} is inside a bundle; expected {hidden[name]}", "rsc"
+            )
 
 
 def _underscores(root: etree._Element) -> Iterator[ReportItem]:

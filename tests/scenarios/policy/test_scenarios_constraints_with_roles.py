@@ -93,7 +93,18 @@ def test_a_location_of_the_promoted_role_names_the_machine(kind: str, node: str,
     assert (machines(found, "D", promoted=True), machines(found, "D")) == ({node}, NODES)
 
 
-def test_a_ban_of_the_promoted_role_of_a_bundle_finds_its_machine() -> None:
+@pytest.mark.parametrize("name", ["D", "a"])
+def test_a_ban_of_the_promoted_role_of_a_bundle_finds_its_machine(name: str) -> None:
     before = settled([PROMOTABLE["bundle"]], "")
-    banned = moves.ban(DocumentTarget(before.cib), "D", promoted=True)
+    banned = moves.ban(DocumentTarget(before.cib), name, promoted=True)
+    assert banned.resource == "D"
     assert {banned.node} == machines(before, "D", promoted=True)
+
+
+@pytest.mark.parametrize("kind", ["bundle", "clone"])
+@pytest.mark.parametrize("name", ["D", "a"])
+@pytest.mark.parametrize("policy", ["stop", "demote", "freeze", "fence"])
+@pytest.mark.parametrize("role", ["Started", "Promoted"])
+def test_a_role_that_needs_a_ticket_is_not_taken_without_it(kind: str, name: str, policy: str, role: str) -> None:
+    ticket = f'<rsc_ticket id="t" rsc="{name}" rsc-role="{role}" ticket="site" loss-policy="{policy}"/>'
+    assert machines(settled([PROMOTABLE[kind]], ticket), "D", promoted=role == "Promoted") == set()
