@@ -307,7 +307,7 @@ class Coordinator:
     ) -> list[Effect]:
         """Decide again after a change of the configuration.
 
-        `never_met`: remote nodes that were removed or disabled before any member had connected to them.
+        `never_met`: remote nodes that were removed before any member had connected to them.
         """
         self.memory.pace.forget()
         self.memory.fencing_failures.clear()
@@ -344,6 +344,9 @@ class Coordinator:
             self._need_causes = causal.joined(causes, self._need_causes)
             return self.pump(now_ms)
         self._overtaken = 0
+        if never_met := self.memory.newcomers.fenced_needlessly(self.cib.document, graph):
+            # The next decision follows when these changes are delivered.
+            return self.hands.publish(replace(remote.changes_when_never_met(never_met), causes=causes))
         self._epoch_ahead_ms = epoch_ms - now_ms
         self._recheck_ms = self._next_recheck_ms(graph.recheck_by, now_ms)
         self._setback = 0

@@ -21,6 +21,7 @@ from lxml import etree
 from crm.cib import live_migrations, xml
 from crm.cib.connections import HOLDER, UNREACHABLE, is_of_bundle, remote_nodes
 from crm.controller import failures, properties, status
+from crm.controller.graph import Graph
 from crm.controller.messages import Changes, Result
 from crm.controller.status import Attributes, EraseNode, History, NodeState, Update
 
@@ -49,30 +50,27 @@ class Newcomers:
         self.added &= self.configured
 
     def on_configuration_changed(self, document: etree._Element, machines: frozenset[str]) -> tuple[str, ...]:
-        """Return the new remote nodes that were removed or disabled before any member was connected to them.
-
-        Nobody will connect to them, so they would be fenced like nodes that are missing after a start of the cluster.
-        """
+        """Return the new remote nodes that were removed before any member was connected to them."""
         before, self.configured = self.configured, machines
         taken_out = self.added - self.configured
         self.added = (self.added | (self.configured - before)) & self.configured
-        waiting = {name for name in self.added if not _was_met(document, name)}
-        disabled = waiting.intersection(_disabled(document)) if waiting else ()
-        return tuple(sorted({*disabled, *(name for name in taken_out if not _was_met(document, name))}))
+        return tuple(sorted(name for name in taken_out if not _was_met(document, name)))
+
+    def fenced_needlessly(self, document: etree._Element, graph: Graph) -> list[str]:
+        """Return the new remote nodes that a graph fences, although no member was ever connected to them.
+
+        Their connections are stopped, unmanaged or banned. To the policy engine they look like nodes that are missing
+        after a start of the cluster.
+        """
+        self.added = frozenset(name for name in self.added if not _was_met(document, name))
+        actions = (synapse.action for synapse in (graph.synapses if self.added else ()))
+        return sorted(self.added.intersection(action.node or "" for action in actions if action.task == "stonith"))
 
 
 def changes_when_never_met(names: Collection[str]) -> Changes:
     """Return the changes that mark remote nodes as clean. No member was ever connected, so they need no fencing."""
     updates = tuple(NodeState(name, name, False, remote=True) for name in names)
     return Changes(updates, (), f"nobody was ever connected to {', '.join(names)}")
-
-
-def _disabled(document: etree._Element) -> Iterator[str]:
-    """Yield the ids of the primitives that have `target-role=Stopped` themselves, without a rule."""
-    for pair in document.iterfind("configuration/resources//primitive/meta_attributes/nvpair[@name='target-role']"):
-        holder, primitive, *_ = pair.iterancestors()
-        if pair.get("value", "").lower() == "stopped" and holder.find("rule") is None:
-            yield primitive.get("id", "")
 
 
 def _was_met(document: etree._Element, name: str) -> bool:

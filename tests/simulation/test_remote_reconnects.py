@@ -45,8 +45,14 @@ def test_the_node_stays_online_and_its_service_is_not_started_again(fencing: str
     assert play(story, configuration, remotes=1).failure == "", f"seed {seed_for(3)}"
 
 
-def test_a_remote_node_that_is_added_disabled_is_not_fenced() -> None:
-    disabled = CONNECTION.replace('"allow-migrate" value="false"', '"target-role" value="Stopped"')
+@pytest.mark.parametrize(
+    "setting",
+    ['"target-role" value="Stopped"', '"maintenance" value="true"', '"is-managed" value="false"', "opt-in"],
+    ids=["stopped", "maintenance", "unmanaged", "opt-in"],
+)
+def test_a_new_remote_node_that_nobody_may_connect_to_is_not_fenced(setting: str) -> None:
+    opt_in = setting == "opt-in"
+    disabled = CONNECTION if opt_in else CONNECTION.replace('"allow-migrate" value="false"', setting)
 
     def story(run: Course) -> None:
         world = run.world
@@ -57,10 +63,12 @@ def test_a_remote_node_that_is_added_disabled_is_not_fenced() -> None:
         run.clients.ask(world.boxes[1], add)
         world.run_for(10_000)
         assert "fence_requested" not in world.watch.counts.events
+        assert world.boxes[1].node.cib.document.xpath("//node_state[@uname='r1']/@in_ccm") == ["false"]
 
     configuration = Configuration(
-        options={"stonith-enabled": "true"},
+        options={"stonith-enabled": "true", "symmetric-cluster": "false" if opt_in else "true"},
         resources=[fence_device("n1 n2 n3 r1"), primitive("p0")],
+        constraints=[f'<rsc_location id="on-{name}" rsc="{name}" node="n1" score="1"/>' for name in ("fence0", "p0")],
         primitives=["p0"],
         tops=["p0"],
     )
