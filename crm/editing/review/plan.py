@@ -106,16 +106,23 @@ def of(base: etree._Element, root: etree._Element, *, limit: int | None = MAX_RE
         {_key(each): each for summary in after for each in summary.changes if _key(each) not in known}.values()
     )
     planned = {line for summary in before for line in summary.fencing}
-    fenced = [line for summary in after for line in summary.fencing if line not in planned]
+    # The DC does not fence a remote node that nobody was ever connected to (`crm.controller.remote.Newcomers`).
+    new = {node.name for node in first.state.nodes if node.is_remote} - {node.name for node in anyway.state.nodes}
+    fenced = [line for each in after for line in each.fencing if line not in planned and _target(line) not in new]
     lines = [f"  * {line}" for line in fenced]
     lines += [f"  * {each.change} {each.resource.id} ({each.details.strip()})" for each in fresh]
     roles = _roles_after(transitions[-1])
     disturbed = [
         _disturbed(each, roles) for each in fresh if each.change in _DISTURBING and each.resource.standard != "stonith"
     ]
-    steps = [Step("Fence", line.split()[2], "") for line in fenced]  # A line has the form: Fence (off) n2 'reason'
+    steps = [Step("Fence", _target(line), "") for line in fenced]
     steps += [Step(each.change, each.resource.id, each.details.strip()) for each in fresh]
     return Plan(tuple(lines), (*(Disturbed(line) for line in fenced), *disturbed), tuple(steps))
+
+
+def _target(line: str) -> str:
+    """Return the node of a line that has the form `Fence (off) n2 'reason'`."""
+    return line.split()[2]
 
 
 def _key(change: Change) -> tuple[str, str, str]:

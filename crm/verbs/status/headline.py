@@ -231,7 +231,8 @@ def _down(status: ClusterStatus, down: Sequence[ResourceStatus]) -> Headline:
     first = down[0]
     parts = {leaf.id for leaf in leaves(first)} | {first.id}
     failures = _failures_of(status, [first])
-    lost = [node for node in status.nodes if node.state in _AWAY]
+    # A remote node is away because its connection is down. Only after a failure is it the other way round.
+    lost = [node for node in status.nodes if node.state in _AWAY and (failures or node.name not in parts)]
     unknown = {node for leaf in leaves(first) if ON_LOST_NODE in leaf.flags for node in leaf.nodes}
     times = [each.when for each in failures if each.when] + [
         began for node in lost if (began := _lost_since(status, node.name))

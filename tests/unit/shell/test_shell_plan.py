@@ -314,3 +314,11 @@ def test_a_failed_member_is_cleaned_up_with_its_group_and_running_members_stay_r
     assert not [pair for pair in whole.iterfind("status//nvpair") if "count-a#" in (pair.get("name") or "")]
     assert failures.forget_in(whole, None, "n1")
     assert schedule(whole, 1_700_000_002).idle == schedule(before, 1_700_000_002).idle is True
+
+
+@pytest.mark.parametrize("setting", ["target-role=Stopped", "maintenance=true"])
+def test_no_fencing_is_announced_for_a_new_remote_node(setting: str) -> None:
+    before = started("node n1\nnode n2\nprimitive power stonith:fence_dummy")
+    configuration = Configuration(deepcopy(before))
+    configuration.apply(parse(f"primitive r1 ocf:pacemaker:remote meta {setting}"), Mode.CREATE)
+    assert plan.of(before, configuration.root) == plan.Plan((), ())

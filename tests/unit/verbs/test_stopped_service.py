@@ -131,3 +131,11 @@ def test_a_service_stopped_by_hand_comes_last_with_the_command_that_starts_it() 
     assert service.hint == "To start them:  crm resource start web db"
     assert device.text == "power is stopped on purpose (target-role=Stopped), so it fences no node."
     assert shown_notices(cluster(IP)) == ()
+
+
+def test_a_remote_node_is_no_reason_why_its_connection_is_stopped() -> None:
+    connection = ResourceStatus("r1", "primitive", "", State.STOPPED, reason="n1 is in standby")
+    nodes = (NodeStatus("n1", "1", "", "standby"), NodeStatus("r1", "r1", "remote", "offline"))
+    notice = stopped_service(replace(cluster(connection), nodes=nodes))
+    assert notice is not None
+    assert notice.text == "r1 is down: n1 is in standby."
