@@ -13,9 +13,10 @@ become relations, and their effects are propagated.
 from __future__ import annotations
 
 import gc
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from crm.policy.actions.collective import create_actions
@@ -30,9 +31,11 @@ from crm.policy.actions.successors import await_removed
 from crm.policy.actions.unfinished import show_running_starts, unfinished_operations
 from crm.policy.assign import assign
 from crm.policy.assign.identity import keep_running_instances
+from crm.policy.constraints.model import Colocation, Locations
 from crm.policy.constraints.order import declare_constraints
 from crm.policy.constraints.read import Constraints, read_constraints
 from crm.policy.graph import GraphWriter
+from crm.policy.history.fencing import container_of
 from crm.policy.model import Assignment, ClusterState, Primitive, ReportItem, Resource
 from crm.policy.ordering.apply import apply_orderings, order_probes
 from crm.policy.ordering.internal import declare_internal
@@ -156,26 +159,45 @@ def schedule(
     forecast. It waits for pending operations (`actions.unfinished`), and has the safeguards that Pacemaker's graph
     lacks (docs/conformance.md).
     """
+    place = partial(assign, for_dc=for_dc, explain=explain, show_scores=show_scores, show_utilization=show_utilization)
     with without_collection():
-        state = unpack(cib, now, masked)
-        constraints = read_constraints(state)
-        problems = list(state.problems)
-        while True:
-            assignment = assign(
-                state,
-                constraints.locations,
-                constraints.colocations,
-                for_dc=for_dc,
-                explain=explain,
-                show_scores=show_scores,
-                show_utilization=show_utilization,
-            )
-            transition = plan_transition(state, constraints, assignment, for_dc=for_dc)
-            # Each round bans a clone from another node. So the loop ends.
-            if not for_dc or (locations := with_unpaired_banned(transition.plan, constraints.locations)) is None:
+        if not for_dc:
+            state = unpack(cib, now, masked)
+            constraints = read_constraints(state)
+            return plan_transition(state, constraints, place(state, constraints.locations, constraints.colocations))
+        lost: frozenset[str] = frozenset()
+        while True:  # Each round gives up another guest. So the loop ends.
+            transition = _with_partners(unpack(cib, now, masked, lost), place)
+            if not (more := _unreachable_guests(transition)):
                 return transition
-            constraints = replace(constraints, locations=locations)
-            state.problems[:] = problems
+            lost |= more
+
+
+def _with_partners(
+    state: ClusterState, place: Callable[[ClusterState, Locations, list[Colocation]], Assignment]
+) -> Transition:
+    """Return a DC's transition in which no instance of a clone is assigned to a node that lacks its partner."""
+    constraints = read_constraints(state)
+    problems = list(state.problems)
+    while True:  # Each round bans a clone from another node. So the loop ends.
+        assignment = place(state, constraints.locations, constraints.colocations)
+        transition = plan_transition(state, constraints, assignment, for_dc=True)
+        locations = with_unpaired_banned(transition.plan, constraints.locations)
+        if locations is None:
+            return transition
+        constraints = replace(constraints, locations=locations)
+        state.problems[:] = problems
+
+
+def _unreachable_guests(transition: Transition) -> set[str]:
+    """Return the awaited guests whose connection gets no node, or whose container stops or moves first."""
+    awaited = transition.state.awaited_guests
+    stopping = {action.rsc for action in transition.synapses if action.task == "stop"} if awaited else set()
+    return {
+        node.name
+        for node in awaited
+        if container_of(node) in stopping or node.connection is None or not transition.plan.node[node.connection.index]
+    }
 
 
 @contextmanager

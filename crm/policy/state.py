@@ -44,19 +44,20 @@ def effective_now(cib: _Element, argument: str | None, wall_clock: int) -> tuple
     return wall_clock, "clock"
 
 
-def unpack(cib: _Element, now: int, masked: bool = True) -> ClusterState:
+def unpack(cib: _Element, now: int, masked: bool = True, lost_guests: frozenset[str] | None = None) -> ClusterState:
     """Return the state of the cluster that a CIB describes, at the time `now` (seconds since 1970).
 
-    `masked`: private parameters may be hidden, as in a file for others.
+    `masked`: private parameters may be hidden, as in a file for others. `lost_guests`: only a running DC passes this.
+    It connects again to all other guests whose connection has ended unnoticed (`history.guests`).
     """
     now = max(EARLIEST, min(LATEST, now))
-    state = _unpack(cib, now, masked)
+    state = _unpack(cib, now, masked, lost_guests)
     if apply_tickets(state):
-        state.before_tickets = _unpack(cib, now, masked)
+        state.before_tickets = _unpack(cib, now, masked, lost_guests)
     return state
 
 
-def _unpack(cib: _Element, now: int, masked: bool) -> ClusterState:
+def _unpack(cib: _Element, now: int, masked: bool, lost_guests: frozenset[str] | None) -> ClusterState:
     config = Configuration(cib, now)
     quorate = is_quorate(config)
     state = ClusterState(
@@ -77,6 +78,7 @@ def _unpack(cib: _Element, now: int, masked: bool) -> ClusterState:
         config=config,
         operations=Operations(config),
         recheck_candidates=config.changes,
+        lost_guests=lost_guests,
     )
     config.check_dates()
     state.digests = DigestStore(state, masked)

@@ -169,6 +169,10 @@ def _fence_guest(plan: Plan, node: Node, leaves: list[Primitive]) -> None:
         connection_stop = plan.newest(node.connection, "stop")
         if connection_stop is not None:
             plan.relate(connection_stop, fence, ORD)
+    # A container that has not been probed everywhere may still run, and so may the resources inside it.
+    for probe in plan.by_task(container, "monitor") if plan.for_dc and container is not None else ():
+        if not probe.interval_ms:
+            plan.relate(probe, fence, ORD | BLOCK)
     order_against_resources(plan, fence, leaves)
 
 

@@ -24,6 +24,7 @@ from crm.policy.history.activity import add_active_node
 from crm.policy.history.bans import ban
 from crm.policy.history.entries import PENDING, active_window, is_plain_probe, pending_entries, sorted_entries
 from crm.policy.history.fencing import request_fencing
+from crm.policy.history.guests import await_connection
 from crm.policy.history.instances import add_removed, find_resource
 from crm.policy.history.interpret import Interpreter, in_bundle
 from crm.policy.model import (
@@ -241,6 +242,8 @@ class _Outcome:
         rsc, node, state = self.rsc, self.node, self.state
         reason = f"{rsc.id} is thought to be active there"
         if node.is_guest:
+            if await_connection(state, node):
+                return
             self._recover(rsc)
             request_fencing(state, node, reason)
         elif state.options.fencing_enabled:

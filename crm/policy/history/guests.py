@@ -1,0 +1,30 @@
+"""Keeps a guest running whose connection has ended with the daemons of its host (spec: Guests without a connection).
+
+Theory of operation. In maintenance nothing restores a connection. Afterwards the guest is offline and has active
+resources, for which Pacemaker restarts its container. A running DC first connects again. Until then the guest counts as
+in maintenance, so its resources stay and start nowhere else. If the connection fails, the container restarts after all.
+"""
+
+from __future__ import annotations
+
+from crm.policy.history.fencing import container_of
+from crm.policy.model import ClusterState, Node, Primitive
+
+
+def await_connection(state: ClusterState, guest: Node) -> bool:
+    """Put an offline guest into maintenance for this decision, if nothing says that it is broken. Return whether so."""
+    connection, container = guest.connection, container_of(guest)
+    if state.lost_guests is None or guest.name in state.lost_guests or guest.remote_reset:
+        return False
+    if container is None or container.failed or len(container.active_nodes) != 1:
+        return False
+    host = container.active_nodes[0]
+    if not host.online or host.unclean or not isinstance(connection, Primitive) or connection.failed:
+        return False
+    # A stop of the connection means that the cluster has given the guest up, and its recovery is under way.
+    history = connection.history.get(host)
+    if history is not None and any(entry.operation == "stop" for entry in history.entries[-1:]):
+        return False
+    guest.maintenance = True
+    state.awaited_guests.append(guest)
+    return True
