@@ -60,7 +60,7 @@ from crm.controller.messages import (
     decode,
 )
 from crm.controller.node_attributes import NodeAttributes
-from crm.controller.orders import LocalOrders
+from crm.controller.orders import LocalOrders, needs_confirmation
 from crm.controller.outbox import Outbox
 from crm.controller.promises import Promises
 from crm.controller.shutdown import Shutdown
@@ -229,6 +229,7 @@ class Controller:
         self._joining.part(self.view)
         self._remember_attributes()
         was_dc = self.dc == self.me.node_id
+        cancelled = self._cancel_unconfirmed("the members have changed")
         self._outbox.on_view()
         self._promises.on_view(view.group)
         self._fencing.on_view(view)
@@ -255,6 +256,7 @@ class Controller:
             "stayed": [member.name for member in view.left if member in view.joined],
         }
         effects: list[Effect] = [Record("view", fields, causal.of_view(view.view_id)), ChangesAllowed(False)]
+        effects += cancelled
         if off := self._last_member.restored(view):
             self._cib.apply_status(off)
         effects += self._last_member.keep(self._cib.document, view)
@@ -362,7 +364,7 @@ class Controller:
         self._outbox.forget_all()
         self._memory.ordered.clear()  # Other members receive the results meanwhile.
         self.open = False
-        return [ChangesAllowed(False)]
+        return [ChangesAllowed(False), *self._cancel_unconfirmed("messaging is gone")]
 
     # --- joining -----------------------------------------------------------------------------------------------------
 
@@ -524,8 +526,20 @@ class Controller:
                 continue
             if order.action.kind is ActionKind.CLUSTER and order.action.task == "do_shutdown":
                 effects += self._send_last_message(now_ms)
+            elif needs_confirmation(order):
+                ticket, asking = self.promise(Changes(reason="a live migration begins", expected=True))
+                effects += [*self._orders.begin(order, message.transition, ticket), *asking]
             else:
                 effects += self._orders.begin(order, message.transition)
+        return effects
+
+    def _cancel_unconfirmed(self, why: str, node: str | None = None) -> list[Effect]:
+        """End the live migrations that have not begun, on one node or on all. The next decision orders them again."""
+        effects: list[Effect] = []
+        for ticket, (record, changes) in self._orders.cancel_unconfirmed(why, node).items():
+            self._promises.close(ticket)
+            self._outbox.add(changes)
+            effects.append(record)
         return effects
 
     def on_operation(self, report: OperationReport, epoch_s: int, now_ms: int, on: str = "") -> list[Effect]:
@@ -560,12 +574,13 @@ class Controller:
         `left`: the connection was ended on purpose. `taken_over`: another member is connected now. Without either, the
         remote node is lost.
         """
+        effects = self._cancel_unconfirmed(f"the connection to {name} has ended", name)
         self._outbox.speaks_for.discard(name)
         self._orders.forget_those_on(name)
         if left:
-            return self.publish(remote.changes_when_left(self._cib.document, name))
+            return effects + self.publish(remote.changes_when_left(self._cib.document, name))
         changes = remote.changes_when_taken_over(self._cib.document, name, self.me.name) if taken_over else None
-        return [] if changes is None else self.publish(changes)
+        return effects + (self._flush() if changes is None else self.publish(changes))
 
     def publish(self, changes: Changes, until_ms: int | None = None) -> list[Effect]:
         """Send changes to all members. They take effect when they are delivered.
@@ -592,7 +607,8 @@ class Controller:
         return self._answers(self._promises.acknowledged(member, number))
 
     def _answers(self, tickets: list[int]) -> list[Effect]:
-        return [*self._promises.answers(tickets, self.view), *self._shutdown.on_confirmed(tickets)]
+        answers = self._promises.answers(tickets, self.view)
+        return [*answers, *self._shutdown.on_confirmed(tickets), *self._orders.confirmed(tickets)]
 
     def _resume_promises(self, agreement: Agreement) -> list[Effect]:
         renewed = frozenset(self._renewed | agreement.histories)

@@ -27,7 +27,6 @@ from crm.controller.status import (
     Update,
     node_state,
     node_state_by_name,
-    possible_arrivals,
     transient_attributes,
 )
 from messaging.types import View
@@ -61,7 +60,6 @@ def updates_for(
             updates.append(NodeState(identity, state.get("uname", ""), False, "offline", "down", expected))
             updates += _no_longer_leaving(document, identity)
             if state.get("in_ccm") == "true" and not properties.fencing_enabled(document):
-                updates += possible_arrivals(document, identity)
                 updates += _unblocked(document, state)
     return updates
 

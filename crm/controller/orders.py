@@ -5,6 +5,9 @@ view, each member reports its orders that are under way, so that no DC gives the
 refuses ends at once, with a result that says why. The result of an operation, its fail count and the end of its action
 are one message, so no member knows only a part of them.
 
+A live migration changes what runs on another node. So it begins only when every member has confirmed the order.
+Otherwise a source that is cut off could send a resource to a node where the rest of the cluster does not look for it.
+
 Each message wakes the daemons of all members. So in a large transition, expected results wait a moment for the next
 ones. The first results of a transition never wait, so a failover takes no longer.
 """
@@ -45,6 +48,8 @@ class LocalOrders:
         self._guard = guard
         self._memory = memory
         self._under_way: dict[str, Order] = {}
+        self._held: dict[int, Order] = {}
+        """By ticket: live migrations that wait until every member has their order."""
         self._transition = 0
         self._begun = 0
         """Number of this member's orders in the transition of its latest order."""
@@ -53,19 +58,39 @@ class LocalOrders:
     def under_way(self) -> Collection[Order]:
         return self._under_way.values()
 
-    def begin(self, order: Order, transition: int) -> list[Effect]:
-        """Execute an order of this transition."""
+    def begin(self, order: Order, transition: int, ticket: int | None = None) -> list[Effect]:
+        """Execute an order of this transition. With a `ticket`, do so when that is `confirmed`."""
         order = self._with_arrival(order)
         self._under_way[order.transition_key] = order
         self._begun = self._begun + 1 if transition == self._transition else 1
         self._transition = transition
         fields = {
             "operation": order.action.task,
-            "resource": order.action.resource.id if order.action.resource else "",
+            "resource": _resource_of(order),
             "interval_ms": order.action.interval_ms,
             "number": transition,
         }
-        return [Record("action", fields, order.cause), Execute(order)]
+        record = Record("action", fields, order.cause)
+        if ticket is None:
+            return [record, Execute(order)]
+        self._held[ticket] = order
+        return [record]
+
+    def confirmed(self, tickets: Iterable[int]) -> list[Effect]:
+        """Execute the orders that have waited for these tickets."""
+        orders = [self._held.pop(ticket) for ticket in tickets if ticket in self._held]
+        return [Execute(order) for order in orders if order.transition_key in self._under_way]
+
+    def cancel_unconfirmed(self, why: str, node: str | None = None) -> dict[int, tuple[Record, Changes]]:
+        """End the orders that wait for a ticket, on one node or on all. Return their reports by ticket."""
+        reports: dict[int, tuple[Record, Changes]] = {}
+        for ticket, order in list(self._held.items()):
+            if node in (None, order.action.node):
+                del self._held[ticket]
+                self.forget(order.transition_key)
+                fields = {"operation": order.action.task, "resource": _resource_of(order), "text": why}
+                reports[ticket] = Record("action_cancelled", fields, order.cause), self._not_begun(order, why)
+        return reports
 
     def may_wait_until_ms(self, report: OperationReport, now_ms: int) -> int | None:
         """Return until when a result may wait for further ones. None if it is urgent. Call this before `ended`."""
@@ -112,13 +137,18 @@ class LocalOrders:
 
     def refused(self, order: Order, refusal: Refusal) -> tuple[Record, Changes]:
         """Return a log record and the changes that report a refused order to the DC. The DC then decides again."""
-        action, text = order.action, f"the interlock refuses it: {refusal}"
-        resource = action.resource.id if action.resource else ""
-        fields = {"operation": action.task, "resource": resource, "places": list(refusal.places), "text": text}
-        pending = ForgetOperation(action.node_id or str(self._me.node_id), resource, f"pending-{action.history_key}")
-        result = Result(order.transition_key, False, f"{action.key} on {self._me.name}: {text}")
-        changes = Changes((pending,), (result,), causes=(order.cause,) if order.cause else (), refused=(refusal,))
-        return Record("interlock", fields, order.cause), changes
+        text = f"the interlock refuses it: {refusal}"
+        fields = {"operation": order.action.task, "resource": _resource_of(order), "places": list(refusal.places)}
+        changes = replace(self._not_begun(order, text), refused=(refusal,))
+        return Record("interlock", {**fields, "text": text}, order.cause), changes
+
+    def _not_begun(self, order: Order, why: str) -> Changes:
+        """Return the changes that end an order which no executor has received."""
+        action = order.action
+        node_id = action.node_id or str(self._me.node_id)
+        pending = ForgetOperation(node_id, _resource_of(order), f"pending-{action.history_key}")
+        result = Result(order.transition_key, False, f"{action.key} on {self._me.name}: {why}")
+        return Changes((pending,), (result,), causes=(order.cause,) if order.cause else ())
 
     def ended(self, report: OperationReport, epoch_s: int, view: View | None, on: str = "") -> tuple[Record, Changes]:
         """Return the result of an operation, its fail count and the end of its action as one message.
@@ -209,6 +239,15 @@ class LocalOrders:
             epoch_s=epoch_s,
         )
         return Attributes(identity, name, wanted)
+
+
+def needs_confirmation(order: Order) -> bool:
+    """Return whether an order sends a resource to another node. A connection is not sent: the target opens its own."""
+    return order.action.task == "migrate_to" and not order.action.is_of_connection
+
+
+def _resource_of(order: Order) -> str:
+    return order.action.resource.id if order.action.resource else ""
 
 
 def _exec_ms(report: OperationReport) -> int:

@@ -57,6 +57,7 @@ GROUPS: Final[Mapping[str, frozenset[str]]] = {
             "action",
             "action_result",
             "action_postponed",
+            "action_cancelled",
             "action_lost",
             "agent_said",
             "backing_off",

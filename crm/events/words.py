@@ -250,6 +250,7 @@ SENTENCES: Final[dict[str, Callable[[Record], str]]] = {
     "action": lambda r: f"{_operation(r)} begins",
     "action_result": _action_result,
     "action_postponed": lambda r: f"{_operation(r)} {r['text']}",
+    "action_cancelled": lambda r: f"{r['operation']} of {r['resource']} has not begun: {r['text']}",
     "action_lost": lambda r: f"{r['operation']} on {r['on']} gave no result",
     "agent_said": lambda r: f"{_operation(r)} said: {_said(r['lines'])}",
     "backing_off": lambda r: (

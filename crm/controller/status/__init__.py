@@ -8,7 +8,7 @@ Pacemaker's, so that the policy engine and existing tools can read them.
 """
 
 from crm.controller.status.applying import Applier, apply
-from crm.controller.status.migrations import migration_targets, possible_arrivals, with_arrival
+from crm.controller.status.migrations import migration_targets, with_arrival
 from crm.controller.status.reading import (
     UNSEEING,
     entry_of,
@@ -86,7 +86,6 @@ __all__ = [
     "migration_targets",
     "apply",
     "Applier",
-    "possible_arrivals",
     "recency",
     "found_inactive",
     "last_operation",

@@ -18,13 +18,10 @@ from crm.controller.status.elements import ensure_histories, set_values
 from crm.controller.status.reading import (
     child_with_id,
     found_inactive,
-    histories_by_id,
-    history_of,
     lrm_resource,
     node_state_by_name,
-    node_states,
 )
-from crm.controller.status.updates import PENDING_STATUS, ForgetResource, Operation
+from crm.controller.status.updates import PENDING_STATUS, Operation
 
 SILENT: Final = ("-1", "1", "8")
 """Values of `op-status` without information about the resource: pending, cancelled, not connected to its machine."""
@@ -51,40 +48,6 @@ def migration_targets(document: etree._Element) -> frozenset[str]:
         entry.get("migrate_target", "")
         for entry in entries
         if entry.get("op-status") == str(PENDING_STATUS) and entry.get("operation") == "migrate_to"
-    )
-
-
-def possible_arrivals(document: etree._Element, lost: str) -> list[ForgetResource]:
-    """Return the results to delete because resources of a lost node may have moved to other nodes by live migration.
-
-    Perhaps only the other part of the cluster knows of such a migration. So nodes on which these resources were found
-    inactive are probed again. This matters without fencing, because the resources may still run there.
-    """
-    old = history_of(document, lost)
-    if old is None or not _any_migrates(document):
-        return []
-    others = (state.get("id", "") for state in node_states(document) if state.get("id") != lost)
-    known = {node: histories_by_id(document, node) for node in others}
-    active = (each for each in old.iter("lrm_resource") if each.get("class") != "stonith" and not found_inactive(each))
-    return [
-        ForgetResource(node, identity)
-        for identity in (each.get("id", "") for each in active)
-        for node, histories in known.items()
-        if identity in histories and found_inactive(histories[identity])
-    ]
-
-
-def _any_migrates(document: etree._Element) -> bool:
-    """Return whether any resource may be migrated live.
-
-    The policy engine decides which one, with templates, rules and defaults.
-    """
-    holders = [xml.section(document, name) for name in ("resources", "rsc_defaults")]
-    return any(
-        pair.get("name") == "allow-migrate" and (pair.get("value") or "").lower() in ("true", "yes", "on", "y", "1")
-        for holder in holders
-        if holder is not None
-        for pair in holder.iter("nvpair")
     )
 
 

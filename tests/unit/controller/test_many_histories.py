@@ -26,7 +26,6 @@ from crm.controller.status import (
     Update,
     histories,
     lrm_resource,
-    possible_arrivals,
     reading,
 )
 from crm.controller.status.updates import DECLARED, LOCK
@@ -140,7 +139,6 @@ def test_the_work_grows_with_the_number_of_resources_not_with_its_square(what: s
 def test_no_loop_over_resources_searches_a_history_for_each_of_them() -> None:
     """libxml2 does such a search in one call, so the number of all calls would not show it."""
     cib, names = document(50), [f"r{each}" for each in range(50)]
-    cib[0].append(xml.parse_fragment('<resources><nvpair name="allow-migrate" value="true"/></resources>'))
     for entry in cib.iterfind("status/node_state[@id='1']//lrm_rsc_op"):
         entry.attrib.update({"operation": "start", "rc-code": "0", "op-status": "0"})
     for entry in cib.iterfind("status/node_state[@id='2']//lrm_rsc_op"):
@@ -148,7 +146,6 @@ def test_no_loop_over_resources_searches_a_history_for_each_of_them() -> None:
     updates: list[Update] = [Lock("1", name, "7") for name in names]
     updates += [ForgetOperation("2", name, f"{name}_last_0") for name in names]
     with cProfile.Profile() as profile:
-        assert possible_arrivals(cib, "1") == [ForgetResource("2", name) for name in names]
         assert len(Applier()(cib, [*updates, History("1", "n1", history(1, 50))])) == 101
     assert reading.child_with_id.__code__ not in [each.code for each in profile.getstats()]
 

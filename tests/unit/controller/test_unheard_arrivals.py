@@ -9,15 +9,11 @@ from dataclasses import replace
 
 import pytest
 from lxml import etree
-from test_unsettled_arrivals import ABSENT, STARTED, STOPPED, document
 
-from crm.cib import xml
-from crm.controller import status
 from crm.controller.election import Facts
 from crm.controller.graph import Action, ActionKind, ResourceDefinition
 from crm.controller.guard import Guard, Places
 from crm.controller.messages import Order, Orders
-from crm.controller.status import ForgetResource
 from messaging.types import Member, View, ViewId
 
 MEMBERS = tuple(Member(number, f"n{number}", 1) for number in (1, 2, 3))
@@ -89,25 +85,6 @@ def test_the_cib_of_another_partition_is_read_again_even_with_the_same_epoch() -
     for cib, refused in ((ours, 0), (theirs, 1)):
         guard.on_synchronised({1: facts(1, {"n1": {}, **away})}, 1, ())  # type: ignore[arg-type]
         assert len(guard.on_orders(orders, cib, VIEW)) == refused
-
-
-@pytest.mark.parametrize(("migrates", "source", "expected"), [
-    ("true", STARTED, [ForgetResource("2", "web")]),
-    ("true", STOPPED, []),
-    ("false", STARTED, []),
-])  # fmt: skip
-def test_a_migratable_resource_of_a_lost_node_is_probed_here(
-    migrates: str, source: dict[str, str], expected: list[ForgetResource]
-) -> None:
-    root = document((source,), (ABSENT,))
-    resources = xml.section(root, "resources")
-    assert resources is not None
-    resources.append(
-        etree.fromstring(
-            f'<primitive id="web"><meta_attributes id="m"><nvpair id="a" name="allow-migrate" value="{migrates}"/></meta_attributes></primitive>'
-        )
-    )
-    assert status.possible_arrivals(root, "1") == expected
 
 
 def test_an_undelivered_order_is_dropped_from_the_place_of_an_arrived_resource() -> None:
