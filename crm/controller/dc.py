@@ -12,7 +12,7 @@ DC decides nothing in this time, because the missing vote may be that of this me
 If something changes while the policy engine decides, the decision is dropped and made again. After `MAX_OVERTAKEN`
 times it is carried out, and the change then aborts it. So a stream of changes cannot stop the cluster.
 
-After a transition with a stop, the DC decides once more (`surprises.second_decision`).
+After a transition with a stop or a demotion, the DC decides once more (`surprises.second_decision`).
 
 A plan that has failed several times is tried again after a pause (`crm.controller.pace`). If the interlock of a node
 refuses an order, the status section is wrong about the place of a resource. If later results do not correct it, the DC

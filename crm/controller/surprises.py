@@ -104,11 +104,11 @@ def second_decision(document: etree._Element, graph: Graph) -> str | None:
     """Return why a new decision is needed after a complete transition. None if it is not needed.
 
     The policy engine can find more to do in the state that its own plan has left. A stop may end a ban, make a
-    blocked start possible, or leave the history of a removed resource. With a limited capacity, a start may change the
-    order of placing. Without this decision, a service would stay down until the next recheck.
+    blocked start possible, or leave the history of a removed resource. A demotion postpones a reload. With a limited
+    capacity, a start may change the order of placing. Without this decision, such work would wait for the next recheck.
     """
     limited = properties.option(document, "placement-strategy") not in (None, "default")
-    tasks = ("start", "stop") if limited else ("stop",)
+    tasks = ("start", "stop", "demote") if limited else ("stop", "demote")
     return SECOND_DECISION if any(each.action.task in tasks for each in graph.synapses) else None
 
 

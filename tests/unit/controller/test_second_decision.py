@@ -32,7 +32,8 @@ def decisions_after_a_change(world: World, task: str) -> int:
 
 
 @pytest.mark.parametrize(
-    ("task", "limited", "expected"), [("stop", False, 2), ("start", False, 1), ("stop", True, 2), ("start", True, 2)]
+    ("task", "limited", "expected"),
+    [("stop", False, 2), ("demote", False, 2), ("start", False, 1), ("stop", True, 2), ("start", True, 2)],
 )
 def test_each_event_gets_one_second_decision_at_most(task: str, limited: bool, expected: int) -> None:
     world = two()
