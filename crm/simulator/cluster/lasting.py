@@ -7,7 +7,7 @@ settle. Only then is the fault repaired, and the whole cluster must settle again
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
@@ -125,7 +125,9 @@ class Lasting:
             for member in view.group:  # The only node that can use the device does not fence itself.
                 world.cut_power(member)
             return
-        for box in self._lost(dc):
+        # A node that has left cleanly needs fencing, too, if it has left resources running in maintenance.
+        failed = () if coordinator is None else coordinator.memory.fencing_failures
+        for box in self._lost(dc, failed):
             unwatched = world.swarm.config(1).watchdog.device and not world.watchdogs.answer(dc)["peers"].get(box.name)
             if no_device or unwatched:
                 box.burnt_out = True
@@ -133,12 +135,12 @@ class Lasting:
                 world.watch.fencing_confirmed(box)
                 world.clock.after(3 * world.swarm.timers.deadtime_ms, self._clients.confirm_off, dc, box.name)
 
-    def _lost(self, dc: Box) -> list[Box]:
-        """Return the members that this DC does not have in its group, and has not recorded as off."""
+    def _lost(self, dc: Box, unfenced: Container[str] = ()) -> list[Box]:
+        """Return the members outside the group of this DC that it has not recorded as off, or that are `unfenced`."""
         assert dc.node is not None and dc.node.controller.view is not None
         group, document = dc.node.controller.view.group, dc.node.cib.document
         absent = [box for box in self.victims if box.node_id in self._world.boxes and box.node_id not in group]
-        return [box for box in absent if not membership.is_off(document, box.name)]
+        return [box for box in absent if box.name in unfenced or not membership.is_off(document, box.name)]
 
     def repair(self) -> None:
         """End the fault. Raise Violation if a cluster with quorum has settled without fencing a lost member."""
