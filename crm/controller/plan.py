@@ -23,7 +23,7 @@ def plan(graph: Graph) -> list[str]:
     for synapse in graph.synapses:
         action = synapse.action
         if action.task == "stonith":
-            fencing.append(f"fence {action.node}")
+            fencing.append(f"{'unfence' if action.meta('stonith_action') == 'on' else 'fence'} {action.node}")
         elif action.kind is not ActionKind.RESOURCE or action.resource is None or action.interval_ms:
             continue
         elif action.task == "monitor":

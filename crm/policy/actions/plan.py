@@ -389,7 +389,7 @@ class Plan(ActionStore):
         everything: list[str] = []
         secure: list[str] = []
         due = not self.for_dc or (action.get_meta("stonith_action") == "on" and self._will_be_online[node.index])
-        for device in self._unfencing_devices():
+        for device in self.unfencing_devices():
             digests = self.state.digests.of(device, node, "stonith-on", 0)
             everything.insert(0, f"{device.id}:{device.type}:{digests.main},")
             secure.insert(0, f"{device.id}:{device.type}:{digests.secure or digests.main},")
@@ -400,7 +400,8 @@ class Plan(ActionStore):
         action.set_meta("digests-all", "".join(everything))
         action.set_meta("digests-secure", "".join(secure))
 
-    def _unfencing_devices(self) -> list[Primitive]:
+    def unfencing_devices(self) -> list[Primitive]:
+        """Return the fence devices with `provides=unfencing`."""
         if self._devices is None:
             self._devices = [
                 rsc

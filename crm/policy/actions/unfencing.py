@@ -54,8 +54,13 @@ def note_unfenceable(plan: Plan, rsc: Primitive, node: Node) -> None:
 
 
 def device_changed(plan: Plan, rsc: Primitive, node: Node, reason: str) -> None:
-    """Require unfencing of nodes with a fence device whose definition has changed."""
+    """Require unfencing of nodes with a fence device whose definition has changed.
+
+    An unfencing restarts the services of its node. So a running DC leaves it out if only other devices unfence.
+    """
     if not plan.state.unfencing_in_use or rsc.standard.lower() != "stonith":
+        return
+    if plan.for_dc and plan.unfencing_devices() and rsc not in plan.unfencing_devices():
         return
     if plan.clean(node) and not plan.shutdown[node.index]:
         require(plan, node, reason)

@@ -92,3 +92,16 @@ def test_a_removed_guest_stops_in_order_although_only_a_later_node_knows_its_mac
     plan = Planned(text([dummy("A"), DEVICE], [other, host, SERVING], options=FENCING), for_dc=True)
     assert fencings(plan) == {}
     assert plan.before("stop A on r1", "stop vm on n2")
+
+
+@pytest.mark.parametrize(("provides", "expected"), [("nothing", {}), ("unfencing", {"n1": "on"})])
+def test_only_a_changed_storage_device_restarts_the_services(provides: str, expected: dict[str, str]) -> None:
+    meta = f'<meta_attributes id="m"><nvpair id="m1" name="provides" value="{provides}"/></meta_attributes>'
+    edited = f'<primitive id="edited" class="stonith" type="fence_ipmilan">{meta}</primitive>'
+    outdated = history("edited", entry("start", op_digest="other"), agent="fence_ipmilan")
+    outdated = outdated.replace("class='ocf' provider='pacemaker'", "class='stonith'")
+    member = state(outdated, history("A", entry("start")), transient={"#node-unfenced": "1"})
+    plan = Planned(text([dummy("A"), STORAGE, edited], [member], options=FENCING), for_dc=True)
+    assert fencings(plan) == expected
+    assert "stop edited on n1" in plan.real
+    assert ("stop A on n1" in plan.real) == bool(expected)

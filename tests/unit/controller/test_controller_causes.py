@@ -166,6 +166,7 @@ def test_causes_survive_the_wire() -> None:
         ([rsc_op(1, "monitor", "web", 1), rsc_op(2, "monitor", "web", 2)], ["2 probes"]),
         ([rsc_op(1, "monitor", "web", 1, interval=5000), rsc_op(2, "notify", "web", 1)], []),
         ([rsc_op(1, "stop", "web", 2), crm_event(2, "stonith", 2)], ["fence n2", "stop web on n2"]),
+        ([crm_event(1, "stonith", 2, stonith_action="on")], ["unfence n2"]),
         ([rsc_op(n, "start", f"r{n}", 1) for n in range(12)], [*(f"start r{n} on n1" for n in range(8)), "4 more"]),
     ],
 )
