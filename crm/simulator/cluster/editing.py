@@ -298,7 +298,11 @@ class Editor:
         name = rng.choice([each for each in fitting if each not in barred])
         if self._edits.pop(top, None) is None or rng.random() < 0.5:
             self._edits[top] = name
-        self.needs_help |= name in NEED_FENCING or (top[0], name) in (("f", "stopped"), ("s", "a delay"))
+        self.needs_help |= name in NEED_FENCING or (top[0], name) in (
+            ("f", "stopped"),
+            ("s", "stopped"),
+            ("s", "a delay"),
+        )
         if name == "on every node":
             world.configuration.multiplied.add(top)
         if top[0] == "g":
