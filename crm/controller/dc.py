@@ -115,7 +115,6 @@ class Coordinator:
     _setback: int = 0
     """How many failures of its plan the current transition counts as, for `Pace`. Fencing has its own pauses."""
     _begun: bool = False
-    _given_up: int = 0
     _epoch_ahead_ms: int = 0
     """The wall clock minus the monotonic one, as of the last decision."""
     _opening: bool = False
@@ -436,12 +435,12 @@ class Coordinator:
             return []
         attempts = self.memory.fencing_failures.get(target, 0) + 1
         self.memory.fencing_failures[target] = attempts
+        given_up = attempts >= properties.fencing_max_attempts(self.cib.document)
         for number in self._dispatch.ended(transition_key):
             if self.transition is not None:
-                self.transition.fail(number, text)
-        if attempts >= properties.fencing_max_attempts(self.cib.document):
+                (self.transition.give_up if given_up else self.transition.fail)(number, text)
+        if given_up:
             # This failure alone must not cause a new decision. Any change causes one, and so does the end of the pause.
-            self._given_up += 1
             tail = attempts - properties.fencing_max_attempts(self.cib.document)
             pause_ms = min(FENCING_PATIENCE_MS << min(tail, 8), FENCING_PATIENCE_LIMIT_MS)
             self._fence_again_ms = now_ms + pause_ms
@@ -609,13 +608,13 @@ class Coordinator:
         if outcome is Outcome.COMPLETE and not self._setback:
             self.memory.refused.clear()
         cause = causal.name_of(transition.causes)
-        reason = transition.aborted.reason if transition.aborted else ""
+        reason = transition.aborted.reason if transition.aborted else next(iter(transition.given_up), "")
         if transition.graph.synapses:
             counts = {str(state): count for state, count in transition.counts.items() if count}
             fields = {"number": transition.number, "outcome": str(outcome), "reason": reason, "counts": counts}
             effects.append(Record("transition_end", fields, cause))
         # A failed action asks for a new decision. Abandoned fencing does not.
-        if self._need is None and transition.counts[State.FAILED] > self._given_up:
+        if self._need is None and transition.counts[State.FAILED] > len(transition.given_up):
             self._need = reason
         if outcome is Outcome.COMPLETE and self._afterwards is None:
             self._afterwards = surprises.left_unprobed(self.cib.document, transition)
@@ -626,7 +625,6 @@ class Coordinator:
         if self._need is not None and (afterwards or outcome is not Outcome.COMPLETE):
             # The next decision continues this unfinished transition, so it inherits the causes.
             self._need_causes = causal.joined(transition.causes, self._need_causes)
-        self._given_up = 0
         if outcome is Outcome.INCOMPLETE:
             keys = [action.key for action in transition.unreachable()]
             effects.append(Record("transition_stuck", {"number": transition.number, "actions": keys[:20]}, cause))

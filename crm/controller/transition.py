@@ -100,6 +100,8 @@ class Transition:
         self.uuid = uuid
         self.limits = limits or Limits(graph.batch_limit, graph.migration_limit)
         self.aborted: Abort | None = None
+        self.given_up: list[str] = []
+        """Why actions have failed without an abort."""
         self.pools = Pools(self.limits, node_limits or {})
         self._for_absent = held_actions(graph, absent)
         self._staying = staying
@@ -142,7 +144,7 @@ class Transition:
 
     @property
     def outcome(self) -> Outcome:
-        if self.aborted is not None:
+        if self.aborted is not None or self.given_up:
             return Outcome.ABORTED
         return Outcome.INCOMPLETE if self._counts[State.WAITING] else Outcome.COMPLETE
 
@@ -210,6 +212,11 @@ class Transition:
             return False
         self.abort(FAILURE_ABORT, reason)
         return True
+
+    def give_up(self, action_id: int, reason: str) -> None:
+        """Mark an action as failed, but go on with all that do not need it, because no new decision follows soon."""
+        if self._finish(action_id, State.FAILED):
+            self.given_up.append(reason)
 
     def not_sent(self, action_id: int, reason: str) -> bool:
         """Give up an action whose order never reached the executor. Return False if the action is not in flight."""
