@@ -44,6 +44,7 @@ from crm.policy.ordering.pointless import pointless_restarts
 from crm.policy.ordering.promoted import left_unpromoted
 from crm.policy.ordering.propagate import Propagation
 from crm.policy.ordering.unpaired import with_unpaired_banned
+from crm.policy.ordering.unprobed import await_colocated_probes
 from crm.policy.ordering.validate import drop_invalid
 from crm.policy.reasons.causes import Reason, reasons_of
 from crm.policy.render.summary import Summary, summarize
@@ -250,6 +251,7 @@ def plan_transition(
         problems = list(state.problems)
     if for_dc:
         finish_despite_aborts(writer.synapses, writer.inputs)
+        await_colocated_probes(plan, constraints.colocations, writer.synapses, writer.inputs)
     state.problems[:] = problems
     if plan.unreachable:
         summary = summarize(plan)

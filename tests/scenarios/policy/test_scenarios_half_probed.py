@@ -1,0 +1,52 @@
+"""A decision falls between the probes of a refresh. No service stops before its colocated partners were looked for."""
+
+from __future__ import annotations
+
+import pytest
+from history_cib import dummy, entry, history, state, text
+from planned import Planned
+from policy_cib import clone, colocation, location
+from policy_parts import order
+
+ABSENT = entry("monitor", 7)
+PARTNERS = {
+    "unmanaged": (dummy("db", meta={"is-managed": "false"}), colocation("web", "db", "INFINITY")),
+    "prefers-another-node": (dummy("db"), colocation("web", "db", "INFINITY") + location("db", "n2", "100")),
+    "depends-on-it": (dummy("db"), colocation("db", "web", "INFINITY") + location("db", "n2", "100")),
+    "promotable": (
+        clone("ms", dummy("db", agent="Stateful"), {"promotable": "true"}),
+        colocation("web", "ms", "INFINITY", with_rsc_role="Promoted"),
+    ),
+}
+
+
+def planned(partner: str, constraints: str, web: str = entry("start"), standby: str = "off") -> Planned:
+    """Return the plan when only `db` on n1 has not been probed yet."""
+    first = state(history("web", web), history("proxy", entry("start")), transient={"standby": standby})
+    agent = "Stateful" if "Stateful" in partner else "Dummy"
+    second = state(history("web", ABSENT), history("proxy", ABSENT), history("db", ABSENT, agent=agent))
+    constraints += order("web", "proxy") + location("proxy", "n1", "100")
+    return Planned(text([dummy("web"), dummy("proxy"), partner], [first, second], constraints=constraints), for_dc=True)
+
+
+@pytest.mark.parametrize(("partner", "constraints"), PARTNERS.values(), ids=PARTNERS)
+@pytest.mark.parametrize("stop", ["stop web on n1", "stop proxy on n1"])
+def test_a_stop_waits_for_the_probe(partner: str, constraints: str, stop: str) -> None:
+    plan = planned(partner, constraints)
+    (probe,) = (name for name in plan.real if name.startswith("monitor db"))
+    assert plan.before(probe, stop)
+
+
+def test_a_probe_of_an_unrelated_resource_delays_nothing() -> None:
+    plan = planned(dummy("db"), location("web", "n2", "100"))
+    assert not plan.before("monitor db on n1", "stop web on n1")
+
+
+def test_the_stop_of_a_failed_service_does_not_wait() -> None:
+    plan = planned(*PARTNERS["unmanaged"], web=entry("start") + entry("monitor", 1, every=10))
+    assert not plan.before("monitor db on n1", "stop web on n1")
+
+
+def test_a_standby_does_not_wait() -> None:
+    plan = planned(*PARTNERS["unmanaged"], standby="on")
+    assert not plan.before("monitor db on n1", "stop web on n1")
