@@ -100,7 +100,7 @@ class Controller:
         self._joining = Joining(me, cib, executor, self.settings, self._outbox, self._guard)
         self._orders = LocalOrders(me, cib, self._outbox, self._guard, self._memory)
         self._attributes = NodeAttributes(me, cib, self.settings)
-        self._shutdown = Shutdown()
+        self._shutdown = Shutdown(self._needs_watchdog)
         self._last_member = LastMember(self.settings.off)
         self._renewed: set[int] = set()
         """Ids of nodes that have left the group since the last synchronised view, even if they are back."""
@@ -742,6 +742,13 @@ class Controller:
         ticket, effects = self.promise(Changes(reason=f"{self.me.name} leaves", expected=True))
         self._shutdown.on_order(ticket, now_ms)
         return effects
+
+    def _needs_watchdog(self, *, confirmed: bool) -> bool:
+        """Return whether resources may run here, and a part of the cluster may miss this node's goodbye."""
+        document, view = self._cib.document, self.view
+        if properties.option(document, "have-watchdog") != "true" or not any(self._guard.own.values()):
+            return False
+        return not confirmed or view is None or (not view.quorate and membership.any_lost(document, view))
 
     def _repeat_shutdown(self) -> list[Effect]:
         """Request the shutdown again if the request was lost, with its view or with this node's status."""

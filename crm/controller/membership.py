@@ -243,6 +243,13 @@ def is_off(document: etree._Element, name: str) -> bool:
     return state is not None and state.get("crmd") == "offline" and state.get("expected") == "down"
 
 
+def any_lost(document: etree._Element, view: View) -> bool:
+    """Return whether a member is missing in a view although it has neither left on purpose nor been fenced."""
+    states = xml.elements(xml.section(document, xml.STATUS), "node_state")
+    expected = {state.get("id") for state in states if state.get("expected") == "member" and not _is_remote(state)}
+    return bool(expected - {str(node_id) for node_id in view.group})
+
+
 def _was_at_work(document: etree._Element, node_id: str) -> bool:
     state = node_state(document, node_id)
     return state is not None and state.get("expected") == "member" and state.get("crmd") == "online"

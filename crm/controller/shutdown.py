@@ -6,11 +6,15 @@ and then orders the node to leave. The request may get lost when the view change
 
 After the order, the node waits until every member has its last messages. Its goodbye could overtake them. The others
 would then miss its last stops and the order itself, and would fence it.
+
+Unmanaged resources run on after a shutdown. If some nodes have not heard of the shutdown, they may assume that the
+watchdog has reset this node, and start these resources. So the watchdog goes on in that case, too.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from typing import Protocol
 
 from crm.controller.effects import Leave
 
@@ -20,12 +24,18 @@ LAST_MESSAGES_MS = 5000
 """Longest wait of a leaving node until every member has confirmed its last messages."""
 
 
+class NeedsWatchdog(Protocol):
+    def __call__(self, *, confirmed: bool) -> bool:
+        """Return whether the watchdog must go on. `confirmed`: all members of this view know of the shutdown."""
+
+
 class Shutdown:
     """The shutdown of this node. `leaving`: the node takes no part in the cluster any more, and only its daemons have
     to end.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, needs_watchdog: NeedsWatchdog) -> None:
+        self._needs_watchdog = needs_watchdog
         self.leaving = False
         self.until_ms: int | None = None
         """When this node leaves even without an order of the cluster. None if no shutdown was requested."""
@@ -59,13 +69,19 @@ class Shutdown:
         if self._last_ticket not in tickets:
             return []
         self._last_ticket = self.until_ms = None
-        return [Leave("the cluster has moved everything off this node")]
+        return [self._leave("the cluster has moved everything off this node", confirmed=True)]
 
     def on_tick(self, now_ms: int) -> list[Leave]:
         """Leave if the time for a clean shutdown, or for the last confirmation, is over."""
         if self.until_ms is None or self.until_ms > now_ms:
             return []
-        released, self.leaving = self.leaving, True
-        reason = "a member has not confirmed the last messages" if released else "shutdown-escalation is over"
+        ordered, self.leaving = self.leaving, True
         self._last_ticket = self.until_ms = None
-        return [Leave(reason, released)]
+        if not ordered:
+            return [Leave("shutdown-escalation is over", released=False)]
+        return [self._leave("a member has not confirmed the last messages", confirmed=False)]
+
+    def _leave(self, reason: str, *, confirmed: bool) -> Leave:
+        if self._needs_watchdog(confirmed=confirmed):
+            return Leave("resources run on here, and not all nodes know that this node stops", released=False)
+        return Leave(reason)
