@@ -42,7 +42,7 @@ from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResul
 from crm.cib.live_migrations import ORDERED
 from crm.executor import definitions, history, results, state
 from crm.executor.history import Entry
-from crm.executor.resource import UNTRIED, Job, Recurring, Repeat, Resource
+from crm.executor.resource import FORGOTTEN, UNTRIED, Job, Recurring, Repeat, Resource
 from crm.executor.types import (
     META,
     RELOAD,
@@ -245,10 +245,14 @@ class Executor:
         return effects
 
     def forget_entry(self, resource_id: str, entry_id: str) -> list[Effect]:
-        """Forget one entry, such as the last failure."""
+        """Forget one entry, such as the last failure. A monitor that still fails then reports that again."""
         resource = self._resources.get(resource_id)
         if resource is None or resource.entries.pop(entry_id, None) is None:
             return []
+        if entry_id == history.failure_id(resource_id):
+            for repeat in resource.repeats.values():
+                if repeat.last is not None and history.failed(repeat.order, *repeat.last):
+                    repeat.last = FORGOTTEN
         return [self._persist(resource)]
 
     def restore(self, kept: Iterable[str], now_ms: int, epoch_s: int) -> list[Effect]:

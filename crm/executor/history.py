@@ -45,7 +45,7 @@ def failed(order: Order, rc: int, status: ExecStatus) -> bool:
 
 def entry_ids(order: Order, failure: bool) -> tuple[str | None, str | None]:
     """Return the ids of the entries for a result: the usual one, and one for a failure. None means no entry."""
-    last_failure = f"{order.resource}_last_failure_0" if failure else None
+    last_failure = failure_id(order.resource) if failure else None
     if order.action in MIGRATIONS:
         return order.key, last_failure
     if order.interval_ms:
@@ -84,6 +84,11 @@ def entries(
         None if own is None else {"id": own, **common},
         None if failure is None else {"id": failure, **common},
     )
+
+
+def failure_id(resource: str) -> str:
+    """Return the id of the entry with a resource's last failure."""
+    return f"{resource}_last_failure_0"
 
 
 def pending_id(order: Order) -> str:

@@ -15,6 +15,9 @@ from crm.executor.types import Order
 UNTRIED: Final = backoff.Health()
 Recurring = tuple[str, int]
 
+FORGOTTEN: Final = (-1, ExecStatus.DONE)
+"""`Repeat.last` after the cluster has deleted a failure. No result equals it, so the next one is reported."""
+
 
 @dataclass(slots=True)
 class Job:

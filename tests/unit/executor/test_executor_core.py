@@ -596,3 +596,24 @@ def test_a_resource_is_stopped_with_the_parameters_of_its_start() -> None:
     world.order("stop")
     (run,) = world.running.values()
     assert dict(run.operation.parameters) == {"ip": "10.0.0.2"}, "it was deleted from the configuration"
+
+
+@pytest.mark.parametrize("restarts", [False, True], ids=["same-executor", "next-executor"])
+@pytest.mark.parametrize("result", [STOPPED, TIMED_OUT, OK], ids=["stopped", "timed-out", "well-again"])
+def test_a_monitor_reports_again_after_its_failure_was_deleted(
+    world: World, result: OperationResult, restarts: bool
+) -> None:
+    world.order("start")
+    world.done()
+    world.order("monitor", interval_ms=1000)
+    world.done()
+    (timer,) = world.timers
+    world.fire(timer)
+    world.done(STOPPED if result is OK else result)
+    world.take(world.executor.forget_entry("web", "web_last_failure_0"))
+    world = world.restarted() if restarts else world
+    world.reports.clear()
+    for _ in range(2):
+        world.fire(timer)
+        world.done(result)
+    assert [report.rc for report in world.reports] == [result.rc]
