@@ -5,8 +5,11 @@ from __future__ import annotations
 import pytest
 from calm_cluster import fence_device, play, primitive, seed_for
 
+from crm.api.server import Call
 from crm.cib.operations import Kind, Operation
+from crm.daemon.methods.fencing import FencingMethods
 from crm.daemon.node import Node
+from crm.simulator.cluster.clients import ROOT
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
 
@@ -69,6 +72,31 @@ def test_a_new_remote_node_that_nobody_may_connect_to_is_not_fenced(setting: str
         options={"stonith-enabled": "true", "symmetric-cluster": "false" if opt_in else "true"},
         resources=[fence_device("n1 n2 n3 r1"), primitive("p0")],
         constraints=[f'<rsc_location id="on-{name}" rsc="{name}" node="n1" score="1"/>' for name in ("fence0", "p0")],
+        primitives=["p0"],
+        tops=["p0"],
+    )
+    assert play(story, configuration, remotes=1).failure == "", f"seed {seed_for(3)}"
+
+
+def test_an_operator_can_confirm_that_a_remote_node_is_off_before_its_first_connection() -> None:
+    """No member may connect and no device fences it, so the status section has no trace of the node."""
+
+    def story(run: Course) -> None:
+        world, member = run.world, run.world.boxes[1]
+
+        async def add_and_confirm(node: Node) -> None:
+            await node.cib.request(Operation(Kind.CREATE, xml=CONNECTION, scope="resources"))
+            assert not node.cib.document.xpath("//node_state[@uname='r1']")
+            await FencingMethods(node).node_confirm_fenced(Call("node.confirm_fenced", {"node": "r1"}, ROOT))
+
+        world.cut_power(next(iter(world.remotes.boxes)))
+        run.clients.ask(member, add_and_confirm)
+        world.run_for(1_000)
+        assert "confirmed_off" in world.watch.counts.events
+
+    configuration = Configuration(
+        options={"stonith-enabled": "true"},
+        resources=[fence_device("n1 n2 n3"), primitive("p0")],
         primitives=["p0"],
         tops=["p0"],
     )

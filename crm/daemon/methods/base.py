@@ -11,7 +11,7 @@ from crm.api import errors
 from crm.api.errors import ApiError
 from crm.api.server import Call
 from crm.cib import xml
-from crm.controller import status
+from crm.controller import remote, status
 from crm.controller.messages import Changes
 from crm.daemon.access import Visitor
 from crm.daemon.node import Node
@@ -48,7 +48,12 @@ class NodeMethods:
             return name
         if name in known:
             return known[name]
-        raise ApiError(errors.NOT_FOUND, f"no node {name}; known are {', '.join(sorted(set(known.values())))}")
+        remotes = remote.known(document)  # They have no status before their first connection.
+        if name in remotes:
+            return name
+        raise ApiError(
+            errors.NOT_FOUND, f"no node {name}; known are {', '.join(sorted(remotes.union(known.values())))}"
+        )
 
     def node_id(self, name: str) -> str:
         document = self.node.cib.document
