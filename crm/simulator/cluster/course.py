@@ -369,8 +369,11 @@ class Course:
             counts = status.transient_attributes(first.cib.document, remote.name)
             if any(f"fail-count-{name}#stop_0" not in counts for name in known ^ set(remote.running)):
                 raise Violation(f"{remote.name} believes {known} and runs {sorted(remote.running)}")
+        # A status from another partition may bring back the history of a stopped guest. The policy engine ignores it.
+        guests = first.cib.inventory.containers
+        stopped = {box.name for box in self.world.remotes.boxes.values() if box.name in guests and not box.powered}
         for entry in first.cib.document.iter("lrm_rsc_op"):
-            if entry.get("op-status") == "-1":
+            if entry.get("op-status") == "-1" and entry.get("on_node") not in stopped:
                 raise Violation(f"still pending in the status section: {entry.get('id')} on {entry.get('on_node')}")
         self._audit_promises(first)
         self._audit_definitions(first)

@@ -121,12 +121,16 @@ class Lasting:
         able = [member for member in view.group if world.boxes[member].name not in barred]
         doomed = not view.quorate and world.configuration.options["no-quorum-policy"] == "suicide"
         coordinator = dc.node.controller.coordinator
-        if doomed and barred and len(able) == 1 and coordinator is not None and coordinator.memory.fencing_failures:
-            for member in view.group:  # The only node that can use the device does not fence itself.
+        if doomed and barred and len(able) <= 1 and coordinator is not None and coordinator.memory.fencing_failures:
+            for member in view.group:  # A node does not use a device on itself, and no other one can.
                 world.cut_power(member)
             return
         # A node that has left cleanly needs fencing, too, if it has left resources running in maintenance.
         failed = () if coordinator is None else coordinator.memory.fencing_failures
+        for remote in (each for each in world.remotes.boxes.values() if no_device and each.name in failed):
+            world.cut_power(remote.node_id)
+            world.watch.fencing_confirmed(remote)
+            self._clients.confirm_off(dc, remote.name)
         for box in self._lost(dc, failed):
             unwatched = world.swarm.config(1).watchdog.device and not world.watchdogs.answer(dc)["peers"].get(box.name)
             if no_device or unwatched:
