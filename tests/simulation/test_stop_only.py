@@ -75,3 +75,25 @@ def test_the_change_is_not_blamed_on_the_last_user() -> None:
 
     assert play(story, configuration(primitive("p0"))).failure == "", f"seed {seed_for(3)}"
     assert authors == ["alice", ""]
+
+
+def test_a_fence_device_that_both_sides_of_a_split_have_started_still_fences() -> None:
+    def story(run: course.Course) -> None:
+        world = run.world
+        holder = next(box for box in world.boxes.values() if "fence0_start" in str(box.node.executing.core.history()))
+        world.power.dead_until = world.now + 5_000
+        world.network.cut = {
+            (a, b) for a in world.boxes for b in world.boxes if (a == holder.node_id) != (b == holder.node_id)
+        }
+        world.run_for(3_000)
+        world.network.heal()
+        world.run_for(10_000)
+        assert "kept_stopped" not in world.watch.counts.events
+        boots = world.boxes[3].boots
+        world.cut_power(3)
+        world.run_for(20_000)
+        assert world.boxes[3].boots > boots
+
+    configured = configuration(primitive("p0"))
+    configured.options["no-quorum-policy"] = "freeze"
+    assert play(story, configured).failure == "", f"seed {seed_for(3)}"

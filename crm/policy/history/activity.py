@@ -97,8 +97,11 @@ def to_keep_stopped(state: ClusterState) -> list[str]:
 def _needs_disabling(rsc: Primitive) -> bool:
     """Return whether a primitive needs a new target role to stay stopped after `stop_only`.
 
-    An instance of a clone has no target role of its own. A failed live migration is no double start.
+    An instance of a clone has no target role of its own. A failed live migration is no double start. Neither is
+    a fence device or a connection that both sides of a split have started. The cluster needs them afterwards.
     """
+    if rsc.is_connection or rsc.standard.lower() == "stonith":
+        return False
     migrated = rsc.allow_migrate and rsc.failed
     disabled = rsc.meta.get("target-role", "").lower() == "stopped"
     return not (migrated or disabled or rsc.removed or rsc.is_internal) and rsc.outermost.kind < Kind.CLONE
