@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from calm_cluster import Story, fence_device, play, primitive, seed_for, set_role
 
+from crm.simulator.cluster import course
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
 
@@ -82,3 +83,8 @@ def test_a_guest_that_cannot_be_connected_again_ends(meanwhile: Story) -> None:
         set_role(run, "primitive", "vm-r1", "Started")
 
     assert play(story, cluster_with("guest"), remotes=1).failure == "", f"seed {seed_for(3)}"
+
+
+def test_a_guest_restarts_although_its_container_must_be_probed_on_an_unconnected_remote_node() -> None:
+    """That connection waits for the guest's fencing, so the fencing must not wait for this probe."""
+    assert course.run(2975001101).failure == "", "seed 2975001101"

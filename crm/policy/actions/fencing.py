@@ -169,9 +169,10 @@ def _fence_guest(plan: Plan, node: Node, leaves: list[Primitive]) -> None:
         connection_stop = plan.newest(node.connection, "stop")
         if connection_stop is not None:
             plan.relate(connection_stop, fence, ORD)
-    # A container that has not been probed everywhere may still run, and so may the resources inside it.
+    # A container that has not been probed everywhere may still run, and so may the resources inside it. Probes on
+    # remote nodes are left out, because they may need a connection whose start waits for this fencing.
     for probe in plan.by_task(container, "monitor") if plan.for_dc and container is not None else ():
-        if not probe.interval_ms:
+        if not probe.interval_ms and probe.node is not None and not probe.node.is_remote:
             plan.relate(probe, fence, ORD | BLOCK)
     order_against_resources(plan, fence, leaves)
 
