@@ -85,6 +85,13 @@ def test_a_guest_that_cannot_be_connected_again_ends(meanwhile: Story) -> None:
     assert play(story, cluster_with("guest"), remotes=1).failure == "", f"seed {seed_for(3)}"
 
 
-def test_a_guest_restarts_although_its_container_must_be_probed_on_an_unconnected_remote_node() -> None:
-    """That connection waits for the guest's fencing, so the fencing must not wait for this probe."""
-    assert course.run(2975001101).failure == "", "seed 2975001101"
+CYCLES = {
+    "the probe needs a remote node whose connection waits for the guest's fencing": 2975001101,
+    "a deleted service runs in the guest, which has lost its connection": 2976001568,
+    "a deleted service runs in the guest, which is connected": 2976001652,
+}
+
+
+@pytest.mark.parametrize("seed", CYCLES.values(), ids=CYCLES)
+def test_the_probes_of_a_container_after_a_refresh_block_nothing(seed: int) -> None:
+    assert course.run(seed).failure == "", f"seed {seed}"

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from crm.policy.actions.model import OPTIONAL, ORD, RUNNABLE
 from crm.policy.actions.plan import Plan
+from crm.policy.history.fencing import container_of
 from crm.policy.model import Primitive
 from crm.policy.values import base_name
 
@@ -26,8 +27,11 @@ def await_removed(plan: Plan) -> None:
     # The instances of a clone change their names when it becomes unique, and an earlier history may still exist.
     known = {rsc.config_id for rsc in services if rsc.history} - {base_name(rsc.id) for rsc in leaving}
     new = [rsc for rsc in services if not rsc.removed and rsc.config_id not in known]
+    # After a refresh, the container of a guest with services has no history either. The stops may need its probes.
+    carriers = {container_of(node) for rsc in services for node in rsc.active_nodes if node.is_guest}
     stops = [each for rsc in leaving for each in plan.find(rsc, "stop") if not each.flags & OPTIONAL]
-    waiting = [each for rsc in new for task in ("monitor", "start") for each in plan.find(rsc, task)]
+    waiting = [each for rsc in new for each in plan.find(rsc, "start")]
+    waiting += [each for rsc in new if rsc not in carriers for each in plan.find(rsc, "monitor")]
     if not stops or not waiting:
         return
     stopped = plan.loose_pseudo("removed_stopped", optional=False)
