@@ -66,10 +66,13 @@ def find_risks(node: Node, trouble: str) -> tuple[str, ...]:
     `trouble`: why this node's tie-breaker does not answer.
     """
     members = node.view.member_ids if node.view else frozenset()
+    # A node that has just left or died is still known for a deadtime. Its connection is missing for a good reason.
+    gone = {node_id for node_id, row in node.matrix.direct.items() if row.flags & RowFlag.LEAVING}
+    gone.update(node.detector.late())
     unconnected = [
         name
         for node_id, name in sorted(node.names.items())
-        if node_id in node.detector.alive and node_id not in members and not node.streams.has(node_id)
+        if node_id in node.detector.alive and node_id not in members | gone and not node.streams.has(node_id)
     ]
     return risks.find(standing(node), node.names, members, trouble, unconnected)
 

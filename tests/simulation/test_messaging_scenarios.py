@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from messaging_world import TIMERS, World
 
+from messaging.answers import find_risks
 from messaging.config import QuorumConfig, TieBreakerConfig, TieBreakerType
 from messaging.network_state import LEAST_SETTLE_MS
 from messaging.types import View, ViewId
@@ -74,6 +75,24 @@ def test_a_goodbye_gives_a_new_view_at_once_and_says_that_it_was_one() -> None:
     assert took < AGREE_MS
     assert view(world, 2).graceful == {1}
     world.wait(lambda: world.machines[1].core is None, 1000, "the end of the goodbye")
+
+
+def firewall_warnings(world: World, node_id: int) -> list[str]:
+    core = world.machines[node_id].core
+    assert core is not None
+    return [risk for risk in find_risks(core, "") if "firewall" in risk]
+
+
+def test_only_a_running_node_without_a_connection_points_to_a_firewall(monkeypatch: pytest.MonkeyPatch) -> None:
+    world = cluster(3)
+    world.leave(1)
+    world.wait(lambda: world.agree({2, 3}) and world.machines[1].core is None, 1000, "a view without node 1")
+    for _ in range(20):
+        world.run_for(TIMERS.deadtime_ms // 10)
+        assert not firewall_warnings(world, 2)
+    monkeypatch.setattr(world.network, "dial", lambda *_: None)
+    world.boot(1)
+    world.wait(lambda: bool(firewall_warnings(world, 2)), TIMERS.deadtime_ms, "a warning about n1")
 
 
 @pytest.mark.parametrize("heard", [False, True], ids=["return unheard", "return heard"])
