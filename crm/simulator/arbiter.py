@@ -86,11 +86,11 @@ class NetworkArbiter:
         """
         caller = Caller(machine, node, ArbiterClient(self._config(machine.node_id), node.me), machine.life)
         self._callers[machine.node_id] = caller
-        caller.core.leaving = True
+        caller.core.leave(self._local(caller))
         self._connect(caller)
 
         def followed() -> None:
-            caller.core.leaving = False
+            caller.core.stay()
             enter()
 
         limit_ms = SETTLE_INTERVALS * caller.core.interval_ms
@@ -99,8 +99,8 @@ class NetworkArbiter:
     def hand_over(self, node_id: int, then: Callable[[], None]) -> None:
         """Give the arbiter's vote to the other nodes before a node leaves."""
         caller = self._callers[node_id]
-        caller.core.leaving = True
-        self.ask(node_id)
+        caller.core.leave(self._local(caller))
+        self._tick(caller)
         self._when_followed(caller, self._clock.now + caller.core.hand_over_ms, then)
 
     def _when_followed(self, caller: Caller, end: int, then: Callable[[], None]) -> None:

@@ -95,12 +95,17 @@ class Grant:
 
 @dataclass(slots=True)
 class Voter:
-    """A connected node, with its last report."""
+    """A connected node, with its last report.
+
+    `told`: the leaving nodes in the last answer to this node. `knows`: those in the answer before its last report.
+    """
 
     connection: int
     hello: Hello
     report: Report | None = None
     heard_ms: int = 0
+    told: frozenset[int] = frozenset()
+    knows: frozenset[int] = frozenset()
 
 
 @dataclass(slots=True)
@@ -189,11 +194,16 @@ class Arbiter:
         voter = docket.voters[node_id]
         if node_id not in report.part:
             return [Answer(connection, Refused("a part without the node that reports it")), Close(connection)]
+        if _begins_to_leave(voter.report, report):
+            for other in docket.voters.values():
+                other.told, other.knows = other.told - {node_id}, other.knows - {node_id}
         voter.report, voter.heard_ms = report, now_ms
         docket.grants = {number: grant for number, grant in docket.grants.items() if now_ms < grant.until_ms}
         leaving = tuple(sorted(each for each, other in docket.voters.items() if other.report and other.report.leaving))
+        voter.knows, voter.told = voter.told, frozenset(leaving)
         if report.leaving:
-            followed = self._followed(docket, node_id, now_ms)
+            followed = self._members_know(docket, node_id, report.view, now_ms)
+            followed = followed and self._followed(docket, node_id, now_ms)
             return [Answer(connection, Verdict(report.sequence, 0, (), "it leaves", leaving, followed))]
         number, reason, effects = self._decide(docket, voter, report, now_ms)
         part = tuple(sorted(docket.grants[number].part)) if number else ()
@@ -287,6 +297,17 @@ class Arbiter:
         votes = sum(docket.votes.get(node_id, 0) for node_id in part)
         return Contender(part, votes, sum(reports[each].weight for each in part if each in reports))
 
+    def _members_know(self, docket: Docket, leaver: int, view: tuple[int, ...], now_ms: int) -> bool:
+        """Return whether the other members of the leaver's view have reported since they were told that it leaves.
+
+        An older report may be from the member's start. It does not show whether the member needs the vote.
+        """
+        return all(
+            leaver in voter.knows
+            for node_id, voter in docket.voters.items()
+            if node_id != leaver and node_id in view and now_ms - voter.heard_ms < voter.hello.stale_ms
+        )
+
     def _followed(self, docket: Docket, leaver: int, now_ms: int) -> bool:
         """Return whether the others know that this node leaves, and have the vote if they need it."""
         others = self._live(docket, now_ms)
@@ -325,6 +346,11 @@ class Arbiter:
                 "prefer": docket.prefer.value,
             }
         return answer
+
+
+def _begins_to_leave(before: Report | None, report: Report) -> bool:
+    """Return whether a node reports a new leave. It also reports a leave at its start, but without a view."""
+    return report.leaving and (before is None or not before.leaving or not before.view)
 
 
 def _held(docket: Docket, node_id: int, part: frozenset[int]) -> Grant | None:

@@ -101,10 +101,10 @@ class NetworkArbiter:
 
         Await this before any peer can hear this incarnation.
         """
-        self._core.leaving = True
+        self._core.leave(now_ms())
         self.start(on_change)
         await self._until_followed(SETTLE_INTERVALS * self._rules.interval_ms)
-        self._core.leaving = False
+        self._core.stay()
 
     async def hand_over(self) -> None:
         """Let the other nodes get the vote. Await this before the goodbye.
@@ -112,8 +112,8 @@ class NetworkArbiter:
         In the worst case it lasts until every earlier vote has expired, because an arbiter that has just been set up
         grants none before.
         """
-        self._core.leaving = True
-        self.ask()
+        self._core.leave(now_ms())
+        self._tick()
         await self._until_followed(self._core.hand_over_ms)
 
     async def _until_followed(self, limit_ms: int) -> None:

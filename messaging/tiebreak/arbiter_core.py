@@ -102,6 +102,15 @@ class ArbiterClient:
             self._sent_ms = None
             self.due_ms = now_ms
 
+    def leave(self, now_ms: int) -> None:
+        """Report at once that this node leaves. Only answers to this report and later ones can set `followed`."""
+        self.leaving, self.followed = True, False
+        self.ask(now_ms)
+
+    def stay(self) -> None:
+        """Take part in the vote again from the next report on."""
+        self.leaving = False
+
     def tick(self, around: Surroundings, now_ms: int) -> list[Effect]:
         """Send a report if it is due, or give up waiting for an answer. `around` is the state of the cluster without
         `others_leaving`.
