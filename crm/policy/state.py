@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 from crm.policy.configuration import Configuration
 from crm.policy.dates import EARLIEST, LATEST, parse_date
 from crm.policy.digests import DigestStore
+from crm.policy.history.attempts import missing_machines, prolong_failures
 from crm.policy.history.reader import Reader
 from crm.policy.history.unpack import read_status
 from crm.policy.model import ClusterState, Primitive, Resource
@@ -48,16 +49,22 @@ def unpack(cib: _Element, now: int, masked: bool = True, lost_guests: frozenset[
     """Return the state of the cluster that a CIB describes, at the time `now` (seconds since 1970).
 
     `masked`: private parameters may be hidden, as in a file for others. `lost_guests`: only a running DC passes this.
-    It connects again to all other guests whose connection has ended unnoticed (`history.guests`).
+    It connects again to all other guests whose connection has ended unnoticed (`history.guests`). It also lets each
+    member try to connect to a missing remote machine (`history.attempts`).
     """
     now = max(EARLIEST, min(LATEST, now))
-    state = _unpack(cib, now, masked, lost_guests)
+    state = _unpack(cib, now, masked, lost_guests, frozenset())
+    missing = frozenset() if lost_guests is None else missing_machines(state)
+    if missing:  # They are known only after all histories were read, and they change how these are read.
+        state = _unpack(cib, now, masked, lost_guests, missing)
     if apply_tickets(state):
-        state.before_tickets = _unpack(cib, now, masked, lost_guests)
+        state.before_tickets = _unpack(cib, now, masked, lost_guests, missing)
     return state
 
 
-def _unpack(cib: _Element, now: int, masked: bool, lost_guests: frozenset[str] | None) -> ClusterState:
+def _unpack(
+    cib: _Element, now: int, masked: bool, lost_guests: frozenset[str] | None, missing: frozenset[str]
+) -> ClusterState:
     config = Configuration(cib, now)
     quorate = is_quorate(config)
     state = ClusterState(
@@ -87,6 +94,7 @@ def _unpack(cib: _Element, now: int, masked: bool, lost_guests: frozenset[str] |
     read_nodes(state)
     builder = Builder(state)
     builder.unpack()
+    prolong_failures(state, missing)
     status = config.status()
     reader = read_status(state, builder, status) if status is not None else None
     _number(state)

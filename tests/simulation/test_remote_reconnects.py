@@ -101,3 +101,41 @@ def test_an_operator_can_confirm_that_a_remote_node_is_off_before_its_first_conn
         tops=["p0"],
     )
     assert play(story, configuration, remotes=1).failure == "", f"seed {seed_for(3)}"
+
+
+@pytest.mark.parametrize(
+    "setting",
+    [
+        '<instance_attributes id="r1-again"><nvpair id="r1-pause" name="reconnect_interval" value="3s"/>'
+        "</instance_attributes>",
+        '<meta_attributes id="r1-again"><nvpair id="r1-pause" name="failure-timeout" value="10s"/></meta_attributes>',
+    ],
+    ids=["reconnect_interval", "failure-timeout"],
+)
+def test_a_machine_that_stays_off_after_a_power_cut_is_fenced_although_failures_expire_quickly(setting: str) -> None:
+    def story(run: Course) -> None:
+        world = run.world
+        (machine,) = world.remotes.boxes.values()
+        machine.burnt_out = True
+        for box in world.places:
+            world.cut_power(box.node_id)
+        for box in world.boxes.values():
+            world.power_on(box.node_id)
+        world.run_for(90_000)
+        assert [box.name for box in world.places if "p0" in box.running] in (["n1"], ["n2"], ["n3"])
+        machine.burnt_out = False
+
+    configuration = Configuration(
+        options={"stonith-enabled": "true"},
+        resources=[
+            fence_device("n1 n2 n3 r1"),
+            primitive("p0"),
+            CONNECTION.replace(
+                "<operations>", setting + '<operations><op id="r1-start" name="start" interval="0" timeout="9s"/>'
+            ),
+        ],
+        constraints=['<rsc_location id="home" rsc="p0" node="r1" score="100"/>'],
+        primitives=["p0"],
+        tops=["p0"],
+    )
+    assert play(story, configuration, remotes=1).failure == "", f"seed {seed_for(3)}"

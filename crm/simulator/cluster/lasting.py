@@ -161,8 +161,7 @@ class Lasting:
 
 def _tries_for_ever(configuration: Configuration) -> bool:
     """Return whether the attempts to connect to a remote machine may never end. It is not fenced before that."""
-    expires = "failure-timeout" in configuration.defaults or "reconnect_interval" in "".join(configuration.resources)
-    return expires or configuration.options.get("start-failure-is-fatal") == "false"
+    return configuration.options.get("start-failure-is-fatal") == "false"
 
 
 def _leads_quorum(box: Box) -> bool:
