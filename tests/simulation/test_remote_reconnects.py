@@ -112,17 +112,24 @@ def test_an_operator_can_confirm_that_a_remote_node_is_off_before_its_first_conn
     ],
     ids=["reconnect_interval", "failure-timeout"],
 )
-def test_a_machine_that_stays_off_after_a_power_cut_is_fenced_although_failures_expire_quickly(setting: str) -> None:
+def test_an_idle_machine_that_died_with_its_member_is_fenced_although_failures_expire_quickly(setting: str) -> None:
+    """A new resource waits for its probe on that machine."""
+
     def story(run: Course) -> None:
         world = run.world
         (machine,) = world.remotes.boxes.values()
+        holder = next(box for box in world.boxes.values() if "r1" in box.node.executing.core.active_resources())
         machine.burnt_out = True
-        for box in world.places:
-            world.cut_power(box.node_id)
-        for box in world.boxes.values():
-            world.power_on(box.node_id)
-        world.run_for(90_000)
-        assert [box.name for box in world.places if "p0" in box.running] in (["n1"], ["n2"], ["n3"])
+        world.cut_power(machine.node_id)
+        world.cut_power(holder.node_id)
+        world.run_for(5_000)
+
+        async def add(node: Node) -> None:
+            await node.cib.request(Operation(Kind.CREATE, xml=primitive("p1"), scope="resources"))
+
+        run.clients.ask(next(box for box in world.boxes.values() if box is not holder), add)
+        world.run_for(60_000)
+        assert sum("p1" in box.running for box in world.boxes.values()) == 1
         machine.burnt_out = False
 
     configuration = Configuration(
@@ -134,7 +141,7 @@ def test_a_machine_that_stays_off_after_a_power_cut_is_fenced_although_failures_
                 "<operations>", setting + '<operations><op id="r1-start" name="start" interval="0" timeout="9s"/>'
             ),
         ],
-        constraints=['<rsc_location id="home" rsc="p0" node="r1" score="100"/>'],
+        constraints=['<rsc_location id="away" rsc="p0" node="r1" score="-1"/>'],
         primitives=["p0"],
         tops=["p0"],
     )
