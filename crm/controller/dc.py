@@ -207,10 +207,13 @@ class Coordinator:
             for number in self._dispatch.ended(result.transition_key):
                 if self.transition is None:
                     continue
-                if surprises.went_elsewhere(self.transition.action(number), result, changes):
+                action = self.transition.action(number)
+                if surprises.went_elsewhere(action, result, changes):
                     self.transition.not_sent(number, "an earlier migration has gone to another node")
                     continue
                 matched.add(result.transition_key)
+                if action is not None:
+                    self.memory.pace.attempted(action.key, result.ok)
                 if result.ok:
                     self.transition.confirm(number)
                 else:
@@ -360,8 +363,9 @@ class Coordinator:
         own = (status.transient_attributes(self.cib.document, str(member)) for member in self.view.group)
         if absent and all(SHUTDOWN in attributes for attributes in own):
             staying |= {self.facts[self.me].name}  # nobody else would know who has left cleanly
+        failing = frozenset(self.memory.pace.failing)
         self.transition = Transition(
-            graph, number, self.memory.uuid, limits, causes, absent, self._node_limits(), staying
+            graph, number, self.memory.uuid, limits, causes, absent, self._node_limits(), staying, failing
         )
         fields = {"number": number, "actions": len(graph.synapses), "plan": plan(graph), "after": list(causes[1:])}
         record = Record("transition", fields, causal.name_of(causes))

@@ -38,9 +38,12 @@ def _plan_of(graph: Graph) -> _Plan:
 class Pace:
     """The waiting times between attempts of a plan that fails. `failed` maps a plan to its attempts and the end of the
     last one. Usually it is empty, and then the key of a large graph need not be computed.
+
+    `failing`: the keys of the operations that failed at their last attempt.
     """
 
     failed: dict[_Plan, tuple[int, int]] = field(default_factory=dict)
+    failing: set[str] = field(default_factory=set)
 
     def waits_until_ms(self, graph: Graph, now_ms: int) -> int:
         """Return the earliest time at which this plan may be carried out. 0: now."""
@@ -66,6 +69,14 @@ class Pace:
         if len(self.failed) > MAX_PLANS:
             del self.failed[next(iter(self.failed))]
 
+    def attempted(self, key: str, ok: bool) -> None:
+        """Note the result of an operation."""
+        if ok:
+            self.failing.discard(key)
+        else:
+            self.failing.add(key)
+
     def forget(self) -> None:
         """Forget all failed plans, because the configuration has changed."""
         self.failed.clear()
+        self.failing.clear()

@@ -4,7 +4,8 @@ Theory of operation. A synapse may fire when all of its inputs are confirmed. A 
 fires. Any other action is returned as a `Run`, and is in flight until its result, its deadline or the loss of its node.
 Ready synapses fire by priority; among equal ones fencing comes first, then probes, because their results may change the
 plan, then the order of the graph. `batch-limit` limits the actions in flight, and each node has limits of its own
-(`crm.controller.limits`).
+(`crm.controller.limits`). Operations that failed at their last attempt come last. Otherwise they could fill these
+limits and abort every transition before another action has had its turn.
 
 Some actions wait. If the crm of a node is expected to return soon (`absent`), its operations and its fencing wait
 (`crm.controller.held_actions`), and the transition does not end before that. If a live migration to a node is in
@@ -35,6 +36,9 @@ from crm.events.causes import Causes
 
 FAILURE_ABORT: Final = 1
 """Abort priority of a failed action: everything without a priority of its own is skipped."""
+
+URGENCIES: Final = 4
+"""The number of ranks among actions of equal priority."""
 
 
 class State(StrEnum):
@@ -80,7 +84,7 @@ class Transition:
     """The execution of one graph. `uuid` identifies the controller that decided, `number` its decision.
 
     `causes`: the events that led to the decision, for the event log. `absent`: nodes that get no orders. `staying`:
-    nodes that must not leave yet.
+    nodes that must not leave yet. `failing`: the keys of the operations that failed at their last attempt.
     """
 
     def __init__(
@@ -93,6 +97,7 @@ class Transition:
         absent: frozenset[str] = frozenset(),
         node_limits: Mapping[str, int] | None = None,
         staying: frozenset[str] = frozenset(),
+        failing: frozenset[str] = frozenset(),
     ) -> None:
         self.graph = graph
         self.causes = causes
@@ -105,6 +110,7 @@ class Transition:
         self.pools = Pools(self.limits, node_limits or {})
         self._for_absent = held_actions(graph, absent)
         self._staying = staying
+        self._failing = failing
         synapses = graph.synapses
         self._state = [State.WAITING] * len(synapses)
         self._index = {synapse.action.id: i for i, synapse in enumerate(synapses)}
@@ -252,8 +258,15 @@ class Transition:
 
     def _push(self, index: int) -> None:
         synapse = self.graph.synapses[index]
-        urgency = 2 if synapse.action.task == "stonith" else 1 if synapse.action.is_probe else 0
-        heapq.heappush(self._ready, (-3 * synapse.priority - urgency, index))
+        heapq.heappush(self._ready, (-URGENCIES * synapse.priority - self._urgency(synapse.action), index))
+
+    def _urgency(self, action: Action) -> int:
+        """Return the rank of an action among those of equal priority. It is less than `URGENCIES`."""
+        if action.task == "stonith":
+            return 3
+        if action.key in self._failing:
+            return 0
+        return 2 if action.is_probe else 1
 
     def _forbidden(self, synapse: Synapse) -> bool:
         if self.aborted is None or synapse.priority >= self.aborted.priority:

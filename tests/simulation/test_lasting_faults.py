@@ -8,11 +8,13 @@ from dataclasses import replace
 import pytest
 from calm_cluster import Story, fence_device, play, primitive, seed_for, set_role
 
+from agents.types import OcfCode, OperationResult
+from agents.types import Operation as AgentOperation
 from crm.api.server import Call
 from crm.cib.operations import Kind, Operation
 from crm.daemon.methods.cluster import ClusterMethods
 from crm.daemon.node import Node
-from crm.simulator.cluster.agents import Temper
+from crm.simulator.cluster.agents import SimulatedRunner, Temper
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.clients import ROOT
 from crm.simulator.cluster.configuration import Configuration
@@ -325,3 +327,37 @@ def test_a_refresh_does_not_forget_the_services_of_a_remote_node_that_nobody_may
         run.clients.load(world.boxes[2], replacement(world.configuration))
 
     told(story, home="r1", remotes=1)
+
+
+@pytest.mark.parametrize(("limit", "broken"), [("batch-limit", 1), ("batch-limit", 3), ("node-action-limit", 2)])
+def test_starts_that_always_fail_do_not_use_up_the_limit_of_actions(
+    limit: str, broken: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def story(run: Course) -> None:
+        world, usual = run.world, SimulatedRunner.run
+
+        async def never_starts(runner: SimulatedRunner, operation: AgentOperation) -> OperationResult:
+            if operation.action == "start" and operation.resource.startswith("bad"):
+                return OperationResult(OcfCode.UNKNOWN_ERROR)
+            return await usual(runner, operation)
+
+        async def add(node: Node) -> None:
+            text = "".join(primitive(f"bad{number}") for number in range(broken))
+            text += f'<group id="late">{primitive("first")}{primitive("second")}</group>'
+            await node.cib.request(Operation(Kind.CREATE, xml=f"<resources>{text}</resources>", scope="resources"))
+
+        with monkeypatch.context() as patch:
+            patch.setattr(SimulatedRunner, "run", never_starts)
+            run.clients.ask(world.boxes[1], add)
+            world.run_for(20_000)
+            assert place(world, "second") == "n1"
+
+    options = {"stonith-enabled": "false", "start-failure-is-fatal": "false", limit: "1"}
+    only_n1 = (
+        '<rsc_location id="home" rsc-pattern=".*"><rule id="elsewhere" score="-INFINITY">'
+        '<expression id="not-n1" attribute="#uname" operation="ne" value="n1"/></rule></rsc_location>'
+    )
+    alone = Configuration(
+        options=options, resources=[primitive("p0")], constraints=[only_n1], primitives=["p0"], tops=["p0"]
+    )
+    assert play(story, alone).failure == "", f"seed {seed_for(3)}"
