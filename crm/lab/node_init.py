@@ -36,13 +36,18 @@ def _sh(*command: str) -> None:
     subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
 
 
-def make_own_mounts(hosts: Path, own_disk: str, same: list[str], own_tmp: bool) -> None:
+def make_own_mounts(hosts: Path, run_dir: Path, own_disk: str, same: list[str], own_tmp: bool) -> None:
     """Mount the node's own folders. `own_disk` empty: the node has no disk."""
     for folder in ("/run", "/dev/shm", *(() if own_disk else disk.IN_MEMORY)):
         if Path(folder).is_dir():
             _sh("mount", "-t", "tmpfs", "-o", "mode=0755", "tmpfs", folder)
     if own_disk:
         disk.insert(Path(own_disk), [Path(folder) for folder in same], own_tmp)
+    # The host must reach the sockets in RUN_DIR, so that folder is on a disk. These parts of it get files for each
+    # operation, and are in memory as on a server.
+    for name in ("executor", "operations"):
+        (run_dir / name).mkdir(parents=True, exist_ok=True)
+        disk.mount("tmpfs", run_dir / name, "tmpfs", options="mode=0700")
     for folder in ("/run/lock", "/run/resource-agents", "/var/log/nginx"):
         Path(folder).mkdir(parents=True, exist_ok=True)
     if hosts.exists() and Path("/etc/hosts").exists():
@@ -214,7 +219,8 @@ def main() -> None:
     else:
         socket.sethostname(arguments.node)
         same = same_as_the_host(arguments)
-        make_own_mounts(Path(arguments.hosts), arguments.disk, same, arguments.systemd)
+        run_dir = Path(os.environ["VIGIL_RUN_DIR"])
+        make_own_mounts(Path(arguments.hosts), run_dir, arguments.disk, same, arguments.systemd)
     init.greet()
     if arguments.systemd:
         signal.set_wakeup_fd(-1)
