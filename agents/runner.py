@@ -105,9 +105,10 @@ class Runner:
 
     async def run(self, operation: Operation) -> OperationResult:
         """Run an operation and return its result. If this call is cancelled, the agent is ended first."""
-        asked, operation = operation.agent, replace(operation, agent=self.resolve(operation.agent))
-        if asked.standard == Standard.SERVICE and operation.action == "stop" and not await self._is_known(operation):
-            return command.not_found(f"service {asked.type} (init script or unit)")
+        if operation.agent.standard == Standard.SERVICE:
+            operation = replace(operation, agent=self.resolve(operation.agent))
+            if operation.action == "stop" and not await self._is_known(operation):
+                return command.not_found(f"service {operation.agent.type} (init script or unit)")
         convention = self._conventions.get(operation.agent.standard)
         if convention is None:
             reason = f"agents of class {operation.agent.standard!r} are not supported"
