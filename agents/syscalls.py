@@ -7,11 +7,15 @@ Their numbers are the same on all processors.
 
 from __future__ import annotations
 
+import contextlib
 import errno
 import functools
 import os
 import signal
-from typing import Any, Final
+
+TYPE_CHECKING = False  # vigild does without the module typing, which takes half a MiB
+if TYPE_CHECKING:
+    from typing import Any, Final
 
 _PIDFD_SEND_SIGNAL: Final = 424
 _PIDFD_OPEN: Final = 434
@@ -46,6 +50,12 @@ def exchange(one: str, other: str) -> None:
     Raise OSError if one is missing, or if the file system or the C library cannot do that.
     """
     by_library("renameat2", _AT_FDCWD, os.fsencode(one), _AT_FDCWD, os.fsencode(other), _RENAME_EXCHANGE)
+
+
+def release_free_memory() -> None:
+    """Return the free pages of the heap to the kernel (malloc_trim(3)). Only glibc keeps them, and has this call."""
+    with contextlib.suppress(OSError):
+        by_library("malloc_trim", 0)
 
 
 def by_library(function: str, *arguments: Any) -> int:

@@ -11,7 +11,10 @@ import importlib.util
 import json
 import os
 import re
-from typing import Final
+
+TYPE_CHECKING = False  # vigild does without the module typing, which takes half a MiB
+if TYPE_CHECKING:
+    from typing import Final
 
 FILE: Final = "resolved.cache"
 """Name of the file in STATE_DIR."""

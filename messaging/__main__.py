@@ -6,7 +6,6 @@ run with this setup. The last line on standard error (or in the log file) has th
 
 from __future__ import annotations
 
-import argparse
 import logging
 import sys
 from pathlib import Path
@@ -14,17 +13,16 @@ from pathlib import Path
 from agents.dataclass_cache import kept
 from messaging import logs, realtime
 from messaging.config import MessagingConfig, TieBreakerType, load_resolved
+from messaging.config_option import RESOLVED, config_option
 from messaging.errors import SetupError
 
 EX_CONFIG = 78
 
 
 def main() -> int:
-    parser = argparse.ArgumentParser(prog="python -m messaging", description="Messaging daemon of one Vigil node")
-    parser.add_argument("--config", type=Path, required=True, help="the resolved configuration (RUN_DIR/resolved.json)")
-    arguments = parser.parse_args()
+    config = config_option(None, "python -m messaging", "Messaging daemon of one Vigil node", RESOLVED)
     try:
-        return _run(load_resolved(arguments.config))
+        return _run(load_resolved(Path(config)))
     except SetupError as error:
         print(f"vigil messaging: {error}", file=sys.stderr)  # noqa: T201 (the supervisor shows it)
         return EX_CONFIG

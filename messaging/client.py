@@ -30,9 +30,7 @@ from typing import Any
 from messaging import ipc
 from messaging.errors import Malformed, MessagingError
 from messaging.ipc import Kind
-from messaging.messages import NO_VIEW
-from messaging.ordering import MAX_PAYLOAD_BYTES
-from messaging.types import Delivered, Direct, MessagingEvent, Undelivered, View, ViewId
+from messaging.types import MAX_PAYLOAD_BYTES, NO_VIEW, Delivered, Direct, MessagingEvent, Undelivered, View, ViewId
 
 CONNECT_TIMEOUT_S = 10.0
 QUERY_TIMEOUT_S = 10.0

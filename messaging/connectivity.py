@@ -22,8 +22,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from messaging.messages import NO_VIEW
-from messaging.types import ViewId
+from messaging.types import NO_VIEW, ViewId
 
 MAX_STEPS = 4000
 

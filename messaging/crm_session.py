@@ -17,10 +17,10 @@ from dataclasses import replace
 
 from messaging.effects import CrmMulticast, DropCrm, Level, Notify
 from messaging.hearing_matrix import Matrix
-from messaging.messages import NO_VIEW, DirectMessage, RowFlag
-from messaging.ordering import MAX_PAYLOAD_BYTES, Ordering
+from messaging.messages import DirectMessage, RowFlag
+from messaging.ordering import Ordering
 from messaging.outbox import Outbox
-from messaging.types import Direct, Undelivered, View, ViewId
+from messaging.types import MAX_PAYLOAD_BYTES, NO_VIEW, Direct, Undelivered, View, ViewId
 
 MAX_HELD_DIRECTS = 4096
 

@@ -13,8 +13,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from messaging.connectivity import Vertex, part_of
-from messaging.messages import NO_VIEW, Row, RowFlag
-from messaging.types import Member, ViewId
+from messaging.messages import Row, RowFlag
+from messaging.types import NO_VIEW, Member, ViewId
 
 RELAY_LIFETIME = 2
 MAX_RELAYED_BYTES = 1000

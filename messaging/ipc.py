@@ -14,8 +14,8 @@ from enum import IntEnum
 from typing import Any
 
 from messaging.errors import Malformed
-from messaging.ordering import MAX_PAYLOAD_BYTES
 from messaging.types import (
+    MAX_PAYLOAD_BYTES,
     Delivered,
     Direct,
     Member,

@@ -32,7 +32,6 @@ from messaging.effects import Durable, Installed, Level
 from messaging.errors import Malformed, invariant
 from messaging.hearing_matrix import Matrix
 from messaging.messages import (
-    NO_VIEW,
     Accept,
     Flush,
     FlushData,
@@ -50,7 +49,7 @@ from messaging.ordering import Ordering
 from messaging.outbox import Outbox
 from messaging.penalties import Penalties
 from messaging.quorum import Roll, Wish
-from messaging.types import Member, View, ViewId
+from messaging.types import NO_VIEW, Member, View, ViewId
 from messaging.view_numbers import ViewNumbers
 from messaging.voters import Voters
 

@@ -17,9 +17,6 @@ from messaging.errors import Malformed
 from messaging.quorum import EMPTY_ROLL, Electorate, Roll, Wish
 from messaging.types import Member, ViewId
 
-NO_VIEW = ViewId(0, 0)
-"""Number of the view that a node reports before it has installed one."""
-
 MAX_NAME_BYTES = 255
 MAX_REASON_BYTES = 1024
 DATAGRAMS_KEPT = 64

@@ -21,14 +21,12 @@ from collections import deque
 from collections.abc import Iterable
 
 from messaging.errors import invariant
-from messaging.messages import NO_VIEW, Ordered, Submit
+from messaging.messages import Ordered, Submit
 from messaging.outbox import Outbox
-from messaging.types import Delivered, Undelivered, ViewId
+from messaging.types import NO_VIEW, Delivered, Undelivered, ViewId
 
 WINDOW_BYTES = 16 * 1024 * 1024
 WINDOW_MESSAGES = 4096
-MAX_PAYLOAD_BYTES = 60 * 1024
-"""Limit of a message. With all headers, it still fits into one record of a stream."""
 
 
 class Ordering:

@@ -19,6 +19,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+MAX_PAYLOAD_BYTES = 60 * 1024
+"""Limit of a message. With all headers, it still fits into one record of a stream."""
+
 
 @dataclass(frozen=True, slots=True)
 class Member:
@@ -38,6 +41,10 @@ class ViewId:
 
     def __str__(self) -> str:
         return f"{self.sequence}.{self.leader}"
+
+
+NO_VIEW = ViewId(0, 0)
+"""Number of the view that a node reports before it has installed one."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -9,9 +9,9 @@ group. So the worker parses the graph and sends its values as tuples, which `mar
 
 from __future__ import annotations
 
-import asyncio
 import marshal
 import struct
+from collections.abc import Awaitable, Callable
 from dataclasses import fields
 from operator import attrgetter
 from typing import Any, Final
@@ -52,8 +52,11 @@ def _flat(synapse: Synapse) -> tuple[Any, ...]:
     return synapse.id, synapse.priority, action, synapse.inputs
 
 
-async def load(data: bytes) -> Graph:
-    """Build the graph, with a pause for the event loop after each piece."""
+async def load(data: bytes, pause: Callable[[], Awaitable[None]]) -> Graph:
+    """Build the graph, and await `pause` after each piece.
+
+    The caller supplies the pause, so that the worker need not load asyncio.
+    """
     head: dict[str, Any] = {}
     synapses: list[Synapse] = []
     at = 0
@@ -63,7 +66,7 @@ async def load(data: bytes) -> Graph:
         piece = marshal.loads(memoryview(data)[start:at])
         if head:
             synapses += map(_built, piece)
-            await asyncio.sleep(0)
+            await pause()
         else:
             head = piece
     return Graph(synapses=tuple(synapses), **head)

@@ -7,7 +7,6 @@ lxml), and before the modules that only crm needs. Exit status: 0 after leaving 
 
 from __future__ import annotations
 
-import argparse
 import contextlib
 import logging
 import os
@@ -18,7 +17,9 @@ from typing import TYPE_CHECKING
 from lxml import etree
 
 from agents.dataclass_cache import kept
+from agents.syscalls import release_free_memory
 from crm.daemon import worker
+from messaging.config_option import RESOLVED, config_option
 
 if TYPE_CHECKING:
     from crm.daemon.node import Node
@@ -29,9 +30,7 @@ _GC_THRESHOLD = 50_000
 
 
 def main(argv: list[str] | None = None) -> int:
-    parser = argparse.ArgumentParser(prog="python -m crm.daemon", description="crm daemon of one Vigil node")
-    parser.add_argument("--config", type=Path, required=True, help="the resolved configuration (RUN_DIR/resolved.json)")
-    arguments = parser.parse_args(argv)
+    config = config_option(argv, "python -m crm.daemon", "crm daemon of one Vigil node", RESOLVED)
     etree.fromstring(b"<cib/>")  # libxml2 creates its tables on first use; both processes share them
     pid, channel = worker.fork()
 
@@ -39,7 +38,7 @@ def main(argv: list[str] | None = None) -> int:
         from crm.daemon.settings import SettingsError, load
 
     try:
-        settings = load(arguments.config)
+        settings = load(Path(config))
         _start_log(settings)
         _prepare(settings)
     except SettingsError as error:
@@ -71,6 +70,7 @@ def main(argv: list[str] | None = None) -> int:
         await observers.start()
         gc.collect()
         gc.freeze()
+        release_free_memory()
         gc.set_threshold(_GC_THRESHOLD, 20, 20)
         try:
             return await node.run()

@@ -101,7 +101,7 @@ class PolicyClient:
                 channel = self._channel or await self._start()
                 verdict, text = await _ask(channel, number, document, epoch_s)
             if verdict == OK:
-                graph = await graph_pieces.load(text)
+                graph = await graph_pieces.load(text, lambda: asyncio.sleep(0))
             else:
                 error = text.decode(errors="replace")
         except TimeoutError:

@@ -26,7 +26,6 @@ end, and does not start the unit again (systemd.service(5), Restart=).
 
 from __future__ import annotations
 
-import argparse
 import contextlib
 import ctypes
 import fcntl
@@ -36,12 +35,16 @@ import select
 import signal
 import sys
 import time
-from typing import Final, NoReturn
 
 from agents.syscalls import pidfd_open, pidfd_send_signal
 from crm.resolved import Kept, write_file
+from messaging.config_option import config_option
 from messaging.journalstream import is_journal
 from messaging.realtime import PRIORITY, RESTART_PRIORITY, raise_priority
+
+TYPE_CHECKING = False  # vigild does without the module typing, which takes half a MiB
+if TYPE_CHECKING:
+    from typing import Final, NoReturn
 
 RESTART_LIMIT: Final = 30
 RESTART_WINDOW_S: Final = 60.0
@@ -413,16 +416,15 @@ def lock(run_dir: str) -> int:
 
 
 def main(argv: list[str] | None = None) -> int:
-    parser = argparse.ArgumentParser(prog="vigild", description="Supervisor of one Vigil node")
-    parser.add_argument("--config", default=DEFAULT_CONFIG, help=f"the configuration file (default {DEFAULT_CONFIG})")
-    arguments = parser.parse_args(argv)
+    meaning = f"the configuration file (default {DEFAULT_CONFIG})"
+    config = config_option(argv, "vigild", "Supervisor of one Vigil node", meaning, DEFAULT_CONFIG)
     with contextlib.suppress(OSError):
         ctypes.CDLL(None).prctl(_PR_SET_NAME, b"vigild", 0, 0, 0)
     # Signals stay blocked until all children are known: a stop during the start also ends what an earlier vigild left
     # running.
     signal.pthread_sigmask(signal.SIG_BLOCK, _SIGNALS)
     try:
-        resolved = resolve(arguments.config)
+        resolved = resolve(config)
         with open(resolved, encoding="utf-8") as file:  # noqa: PTH123
             settings = json.load(file)
         paths = settings["paths"]

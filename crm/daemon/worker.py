@@ -8,15 +8,16 @@ need the same parsed CIB. Between questions the worker keeps only parsed parts o
 idle state (`SmallChanges`), which change no answer. It collects garbage only between questions. When crm ends, the
 socket closes and the worker ends too.
 
-crm forks the worker before it loads its own modules, so that both share the memory of the interpreter and lxml. Only
-the worker imports the engine. A fresh process (`python -m crm.daemon.worker`) replaces a worker that was killed or
-takes longer than `DECISION_LIMIT_S`.
+crm forks the worker before it loads its own modules, so that both share the memory of the interpreter, of lxml and of
+the modules in `SHARED`. Only the worker imports the engine. A fresh process (`python -m crm.daemon.worker`) replaces a
+worker that was killed or takes longer than `DECISION_LIMIT_S`.
 """
 
 from __future__ import annotations
 
 import ctypes
 import gc
+import importlib
 import json
 import os
 import signal
@@ -26,6 +27,7 @@ import sys
 from typing import TYPE_CHECKING, Final, NoReturn
 
 from agents.dataclass_cache import kept
+from agents.syscalls import release_free_memory
 from crm.daemon.xml_attribute import attribute
 
 if TYPE_CHECKING:
@@ -41,6 +43,11 @@ OK: Final = 0
 FAILED: Final = 1
 DECISION_LIMIT_S: Final = 120.0
 """Time limit of a decision. The largest supported cluster takes a small part of it."""
+SHARED: Final = (
+    *("crm.cib.compressed", "crm.cib.connections", "crm.cib.upgrades", "crm.cib.values"),
+    *("crm.daemon.graph_pieces", "crm.policy.dates", "crm.policy.model", "crm.policy.values"),
+)
+"""Modules that both crm and the worker need."""
 _PR_SET_NAME: Final = 15
 _PR_SET_PDEATHSIG: Final = 1
 
@@ -50,6 +57,9 @@ def fork() -> tuple[int, socket.socket]:
 
     Return its process id and our end of the socket.
     """
+    with kept("crm-and-policy"):
+        for module in SHARED:
+            importlib.import_module(module)
     ours, theirs = socket.socketpair()
     gc.freeze()  # a collection would write to the shared memory, and so copy it
     pid = os.fork()
@@ -75,6 +85,7 @@ def run(channel: socket.socket) -> NoReturn:
             warm_up()
         documents, standing = Documents(), SmallChanges()
         gc.disable()
+        release_free_memory()
         while True:
             head = _read(channel, QUESTION.size)
             if head is None:
@@ -91,6 +102,7 @@ def run(channel: socket.socket) -> NoReturn:
             channel.sendall(ANSWER.pack(number, verdict, len(text)) + text)
             standing.settle()
             gc.collect()
+            release_free_memory()
     except (BrokenPipeError, ConnectionResetError):
         pass
     os._exit(0)
@@ -101,7 +113,7 @@ def warm_up() -> None:
     from crm.daemon.documents import Documents
 
     empty = b"<cib><configuration><crm_config/><nodes/><resources/><constraints/></configuration><status/></cib>"
-    decide(empty, 1, Documents())
+    in_pieces(*decide(empty, 1, Documents()))
 
 
 def decide(

@@ -23,8 +23,8 @@ from crm.simulator.clock import Violation
 from crm.simulator.machine import Machine, Session
 from crm.simulator.swarm import Mode, Swarm
 from messaging.frame import Packet
-from messaging.messages import NO_VIEW, Accept, ChannelData, Propose, decode, encode
-from messaging.types import Delivered, Direct, Member, MessagingEvent, Undelivered, View, ViewId
+from messaging.messages import Accept, ChannelData, Propose, decode, encode
+from messaging.types import NO_VIEW, Delivered, Direct, Member, MessagingEvent, Undelivered, View, ViewId
 
 EVIDENCE_LAG_MS = 12_000
 EVIDENCE_LAG_BEATS = 12

@@ -23,22 +23,15 @@ def graph_of(count: int) -> Graph:
 @pytest.mark.parametrize("count", [0, 1, graph_pieces.PIECE, 2 * graph_pieces.PIECE + 1])
 def test_the_graph_arrives_as_it_was_sent(count: int) -> None:
     graph = graph_of(count)
-    assert asyncio.run(graph_pieces.load(graph_pieces.dump(graph))) == graph
+    assert asyncio.run(graph_pieces.load(graph_pieces.dump(graph), lambda: asyncio.sleep(0))) == graph
 
 
-def test_the_loop_gets_its_turn_after_each_piece() -> None:
-    async def run() -> int:
-        turns = 0
+def test_there_is_a_pause_after_each_piece() -> None:
+    pauses = 0
 
-        async def others() -> None:
-            nonlocal turns
-            while True:
-                turns += 1
-                await asyncio.sleep(0)
+    async def pause() -> None:
+        nonlocal pauses
+        pauses += 1
 
-        task = asyncio.create_task(others())
-        await graph_pieces.load(graph_pieces.dump(graph_of(4 * graph_pieces.PIECE)))
-        task.cancel()
-        return turns
-
-    assert asyncio.run(run()) >= 4
+    asyncio.run(graph_pieces.load(graph_pieces.dump(graph_of(4 * graph_pieces.PIECE)), pause))
+    assert pauses == 4

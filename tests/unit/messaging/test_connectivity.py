@@ -9,8 +9,8 @@ import pytest
 
 from messaging.connectivity import Vertex, edges, part_of, partition, rank
 from messaging.hearing_matrix import Matrix
-from messaging.messages import NO_VIEW, Row
-from messaging.types import Member, ViewId
+from messaging.messages import Row
+from messaging.types import NO_VIEW, Member, ViewId
 
 
 def matrix(
