@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """Measures the CPU share and the memory of all Vigil processes on each idle node of a lab.
 
-Usage: python benchmarks/idle.py [--nodes 2] [--seconds 60] [--tie-breaker ping]
+Usage: python benchmarks/idle.py [--nodes 2] [--seconds 60] [--tie-breaker ping] [--warm]
 
 CPU is user + system time of the node's Vigil processes (as a share of one core), and beside it that of the agents they
 ran (monitors); memory is PSS from /proc/PID/smaps_rollup, summed over the node's Vigil processes (not the services they
-run). The lab runs the demo's configuration.
+run). The lab runs the demo's configuration. With --warm, `crm status` has run on each node, so the warm process for
+commands exists and is counted.
 """
 
 from __future__ import annotations
@@ -47,6 +48,7 @@ def main() -> int:
     parser.add_argument("--nodes", type=int, default=2)
     parser.add_argument("--seconds", type=float, default=60)
     parser.add_argument("--tie-breaker", type=TieBreaker, choices=list(TieBreaker), default=TieBreaker.PING)
+    parser.add_argument("--warm", action="store_true")
     options = parser.parse_args()
     labs.own_home()
     lab, _ = cluster.plan(
@@ -60,6 +62,8 @@ def main() -> int:
         cluster.run(lab, "n1", command, input=configuration(lab), text=True)
         with cluster.api(lab, "n1") as client:
             client.call("wait", timeout_ms=30_000)
+        for node in lab.nodes if options.warm else ():
+            cluster.run(lab, node, [str(Path(sys.executable).with_name("crm")), "status"], capture_output=True)
         time.sleep(5)
         pids = {node: vigil_processes(lab, node) for node in lab.nodes}
         if options.tie_breaker is TieBreaker.ARBITER:
