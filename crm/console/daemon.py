@@ -9,11 +9,11 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
+from agents.heap import Heap
 from crm.api import errors
 from crm.api.aio import AsyncClient
 from crm.api.errors import ApiError
 from crm.api.server import CONSOLE_CHALLENGE, CONSOLE_CLOSE, CONSOLE_OPEN, CONSOLE_START, LOGIN
-from crm.console.heap import Heap
 from crm.verbs.target import Cluster
 
 if TYPE_CHECKING:

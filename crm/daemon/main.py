@@ -27,6 +27,8 @@ if TYPE_CHECKING:
 
 EX_CONFIG = 78
 _GC_THRESHOLD = 50_000
+_BURSTS = frozenset(("cib_changed", "cib_taken", "transition_end"))
+"""Events after which a large cluster has much free memory."""
 
 
 def main(argv: list[str] | None = None) -> int:
@@ -50,6 +52,7 @@ def main(argv: list[str] | None = None) -> int:
     import signal
 
     with kept("crm"):
+        from agents.heap import Heap
         from crm.daemon.methods import register
         from crm.daemon.node import Node
         from crm.daemon.observing import Observers
@@ -65,6 +68,8 @@ def main(argv: list[str] | None = None) -> int:
             loop.add_signal_handler(number, node.on_stop_signal)
         loop.add_signal_handler(signal.SIGHUP, lambda: None)  # not SIG_IGN, which the agents would inherit
         register(node)
+        heap = Heap()
+        node.journal.listeners.append(lambda record: heap.worked() if record["event"] in _BURSTS else None)
         commands = asyncio.create_task(serve_commands(settings.run_dir))
         observers = Observers(node)
         await observers.start()

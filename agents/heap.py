@@ -1,14 +1,16 @@
-"""Return free memory to the kernel.
+"""Returns free memory to the kernel.
 
-Theory of operation. A status of 1,000 resources needs 20 MiB for a moment. glibc keeps such memory, because small
-pieces in use lie between the free ones. So the console asks glibc to release the memory, once after each burst of work.
+Theory of operation. A large configuration or status needs many MiB for a moment. glibc keeps such memory, because small
+pieces in use lie between the free ones. So a daemon asks glibc to release the memory, once after each burst of work.
 """
 
 from __future__ import annotations
 
 import asyncio
-import ctypes
+import contextlib
 from typing import Final
+
+from agents.syscalls import by_library, release_free_memory
 
 REST_S: Final = 1.0
 """Time in seconds from the first work of a burst to the release of memory."""
@@ -20,18 +22,15 @@ class Heap:
     """Returns free memory of this process to the system. This needs glibc; with other C libraries, nothing happens."""
 
     def __init__(self) -> None:
-        library = ctypes.CDLL(None)
-        self._trim = getattr(library, "malloc_trim", None)
         self._timer: asyncio.TimerHandle | None = None
-        if self._trim is not None:
-            library.mallopt(M_ARENA_MAX, 1)
+        with contextlib.suppress(OSError):
+            by_library("mallopt", M_ARENA_MAX, 1)
 
     def worked(self) -> None:
         """Schedule the release of free memory."""
-        if self._trim is not None and self._timer is None:
+        if self._timer is None:
             self._timer = asyncio.get_running_loop().call_later(REST_S, self._give_back)
 
     def _give_back(self) -> None:
         self._timer = None
-        if self._trim is not None:
-            self._trim(0)
+        release_free_memory()
