@@ -119,11 +119,11 @@ class Configuration:
 
     def changed_ids(self) -> frozenset[str]:
         """Return the ids of objects that are new or differ from the base."""
-        before = {_key(item.element): canonical.own_form(item.element) for item in show.objects(self.base)}
+        before = {_key(item.element): item.element for item in show.objects(self.base)}
         return frozenset(
             item.identity
             for item in self.objects()
-            if before.get(_key(item.element)) != canonical.own_form(item.element)
+            if (old := before.get(_key(item.element))) is None or not canonical.same_own_form(old, item.element)
         )
 
     # --- changes

@@ -32,7 +32,7 @@ def todays(parsed: Sequence[Parsed], root: etree._Element | None) -> tuple[list[
 
     `root`: the configuration that the statements are added to. None if they replace it.
     """
-    found = [replace(each, element=deepcopy(each.element)) for each in parsed]
+    found = _with_copies_of_options(parsed)
     notes: list[str] = []
     for statement in [each for each in found if each.keyword == "property"]:
         for pair in list(statement.element.iterchildren("nvpair")):
@@ -68,9 +68,15 @@ def _move(found: list[Parsed], root: etree._Element | None, section: str, option
 def keep_own(parsed: Sequence[Parsed], root: etree._Element) -> list[Parsed]:
     """Return the statements without values that another cluster wrote about itself, if this cluster has its own."""
     own = {pair.get("name") for pair in root.iterfind("configuration/crm_config/cluster_property_set/nvpair")}
-    found = [replace(each, element=deepcopy(each.element)) for each in parsed]
+    found = _with_copies_of_options(parsed)
     for statement in [each for each in found if each.keyword == "property"]:
         for pair in list(statement.element.iterchildren("nvpair")):
             if pair.get("name") in ABOUT_THE_CLUSTER & own:
                 statement.element.remove(pair)
     return found
+
+
+def _with_copies_of_options(parsed: Sequence[Parsed]) -> list[Parsed]:
+    """Return the statements. Those with options or defaults are copies, which may be changed."""
+    sections = ("crm_config", "rsc_defaults", "op_defaults")
+    return [replace(each, element=deepcopy(each.element)) if each.section in sections else each for each in parsed]

@@ -11,7 +11,8 @@ the cluster for each constraint concerned, so it is done only when somebody asks
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
+from functools import cached_property
+from typing import TYPE_CHECKING, Final
 
 from crm.policy.model import (
     INFINITY,
@@ -29,7 +30,7 @@ from crm.policy.model import (
     Role,
 )
 from crm.policy.reasons import facts
-from crm.policy.reasons.conflict import Conflict, find_conflict
+from crm.policy.reasons.conflict import Conflict, Conflicts
 from crm.policy.reasons.facts import find_resource, lineage
 from crm.policy.reasons.hands_off import failures, stopped_after, why_hands_off
 from crm.policy.reasons.placement import FOR_ROLES, NodeView, Placement, is_to_be_stopped
@@ -43,6 +44,9 @@ if TYPE_CHECKING:
 
     from crm.policy.constraints.read import Constraints
     from crm.policy.schedule import Transition
+
+MAX_CONFLICTS: Final = 10
+"""Number of resources in one answer for which conflicts are searched. Each search assigns the whole cluster anew."""
 
 
 class Explanation:
@@ -63,6 +67,7 @@ class Explanation:
         self.colocations = constraints.colocations
         self.assignment = assignment
         self.placement = placement = Placement(state, assignment)
+        self._conflicts = Conflicts(state, self.locations, self.colocations)
         self._planned = PlannedActions(transition, constraints, lambda rsc: placement.why_nowhere(rsc, depth=1))
 
     @classmethod
@@ -76,6 +81,16 @@ class Explanation:
     def resource(self, name: str) -> Resource:
         """Return a resource by its id. The id of a cloned resource means its clone. Raise KeyError if there is none."""
         return find_resource(self.state, name)
+
+    @cached_property
+    def exit_reasons(self) -> list[tuple[str, _Element]]:
+        """The recorded operations that have an exit reason, each with the name of its node."""
+        return [
+            (str(state.get("uname")), entry)
+            for state in self.state.cib.iterfind("status/node_state")
+            for entry in state.iterfind("lrm/lrm_resources/lrm_resource/lrm_rsc_op")
+            if entry.get("exit-reason")
+        ]
 
     def node(self, name: str) -> Node:
         return self.state.nodes_by_name[name.lower()]
@@ -403,7 +418,7 @@ class Explanation:
 
         Return None if it has a node, or if constraints are not the cause.
         """
-        return find_conflict(self.state, self.locations, self.colocations, rsc)
+        return self._conflicts.of(rsc)
 
 
 def _once(said: list[str]) -> list[str]:
@@ -426,7 +441,19 @@ def explain_text(cib: _Element, resource: str, node: str | None, now: int) -> st
 
     An unknown name gives a sentence that says so.
     """
+    return _text(Explanation.of(cib, now), resource, node, conflicts=True)
+
+
+def explain_each(cib: _Element, resources: Sequence[str], node: str | None, now: int) -> list[str]:
+    """Return the texts of `explain_text` for several resources. The cluster is scheduled once for all of them.
+
+    Only the first `MAX_CONFLICTS` texts name a minimal set of constraints.
+    """
     explanation = Explanation.of(cib, now)
+    return [_text(explanation, each, node, conflicts=place < MAX_CONFLICTS) for place, each in enumerate(resources)]
+
+
+def _text(explanation: Explanation, resource: str, node: str | None, *, conflicts: bool) -> str:
     try:
         rsc = explanation.resource(resource)
     except KeyError:
@@ -435,12 +462,15 @@ def explain_text(cib: _Element, resource: str, node: str | None, now: int) -> st
         where = explanation.node(node) if node is not None else None
     except KeyError:
         return f"There is no node '{node}'."
-    return "\n".join(explain(explanation, rsc, where))
+    return "\n".join(explain(explanation, rsc, where, conflicts=conflicts))
 
 
-def explain(explanation: Explanation, rsc: Resource, node: Node | None) -> list[str]:
-    """Return the sentences about a resource, or about why it is not on that node."""
-    said = _words_of_agents(explanation.state.cib, rsc)
+def explain(explanation: Explanation, rsc: Resource, node: Node | None, *, conflicts: bool = True) -> list[str]:
+    """Return the sentences about a resource, or about why it is not on that node.
+
+    `conflicts`: search for a minimal set of constraints that leaves the resource no node.
+    """
+    said = _words_of_agents(explanation.exit_reasons, rsc)
     if node is not None:
         return [*explanation.why_not(rsc, node), *said]
     if blocked := _blocked_members(rsc):
@@ -455,7 +485,7 @@ def explain(explanation: Explanation, rsc: Resource, node: Node | None) -> list[
         if isinstance(rsc, Group) and len(idle) < len(rsc.leaves()):
             # The question is about the stopped members. For the running ones, name only the node.
             parts = [parts[1], [line for line in parts[0] if not line.startswith(" ")]]
-        conflict = explanation.conflict(rsc)
+        conflict = explanation.conflict(rsc) if conflicts else None
         # One constraint is named in the sentences above, and one command takes back all bans that were made by hand.
         manual = conflict is not None and all(
             each.startswith((facts.PREFER, facts.BAN)) for each in conflict.constraints
@@ -482,17 +512,16 @@ def _is_said(line: str, lines: Sequence[str]) -> bool:
     return any(each.startswith(line.rstrip(".")) or (reason and each.endswith(f": {reason}")) for each in lines)
 
 
-def _words_of_agents(cib: _Element, rsc: Resource) -> list[str]:
+def _words_of_agents(exit_reasons: Sequence[tuple[str, _Element]], rsc: Resource) -> list[str]:
     """Return the agents' messages about the recorded failures, without repetition."""
     names = {leaf.config_id for leaf in rsc.leaves()}
     said: dict[tuple[str, str], list[str]] = {}
-    for state in cib.iterfind("status/node_state"):
-        for entry in state.iterfind("lrm/lrm_resources/lrm_resource/lrm_rsc_op"):
-            history, words = entry.getparent(), facts.without_stamps((entry.get("exit-reason") or "").strip())
-            if history is None or not words or (history.get("id") or "").partition(":")[0] not in names:
-                continue
-            expected = (entry.get("transition-key") or "::").split(":")[2]
-            if entry.get("op-status") not in (None, "0") or entry.get("rc-code") != expected:
-                places = said.setdefault((str(entry.get("operation")), words), [])
-                places += [str(state.get("uname"))] if state.get("uname") not in places else []
+    for node, entry in exit_reasons:
+        history, words = entry.getparent(), facts.without_stamps(entry.get("exit-reason", "").strip())
+        if history is None or not words or (history.get("id") or "").partition(":")[0] not in names:
+            continue
+        expected = (entry.get("transition-key") or "::").split(":")[2]
+        if entry.get("op-status") not in (None, "0") or entry.get("rc-code") != expected:
+            places = said.setdefault((str(entry.get("operation")), words), [])
+            places += [node] if node not in places else []
     return [f"{what} failed on {listed(places)}: {words}" for (what, words), places in said.items()]

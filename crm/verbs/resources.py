@@ -165,7 +165,7 @@ def _named(state: ClusterState, identity: str) -> Resource:
 
 def why(target: Target, resource: str | None = None, node: str | None = None) -> list[str]:
     """Return explanations for the named resource, else for all that are not running. Each resource has one text."""
-    from crm.policy.explain import explain_text
+    from crm.policy.explain import explain_each
 
     document = read(target)
     now = effective_now(document, None, int(time.time()))[0]
@@ -174,4 +174,4 @@ def why(target: Target, resource: str | None = None, node: str | None = None) ->
         wanted = [find(state, resource).id]
     else:
         wanted = [rsc.id for rsc in state.resources if not places(rsc) and not rsc.removed]
-    return [explain_text(document, identity, node, now).rstrip("\n") for identity in wanted]
+    return [text.rstrip("\n") for text in explain_each(document, wanted, node, now)]

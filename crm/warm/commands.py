@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import sys
 
@@ -39,6 +40,8 @@ COMMANDS: Final = {
     "stonith_admin": "crm.tools.stonith_admin",
 }
 """Names of the commands, with the module that has the function `main` of each."""
+COLLECT_AFTER: Final = 50_000
+"""Number of new objects after which Python searches for garbage. A command keeps most of its objects until it ends."""
 FAILED: Final = 1
 IO_ERROR: Final = 74
 """Pacemaker's exit code of a command that cannot write."""
@@ -54,6 +57,7 @@ def run(name: str) -> int:
     if module is None:
         sys.stderr.write(f"{name}: no command of Vigil is called so\n")
         return 1
+    gc.set_threshold(COLLECT_AFTER, 20, 20)
     open_missing()
     accept_every_character()
     code = written(name, import_module(module).main, FAILED if module == COMMANDS["crm"] else IO_ERROR)

@@ -34,6 +34,12 @@ _ROLES: Final = ("role", "rsc-role", "with-rsc-role")
 _YES_OR_NO: Final = ("symmetrical", "require-all", "influence", "sequential")
 
 
+def same_own_form(one: etree._Element, other: etree._Element) -> bool:
+    """Return whether two objects mean the same, without their members."""
+    # An edit leaves most objects as they are, and their texts are much quicker to compare.
+    return etree.tostring(one) == etree.tostring(other) or own_form(one) == own_form(other)
+
+
 def own_form(element: etree._Element) -> Form:
     """Return a value for comparing objects without their members.
 

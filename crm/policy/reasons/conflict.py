@@ -1,6 +1,6 @@
 """Finds the constraints that together leave a resource no node.
 
-Theory of operation. `find_conflict` removes one constraint at a time and assigns the cluster anew. If the resource
+Theory of operation. `Conflicts.of` removes one constraint at a time and assigns the cluster anew. If the resource
 still has no node, that constraint does not matter and stays removed. The remaining constraints are a minimal set:
 without any one of them, the resource has a node. Only constraints on the resource, and on resources that are colocated
 with it, are tried, if these alone leave it no node.
@@ -47,7 +47,7 @@ class _Problem:
     colocations: list[Colocation]
     resource: Resource
 
-    def assign(self, kept: set[str], explain: bool = False) -> Assignment:
+    def assign(self, kept: frozenset[str], explain: bool = False) -> Assignment:
         """Assign resources with only these constraints. Node health and other criteria stay in force."""
         records = [r for r in self.locations.records if r.cause.kind != "location" or r.cause.id in kept]
         exclusive = [item for item in self.locations.exclusive if item[0] in kept]
@@ -56,36 +56,43 @@ class _Problem:
             self.state, locations, [c for c in self.colocations if c.id in kept], for_dc=True, explain=explain
         )
 
-    def fits(self, kept: set[str]) -> bool:
-        return is_placed(self.assign(kept), self.resource)
 
-
-def is_placed(assignment: Assignment, rsc: Resource) -> bool:
+def _is_placed(placed: list[bool], rsc: Resource) -> bool:
     """Return whether a resource has a node: all members of a group, or one instance of a clone or bundle."""
     if isinstance(rsc, Bundle):
-        return any(assignment.node[replica.container.index] is not None for replica in rsc.replicas)
-    placed = [assignment.node[leaf.index] is not None for leaf in rsc.leaves()]
-    return any(placed) if isinstance(rsc, Clone) else all(placed)
+        return any(placed[replica.container.index] for replica in rsc.replicas)
+    leaves = [placed[leaf.index] for leaf in rsc.leaves()]
+    return any(leaves) if isinstance(rsc, Clone) else all(leaves)
 
 
-def find_conflict(
-    state: ClusterState, locations: Locations, colocations: list[Colocation], rsc: Resource
-) -> Conflict | None:
-    """Return a minimal set of constraints that leaves the resource no node.
+class Conflicts:
+    """Finds the conflicts of one cluster. Questions about several resources share the assignments that they need."""
 
-    None if it has a node, or none even without constraints.
-    """
-    problem = _Problem(state, locations, colocations, rsc)
-    every = {record.cause.id for record in locations.records} | {c.id for c in colocations}
-    if problem.fits(every) or not problem.fits(set()):
-        return None
-    concerned = _concerning(problem)
-    kept = dict.fromkeys(concerned if not problem.fits(set(concerned)) else sorted(every))
-    for constraint in list(kept):
-        rest = kept.keys() - {constraint}
-        if not problem.fits(set(rest)):
-            del kept[constraint]
-    return Conflict(rsc.id, tuple(kept), tuple(_sentences(problem, list(kept))))
+    def __init__(self, state: ClusterState, locations: Locations, colocations: list[Colocation]) -> None:
+        self._cluster = state, locations, colocations
+        self._every = frozenset(record.cause.id for record in locations.records) | {c.id for c in colocations}
+        self._placed: dict[frozenset[str], list[bool]] = {}
+        """By the constraints that were kept: whether each resource has a node then."""
+
+    def of(self, rsc: Resource) -> Conflict | None:
+        """Return a minimal set of constraints that leaves the resource no node.
+
+        None if it has a node, or none even without constraints.
+        """
+        problem = _Problem(*self._cluster, rsc)
+        if self._fits(problem, self._every) or not self._fits(problem, frozenset()):
+            return None
+        concerned = _concerning(problem)
+        kept = dict.fromkeys(sorted(self._every) if self._fits(problem, frozenset(concerned)) else concerned)
+        for constraint in list(kept):
+            if not self._fits(problem, frozenset(kept.keys() - {constraint})):
+                del kept[constraint]
+        return Conflict(rsc.id, tuple(kept), tuple(_sentences(problem, list(kept))))
+
+    def _fits(self, problem: _Problem, kept: frozenset[str]) -> bool:
+        if kept not in self._placed:
+            self._placed[kept] = [node is not None for node in problem.assign(kept).node]
+        return _is_placed(self._placed[kept], problem.resource)
 
 
 def _concerning(problem: _Problem) -> list[str]:
@@ -138,7 +145,7 @@ def _sentences(problem: _Problem, constraints: list[str]) -> list[str]:
     elif len(constraints) == 1:
         lines = [f"The {noun} {names} {verb} no node for {rsc.id}; without it, {rsc.id} could run:"]
     lines += [f"  {line}" for line in (_constraint(problem, each) for each in constraints) if line]
-    assignment = problem.assign(set(constraints), explain=True)
+    assignment = problem.assign(frozenset(constraints), explain=True)
     leaf = next((leaf for leaf in rsc.leaves() if assignment.node[leaf.index] is None), None)
     for node in problem.state.nodes if leaf is not None else ():
         reason = _why_not(problem.state, assignment, leaf, node) if leaf is not None else None

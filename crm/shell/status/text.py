@@ -80,7 +80,8 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
         status.activity or "idle",
     ]
     notices = shown_notices(status)
-    urgent = [each for each in notices if each.level is Level.ERROR or each == stopped_service(status)]
+    down = stopped_service(status)
+    urgent = [each for each in notices if each.level is Level.ERROR or each == down]
     others = [each for each in notices if each not in urgent]
     first = [line for notice in urgent for line in _notice(notice)]
     return [

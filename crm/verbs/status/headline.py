@@ -163,9 +163,9 @@ def _switched_off(status: ClusterStatus) -> Iterator[Notice]:
     found = [each for each in status.resources if health(each) is Health.OFF]
     if not found or any(notice.effect is Effect.ALL_STOPPED for notice in status.notices):
         return
-    running = services(status)
+    of_services = {each.id for each in services(status)}
     for devices in (False, True):
-        names = [each for each in found if (each not in running) is devices]
+        names = [each for each in found if (each.id not in of_services) is devices]
         if not names:
             continue
         one = len(names) == 1
