@@ -2,11 +2,15 @@
 
 `/dev/watchdog` is the kernel's interface. Opening it starts the device, each write feeds it, and `V` before closing
 stops it, unless the driver was loaded with `nowayout`. A named pipe (FIFO) is an emulated watchdog, as in the lab. Each
-write there is a line with the milliseconds until the next one must come.
+write there is a line with the milliseconds until the next one must come. Opening starts that one, too.
 
 The device stays open. If the daemon is killed, the device continues to count, and the next daemon must take over in
 time. This is true for drivers with *magic close*, which only `V` stops, and for drivers that never stop (`nowayout`).
 Any other driver stops when the daemon dies. With such a driver, the others may not assume that this node resets itself.
+
+The kernel also feeds a device that is opened again, or that gets a timeout (`watchdog_start` and WDIOC_SETTIMEOUT in
+drivers/watchdog/watchdog_dev.c). A daemon that is restarted again and again would so keep its node alive for ever. So
+the next daemon of a committed node opens a device that still counts only when it may feed it.
 
 A driver may use a shorter time than requested. It may also act some time before the reset (the *pretimeout*, often a
 panic) and not allow to disable this. Then the node is checked and fed more often.
@@ -79,7 +83,10 @@ class Device:
         except OSError as error:
             why = _REFUSALS.get(error.errno or 0, error.strerror)
             raise SetupError(f"watchdog {path} cannot be opened: {why}") from None
-        if not self._pipe:
+        if self._pipe:
+            with contextlib.suppress(OSError):  # The next feeding reports it.
+                self.feed()
+        else:
             self.stops = not _never_stops(path)  # `close` needs this, also after a refused timeout.
             self._set_timeout(timeout_ms)
             self._take_off_pretimeout()
@@ -170,6 +177,9 @@ class Watchdog:
         self._health = health
         self._announce = announce
         self._mark = config.run_dir / "watchdog"
+        self._counting = config.run_dir / "watchdog-counts"
+        """Names the device that counts on after this daemon, with the requested and the real timeout."""
+        self._inherited = False
         self._core = WatchdogCore(config.watchdog, self._mark.exists(), _text(self._mark))
         self._device: Device | None = None
         self._trouble = ""
@@ -179,22 +189,47 @@ class Watchdog:
         return self._core.interval_ms
 
     def open(self) -> None:
-        """Start the device. From now on, it resets the node unless it is fed. Raise SetupError if it cannot be used."""
-        self._device = Device(self._config.watchdog.device, self._config.watchdog.timeout_ms)
-        self._core.fit(self._device.timeout_ms)
-        log.info("watchdog %s: %d ms", self._device.path, self._device.timeout_ms)
-        if not self._device.outlives_us:
+        """Start the device. From now on, it resets the node unless it is fed. Raise SetupError if it cannot be used.
+
+        Leave it closed until the first feeding if it still counts for an earlier daemon of a committed node.
+        """
+        settings, _, timeout_ms = _text(self._counting).rpartition(" ")
+        self._inherited = self._core.committed and settings == self._settings and timeout_ms.isdecimal()
+        if self._inherited:
+            self._core.fit(int(timeout_ms))
+        else:
+            self._take_device()
+
+    @property
+    def _settings(self) -> str:
+        return f"{self._config.watchdog.device} {self._config.watchdog.timeout_ms}"
+
+    @property
+    def _outlives_daemon(self) -> bool:
+        return self._device.outlives_us if self._device is not None else self._inherited and not self._trouble
+
+    def _take_device(self) -> Device:
+        """Open the device, and record whether it counts on after this daemon."""
+        self._config.run_dir.mkdir(parents=True, exist_ok=True)
+        self._counting.unlink(missing_ok=True)  # A device that is refused is also stopped.
+        device = self._device = Device(self._config.watchdog.device, self._config.watchdog.timeout_ms)
+        self._inherited = False
+        self._core.fit(device.timeout_ms)
+        log.info("watchdog %s: %d ms", device.path, device.timeout_ms)
+        if device.outlives_us:
+            self._counting.write_text(f"{self._settings} {device.timeout_ms}", encoding="utf-8")
+        else:
             log.warning(
                 "watchdog %s stops when this daemon is killed, so the cluster does not rely on it: %s",
-                self._device.path,
+                device.path,
                 NOWAYOUT,
             )
+        return device
 
     def look(self, now_ms: int) -> None:
         """Feed the device if this node may continue. Call this every `interval_ms`."""
         self._perform(self._core.look(self._health(), now_ms))
-        reliable = self._device is not None and self._device.outlives_us
-        self._announce(reliable and self._core.watched and presumed_ms(self._config) > 0)
+        self._announce(self._outlives_daemon and self._core.watched and presumed_ms(self._config) > 0)
 
     def order(self, why: str) -> None:
         """Never feed the device again, so that it resets this node."""
@@ -204,8 +239,8 @@ class Watchdog:
         return {
             "device": self._config.watchdog.device,
             "timeout_ms": self._config.watchdog.timeout_ms,
-            "open": self._device is not None,
-            "outlives_daemon": self._device is not None and self._device.outlives_us,
+            "open": self._device is not None or self._inherited,
+            "outlives_daemon": self._outlives_daemon,
             "stops": self._device is None or self._device.stops,
             "committed": self._core.committed,
             "not_fed": self._core.hungry or self._trouble,
@@ -215,27 +250,37 @@ class Watchdog:
     def close(self, *, goodbye: bool) -> None:
         """Stop the device, unless this node has to be reset. `goodbye`: messaging has left on purpose."""
         relied_on = presumed_ms(self._config) > 0
-        if self._device is not None and self._core.may_stop(self._health(), goodbye=goodbye, relied_on=relied_on):
-            self._device.close()
-            self._device = None
-            self._mark.unlink(missing_ok=True)
+        counts = self._device is not None or self._inherited
+        if not counts or not self._core.may_stop(self._health(), goodbye=goodbye, relied_on=relied_on):
+            return
+        try:
+            device = self._device or self._take_device()
+        except SetupError as error:
+            log.error("the watchdog cannot be stopped: %s", error)
+            return
+        self._counting.unlink(missing_ok=True)
+        device.close()
+        self._device = None
+        self._mark.unlink(missing_ok=True)
 
-    def _feed(self, device: Device) -> None:
+    def _feed(self) -> None:
         trouble = ""
         try:
-            device.feed()
+            (self._device or self._take_device()).feed()
         except OSError as error:
             trouble = error.strerror or str(error)
+        except SetupError as error:
+            trouble = str(error)
         if trouble and trouble != self._trouble:
-            log.error("watchdog %s cannot be fed: %s", device.path, trouble)
+            log.error("watchdog %s cannot be fed: %s", self._config.watchdog.device, trouble)
         self._trouble = trouble
 
     def _perform(self, effects: list[Effect]) -> None:
         for effect in effects:
             match effect:
                 case Feed():
-                    if self._device is not None:
-                        self._feed(self._device)
+                    if self._device is not None or self._inherited:
+                        self._feed()
                 case Commit(True, ordered):
                     self._mark.write_text(ordered, encoding="utf-8")
                 case Commit():
@@ -254,10 +299,7 @@ def _never_stops(path: str) -> bool:
 
 
 def _text(path: Path) -> str:
-    """Return the stored reason for which the watchdog must not be fed any more; empty if there is none.
-
-    If the file cannot be read, return that as the reason.
-    """
+    """Return the text of a record in RUN_DIR; empty if there is none. If it cannot be read, return the reason."""
     try:
         return path.read_text(encoding="utf-8", errors="replace")
     except FileNotFoundError:

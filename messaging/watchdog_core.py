@@ -21,10 +21,12 @@ stops the device (`may_stop`). From the crm's goodbye on, the others do not rely
 declared dead): the node notices that it is cut off within a deadtime and two keepalives after the last heartbeat that
 it heard. A missing crm is noticed within its grace time. The node may have been stopped before it read that heartbeat,
 but for less than a timeout, or it would have been reset. The same can happen between the check and the feeding. The
-reset follows one timeout after the last feeding. The sum is `3 * timeout + deadtime + 2 * keepalive`. This is only
-valid under three conditions: two sides can never have quorum at the same time (majority, quorum disk, arbiter; not
-`two_node` or ping). The loss of quorum and of the crm reset the node. The last heartbeat of the node said that its
-watchdog is active.
+reset follows one timeout after the last feeding. The sum is `3 * timeout + deadtime + 2 * keepalive`. The kernel feeds
+the device once more when the daemon dies. The sum covers this together with one of the two pauses, but not with both.
+
+The sum is only valid under three conditions: two sides can never have quorum at the same time (majority, quorum disk,
+arbiter; not `two_node` or ping). The loss of quorum and of the crm reset the node. The last heartbeat of the node said
+that its watchdog is active.
 """
 
 from __future__ import annotations

@@ -6,6 +6,7 @@ Never run this outside an emulator: it lets the watchdog reset the machine.
 from __future__ import annotations
 
 import json
+import logging
 import os
 import signal
 import subprocess
@@ -14,11 +15,14 @@ import termios
 import time
 from pathlib import Path
 
+from messaging.config import MessagingConfig, QuorumConfig, Timers, WatchdogConfig
 from messaging.errors import SetupError
-from messaging.watchdog import CLASS, Device
+from messaging.watchdog import CLASS, Device, Watchdog
+from messaging.watchdog_core import Health
 
 LONG_MS = 900_000
 """A timeout that does not end during the test, however slow the emulator is."""
+SHORT_MS = 2000
 
 
 def tell(**facts: object) -> None:
@@ -46,9 +50,31 @@ def kill_its_daemon(path: str, timeout_ms: int) -> None:
     os.waitpid(child, 0)
 
 
+def restart_daemon(config: MessagingConfig, health: Health) -> None:
+    """Run a daemon's watchdog in a child for one check, and kill the child."""
+    child = os.fork()
+    if not child:
+        watchdog = Watchdog(config, lambda: health, lambda _: None)
+        watchdog.open()
+        watchdog.look(0)
+        os.kill(os.getpid(), signal.SIGKILL)
+    os.waitpid(child, 0)
+
+
+def lose_quorum_and_restart_without_end() -> None:
+    """Let a committed node lose its quorum, and restart its daemon until the reset."""
+    timers, run_dir = Timers(200, 500, 2000, 4000, 3000), Path("/run")
+    watchdog = WatchdogConfig("/dev/watchdog", SHORT_MS)
+    config = MessagingConfig("c", 1, (), (), timers, QuorumConfig(3), run_dir, run_dir, run_dir, watchdog=watchdog)
+    logging.disable()
+    restart_daemon(config, Health(quorate=True, in_group=True, attached=True))
+    patience = time.monotonic() + LONG_MS / 4000
+    while time.monotonic() < patience:
+        restart_daemon(config, Health(quorate=False, in_group=False, attached=False))
+
+
 def observe(driver: str, path: str, name: str) -> None:
     device = Device(path, LONG_MS)
-    device.feed()
     facts = {
         "timeout_ms": [device.timeout_ms, 1000 * int(kernel_says(name, "timeout"))],
         "outlives_us": device.outlives_us,
@@ -74,8 +100,7 @@ def main() -> None:
     observe("softdog", "/dev/watchdog1", "watchdog1")
     tell(killed_last="i6300esb")
     termios.tcdrain(sys.stdout)
-    kill_its_daemon("/dev/watchdog", 1000)
-    time.sleep(LONG_MS / 4000)  # The reset ends this wait.
+    lose_quorum_and_restart_without_end()
     tell(survived=True)
 
 

@@ -79,6 +79,6 @@ def test_a_device_that_cannot_be_used_is_refused_with_the_reason(seen: dict[str,
     assert "another program uses it" in seen["i6300esb"]["second"]
 
 
-def test_the_machine_is_reset_after_its_daemon_was_killed(seen: dict[str, Any]) -> None:
+def test_a_machine_without_quorum_is_reset_although_its_daemon_is_restarted(seen: dict[str, Any]) -> None:
     assert "killed_last" in seen
     assert "survived" not in seen

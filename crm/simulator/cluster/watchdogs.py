@@ -27,12 +27,13 @@ BOOT_MS: Final = (500, 9_000)
 class Dog:
     """A watchdog device. `due_ms`: the time at which it resets the machine; None while it is closed.
 
-    `mark` is the daemon's file in RUN_DIR.
+    `mark` is the daemon's file in RUN_DIR. `opened`: the present daemon has the device open.
     """
 
     due_ms: int | None = None
     mark: str | None = None
     core: WatchdogCore | None = None
+    opened: bool = False
 
 
 class Watchdogs:
@@ -49,12 +50,14 @@ class Watchdogs:
     # --- the daemon's part
 
     def begin(self, box: Box) -> None:
-        """Open the device after messaging has started. It may still count down from an earlier incarnation."""
+        """Open the device after messaging has started, unless it counts for an earlier daemon of a committed node."""
         if not self._rules.device:
             return
         dog = self._dogs[box.node_id]
         dog.core = WatchdogCore(self._rules, dog.mark is not None, dog.mark or "")
-        self._feed(box, dog)
+        dog.opened = False
+        if not dog.core.committed:
+            self._feed(box, dog)
         self._look(box, self._world.machines[box.node_id].life)
 
     def _look(self, box: Box, life: int) -> None:
@@ -107,7 +110,15 @@ class Watchdogs:
 
     # --- the device's part
 
+    def release(self, box: Box) -> None:
+        """Feed the device a last time, as the kernel does when a daemon dies that has it open."""
+        dog = self._dogs[box.node_id]
+        if dog.opened:
+            self._feed(box, dog)
+            dog.opened = False
+
     def _feed(self, box: Box, dog: Dog) -> None:
+        dog.opened = True
         dog.due_ms = self._world.now + self._rules.timeout_ms
         self._world.clock.at(dog.due_ms, partial(self._due, box, dog, dog.due_ms))
 

@@ -251,6 +251,7 @@ class ClusterWorld(World):
         if self.machines[node_id].core is None:
             return
         self.kill(node_id)
+        self.watchdogs.release(box)
         delay_ms = self.dice.of("boot").randint(1, self.cluster_swarm.restart_ms)
         if self.cluster_swarm.sound:  # A node is rightly fenced after deadtime, and reset after its watchdog's timeout.
             delay_ms = min(delay_ms, self.swarm.timers.deadtime_ms - 2 * self.swarm.timers.keepalive_ms)

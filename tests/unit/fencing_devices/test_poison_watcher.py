@@ -134,7 +134,7 @@ def test_a_disk_that_is_slow_to_write_does_not_reset_the_node(tmp_path: Path, mo
     thread.start()
     try:
         fed = b""
-        while fed.count(b"\n") < 2:
+        while fed.count(b"\n") < 3:
             assert select.select([descriptor], [], [], 30.0)[0], "the watchdog is not fed any more"
             fed += os.read(descriptor, 100)
     finally:

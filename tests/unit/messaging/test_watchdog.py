@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import errno
 import os
+import select
 import sys
+from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -124,6 +126,7 @@ def test_the_device_is_fed_while_all_is_well_and_stopped_by_a_clean_end_only(tmp
     announced: list[bool] = []
     made = Watchdog(config, lambda: health[0], announced.append)
     made.open()
+    assert os.read(reader, 100) == b"1000\n", "opening starts the device"
     made.look(0)
     assert os.read(reader, 100) == b"1000\n"
     assert announced == [True]
@@ -143,6 +146,7 @@ def test_the_device_is_fed_while_all_is_well_and_stopped_by_a_clean_end_only(tmp
     assert os.read(reader, 100) == b"V\n"
     assert not (tmp_path / "watchdog").exists()
     again.open()
+    assert os.read(reader, 100) == b"1000\n", "a stopped device is started again"
     again.order("evicted")
     again.close(goodbye=True)
     with pytest.raises(BlockingIOError):
@@ -155,6 +159,77 @@ def test_the_device_is_fed_while_all_is_well_and_stopped_by_a_clean_end_only(tmp
     with pytest.raises(BlockingIOError):
         os.read(reader, 100)
     os.close(reader)
+
+
+class Restarts:
+    """A committed node whose first daemon was killed. Its device is a pipe, and still counts."""
+
+    def __init__(self, folder: Path) -> None:
+        self.pipe = folder / "dog"
+        os.mkfifo(self.pipe)
+        self.reader = os.open(self.pipe, os.O_RDWR | os.O_NONBLOCK)
+        self.config = replace(configured(), run_dir=folder, watchdog=rules(device=str(self.pipe)))
+        self.health = WELL
+        self.announced: list[bool] = []
+        self.start()
+        self.written()
+        self.health = NO_QUORUM
+
+    def start(self) -> Watchdog:
+        made = Watchdog(self.config, lambda: self.health, self.announced.append)
+        made.open()
+        made.look(0)
+        return made
+
+    def written(self) -> bytes:
+        return os.read(self.reader, 1000) if select.select([self.reader], [], [], 0)[0] else b""
+
+
+@pytest.fixture
+def node(tmp_path: Path) -> Iterator[Restarts]:
+    made = Restarts(tmp_path)
+    yield made
+    os.close(made.reader)
+
+
+def test_restarts_of_the_daemon_do_not_keep_a_node_without_quorum_alive(node: Restarts) -> None:
+    for _ in range(3):
+        made = node.start()
+        made.close(goodbye=False)
+    assert node.written() == b""
+    assert node.announced == [True] * 4, "the others may still rely on the reset"
+    assert made.status()["open"]
+
+
+def test_the_next_daemon_takes_the_device_over_when_it_may_feed(node: Restarts) -> None:
+    made = node.start()
+    node.health = WELL
+    made.look(200)
+    assert node.written() == b"1000\n1000\n"
+
+
+def test_the_next_daemon_stops_a_device_that_it_has_never_fed(node: Restarts) -> None:
+    made = node.start()
+    node.health = replace(NO_CRM, departed=True)
+    made.close(goodbye=True)
+    assert node.written().endswith(b"V\n")
+    node.start()
+    assert node.written().startswith(b"1000\n")
+
+
+def test_new_settings_reach_the_device_at_the_start(node: Restarts) -> None:
+    node.config = replace(node.config, watchdog=replace(node.config.watchdog, timeout_ms=700))
+    node.start()
+    assert node.written() == b"700\n"
+
+
+def test_a_device_that_has_disappeared_during_a_restart_is_reported(node: Restarts) -> None:
+    made = node.start()
+    node.pipe.unlink()
+    node.health = WELL
+    made.look(200)
+    assert "there is no such device" in made.status()["not_fed"]
+    assert node.announced[-1] is False
 
 
 def test_an_unusable_device_is_named(tmp_path: Path) -> None:
@@ -175,12 +250,12 @@ def test_a_daemon_that_ends_without_a_goodbye_stops_the_device_only_where_nothin
     made.open()
     made.look(0)
     made.close(goodbye=False)
-    assert os.read(reader, 100) == b"1000\nV\n", "a wrong configuration must not reset the machine"
+    assert os.read(reader, 100) == b"1000\n1000\nV\n", "a wrong configuration must not reset the machine"
     health[0] = WELL
     made.open()
     made.look(200)
     made.close(goodbye=False)
-    assert os.read(reader, 100) == b"1000\n", "the node may run resources, so the device stays armed"
+    assert os.read(reader, 100) == b"1000\n1000\n", "the node may run resources, so the device stays armed"
     os.close(reader)
     made.look(400)
     assert made.status()["not_fed"], "the pipe has no reader any more"
