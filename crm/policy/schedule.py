@@ -27,7 +27,7 @@ from crm.policy.actions.plan import Plan
 from crm.policy.actions.probes import create_probes, hold_promotions
 from crm.policy.actions.remote import mark_reconnects, order_remote
 from crm.policy.actions.requested import create_lock_deletions, create_requested
-from crm.policy.actions.successors import await_removed
+from crm.policy.actions.successors import await_removed, with_namesakes_banned
 from crm.policy.actions.unfinished import show_running_starts, unfinished_operations
 from crm.policy.assign import assign
 from crm.policy.assign.identity import keep_running_instances
@@ -179,6 +179,7 @@ def _with_partners(
 ) -> Transition:
     """Return a DC's transition in which no instance of a clone is assigned to a node that lacks its partner."""
     constraints = read_constraints(state)
+    constraints = replace(constraints, locations=with_namesakes_banned(state, constraints.locations))
     problems = list(state.problems)
     while True:  # Each round bans a clone from another node. So the loop ends.
         assignment = place(state, constraints.locations, constraints.colocations)

@@ -6,22 +6,27 @@ the new one would find the service of the old one just before it stops.
 
 A resource is new while it has no history. So its probes wait, too, and it stays new in later decisions. Resources that
 the cluster already knows do not wait.
+
+A removed resource may not be stopped at all, for example because one of its nodes is in maintenance. That can last
+long. So only a resource with the same name waits then: the same clone, after it became unique or anonymous.
 """
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from crm.policy.actions.model import OPTIONAL, ORD, RUNNABLE
 from crm.policy.actions.plan import Plan
+from crm.policy.constraints.model import Location, Locations
 from crm.policy.history.fencing import container_of
-from crm.policy.model import Primitive
+from crm.policy.model import INFINITY, Cause, ClusterState, Primitive
 from crm.policy.values import base_name
 
 
 def await_removed(plan: Plan) -> None:
     """Order the probes and starts of new resources after the stops of removed ones."""
-    services = [rsc for rsc in plan.state.all_resources if isinstance(rsc, Primitive) and _is_service(rsc)]
-    # A surplus instance of a clone counts as removed, too. It has a parent, which orders its stop.
-    leaving = [rsc for rsc in services if rsc.removed and rsc.parent is None and rsc.active_nodes]
+    services = _services(plan.state)
+    leaving = [rsc for rsc in services if _is_leaving(rsc)]
     if not leaving:
         return
     # The instances of a clone change their names when it becomes unique, and an earlier history may still exist.
@@ -42,6 +47,27 @@ def await_removed(plan: Plan) -> None:
         plan.relate(stopped, action, ORD)
 
 
-def _is_service(rsc: Primitive) -> bool:
-    """Return whether a resource is neither a fence device nor a connection. A stop may need these."""
-    return not rsc.is_connection and rsc.standard.lower() != "stonith"
+def with_namesakes_banned(state: ClusterState, locations: Locations) -> Locations:
+    """Return the locations with bans for the inactive namesakes of removed resources that are not managed."""
+    services = _services(state)
+    staying = {base_name(rsc.id): rsc for rsc in services if _is_leaving(rsc) and not rsc.managed}
+    bans = [
+        Location(rsc, dict.fromkeys(state.nodes, -INFINITY), Cause("namesake", staying[rsc.config_id].id))
+        for rsc in services
+        if rsc.config_id in staying and not rsc.removed and not rsc.active_nodes
+    ]
+    return replace(locations, records=[*locations.records, *bans]) if bans else locations
+
+
+def _services(state: ClusterState) -> list[Primitive]:
+    """Return the primitives that are neither fence devices nor connections. A stop may need these."""
+    primitives = (rsc for rsc in state.all_resources if isinstance(rsc, Primitive))
+    return [rsc for rsc in primitives if not rsc.is_connection and rsc.standard.lower() != "stonith"]
+
+
+def _is_leaving(rsc: Primitive) -> bool:
+    """Return whether a resource is removed and still active.
+
+    A surplus instance of a clone counts as removed, too. But it has a parent, which orders its stop.
+    """
+    return rsc.removed and rsc.parent is None and bool(rsc.active_nodes)

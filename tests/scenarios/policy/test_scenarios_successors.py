@@ -53,3 +53,21 @@ def test_known_resources_and_new_fence_devices_do_not_wait() -> None:
 def test_a_removed_resource_that_cannot_be_stopped_holds_up_nothing() -> None:
     plan = plan_of([dummy("new")], state(), state(history("old", RUNS, entry("stop", 1))))
     assert "start new on n1" in plan.real
+
+
+UNIQUE = clone("c", dummy("db"), {"globally-unique": "true"})
+
+
+@pytest.mark.parametrize(
+    ("now", "former"),
+    [(UNIQUE, "db"), (clone("c", group("g", dummy("db")), {"globally-unique": "true"}), "db"), (dummy("db"), "db:1")],
+    ids=["unique", "unique group", "primitive"],
+)
+def test_nothing_starts_beside_a_former_instance_that_runs_on_a_node_in_maintenance(now: str, former: str) -> None:
+    def starts(maintenance: str) -> list[str]:
+        nodes = state(history(former, RUNS)), state(history(former, RUNS), transient={"maintenance": maintenance})
+        plan = plan_of([now, dummy("web")], *nodes, probes="false")
+        return [name.split()[1].partition(":")[0] for name in plan.real if name.startswith("start")]
+
+    assert starts("true") == ["web"]
+    assert "db" in starts("false")
