@@ -22,7 +22,6 @@ from messaging.tiebreak.qdisk_blocks import EMPTY, Claim, unpack_state
 from messaging.tiebreak.qdisk_core import Cycle, Effect, Evicted, Evidence, NoEvidence, Outcome, QuorumDiskCore, Say
 
 UUID = "simulated"
-HAND_OVER_INTERVALS = 6
 RETRY_MS = 5
 
 
@@ -100,23 +99,18 @@ class SharedDisk:
 
         access.resigning = True
         self._clock.after(1, self._begin, access)
-        self._when_followed(access, 2, self._clock.now + HAND_OVER_INTERVALS * self.interval_ms, followed)
+        self._when_followed(access, 2, self._clock.now + core.hand_over_ms, followed)
 
     def hand_over(self, node_id: int, then: Callable[[], None]) -> None:
         """Let another node become master of the disk before this node leaves."""
         access = self.accesses[node_id]
-        if access.core.claim is Claim.NONE:
-            access.resigning = True
-            then()
-            return
         access.resigning = True
-        self._when_followed(access, 1, self._clock.now + HAND_OVER_INTERVALS * self.interval_ms, then)
+        self._when_followed(access, 0, self._clock.now + access.core.hand_over_ms, then)
 
     def _when_followed(self, access: Access, cycles: int, end: int, then: Callable[[], None]) -> None:
         if access.machine.life != access.life:
             return
-        core = access.core
-        waits = access.cycles < cycles or core.claim is not Claim.NONE or core.another_may_follow()
+        waits = access.cycles < cycles or access.core.awaits_successor(access.node.surroundings())
         if waits and self._clock.now < end:
             self._clock.after(RETRY_MS, self._when_followed, access, cycles, end, then)
         else:

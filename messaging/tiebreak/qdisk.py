@@ -65,9 +65,6 @@ from messaging.types import Member
 log = logging.getLogger("messaging.qdisk")
 
 MAX_LABEL = 64
-HAND_OVER_INTERVALS = 6
-"""Number of intervals for which a master that leaves waits for another node to become master."""
-
 NOT_READ = "not read yet"
 IN_USE_S = 3.0
 """Seconds in which a node that uses a disk has written its state at least once."""
@@ -289,24 +286,25 @@ class QuorumDisk:
             self._resigning = False
 
     async def hand_over(self) -> None:
-        """Let another node become master. Await this before the goodbye."""
-        if self._core is not None and self._core.claim is not Claim.NONE:
+        """Let another node become master, unless one is. Await this before the goodbye."""
+        if self._awaits_successor():
             await self._let_another_follow(cycles=1)
         self._resigning = True
 
     async def _let_another_follow(self, cycles: int) -> None:
         self._resigning = True
         self._wake.set()
+        if self._core is None:
+            return
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(HAND_OVER_INTERVALS * self._rules.interval_ms / 1000):
-                while cycles > 0 or self._may_be_followed():
+            async with asyncio.timeout(self._core.hand_over_ms / 1000):
+                while cycles > 0 or self._awaits_successor():
                     self._cycled.clear()
                     await self._cycled.wait()
                     cycles -= 1
 
-    def _may_be_followed(self) -> bool:
-        core = self._core
-        return core is not None and (core.claim is not Claim.NONE or core.another_may_follow())
+    def _awaits_successor(self) -> bool:
+        return self._core is not None and self._core.awaits_successor(self._surroundings())
 
     def ask(self) -> None:
         """Report the present evidence again. It has an end, so it is never too old."""

@@ -64,6 +64,9 @@ from messaging.tiebreak.qdisk_blocks import (
 )
 from messaging.types import Member
 
+HAND_OVER_INTERVALS = 6
+"""Number of intervals within which a node that may bid becomes master, after the master has resigned."""
+
 
 @dataclass(frozen=True, slots=True)
 class Cycle:
@@ -168,6 +171,8 @@ class QuorumDiskCore:
         self.stale_ms = tko * interval_ms
         self.hold_ms = (tko - 1) * interval_ms
         self.rest_ms = self.stale_ms + deadtime_ms
+        self.hand_over_ms = self.stale_ms + HAND_OVER_INTERVALS * interval_ms
+        """Longest wait for a successor. A node that has just started does not bid for `stale_ms`."""
         self.claim = Claim.NONE
         self.held_until_ms = 0
         self._evidence_until_ms = 0
@@ -512,10 +517,15 @@ class QuorumDiskCore:
 
     # --- leaving
 
-    def another_may_follow(self) -> bool:
-        """Return whether there is no master now, and another present node can become master."""
+    def awaits_successor(self, around: Surroundings) -> bool:
+        """Return whether this node must wait before it leaves: another one can become master, and none is yet.
+
+        A member that has just started does not yet say in its block that it can. So each member counts.
+        """
         there = [peer.state for peer in self.peers.values() if peer.state is not None and not peer.stale]
-        return any(state.able for state in there) and all(state.claim is not Claim.MASTER for state in there)
+        candidates = len(around.members) > 1 or any(state.able for state in there)
+        vacant = all(state.claim is not Claim.MASTER for state in there)
+        return self.claim is not Claim.NONE or (candidates and vacant)
 
     # --- for people
 
