@@ -58,7 +58,9 @@ def add_active_node(state: ClusterState, rsc: Resource, node: Node, failed: bool
             )  # once for each such member, so instances with more of them are placed later
             parent = parent.parent
         return
-    if isinstance(rsc, Primitive) and _is_multiply_active(rsc):
+    # The instances of a deleted clone share one removed resource. They are no double start, and all have to stop.
+    is_deleted = rsc.removed and rsc.parent is None
+    if isinstance(rsc, Primitive) and not is_deleted and _is_multiply_active(rsc):
         _apply_policy(state, rsc)
     if rsc.parent is not None:
         add_active_node(state, rsc.parent, node, failed)

@@ -71,3 +71,14 @@ def test_nothing_starts_beside_a_former_instance_that_runs_on_a_node_in_maintena
 
     assert starts("true") == ["web"]
     assert "db" in starts("false")
+
+
+@pytest.mark.parametrize("policy", ["block", "stop_only", "stop_start", "stop_unexpected"])
+@pytest.mark.parametrize("now", [dummy("new"), UNIQUE], ids=["deleted", "unique"])
+def test_the_instances_of_a_removed_clone_stop_under_each_default_of_multiple_active(policy: str, now: str) -> None:
+    pair = f'<nvpair id="policy" name="multiple-active" value="{policy}"/>'
+    defaults = f'<rsc_defaults><meta_attributes id="defaults">{pair}</meta_attributes></rsc_defaults>'
+    plan = Planned(text([now], [state(history("db", RUNS))] * 2, more=defaults), for_dc=True)
+    starts = [name for name in plan.real if name.startswith("start")]
+    assert starts
+    assert all(plan.before(f"stop db on {node}", start) for node in ("n1", "n2") for start in starts)
