@@ -2,7 +2,7 @@
 
 - No node is fenced, no operation fails or is lost, and the interlock refuses no order.
 - A service starts after the resource that it depends on, and stops before it.
-- A guest ends only when its services have stopped.
+- A guest ends only when its managed services have stopped.
 
 Runs with faults cannot check these rules. There, breaking one of them may be the right answer to a fault.
 """
@@ -15,6 +15,7 @@ from lxml import etree
 
 from agents.types import ExecStatus, Operation
 from crm.controller import status
+from crm.policy.values import base_name
 from crm.simulator.cluster.box import PROMOTED, Box
 from crm.simulator.cluster.configuration import DEPENDENT
 from crm.simulator.cluster.watch import Watch
@@ -22,6 +23,10 @@ from crm.simulator.cluster.watch import Watch
 _UNMANAGED: Final = etree.XPath(
     "configuration//nvpair[(@name='is-managed' and @value='false')"
     " or ((@name='maintenance' or @name='maintenance-mode') and @value='true')]"
+)
+_LEFT_ALONE: Final = etree.XPath(
+    "configuration//primitive[@id=$name]/ancestor-or-self::*/meta_attributes"
+    "/nvpair[(@name='is-managed' and @value='false') or (@name='maintenance' and @value='true')]"
 )
 
 
@@ -48,9 +53,14 @@ class FaultlessWatch(Watch):
 
     def guest_ends(self, guest: Box) -> None:
         dc = self._world.dc()
-        known = {} if dc is None or dc.node is None else status.histories_by_id(dc.node.cib.document, guest.name)
-        # The cluster forgets a service that is removed during its refresh (docs/reliability.md).
-        if left := [name for name in sorted(guest.running) if name not in known or len(known[name])]:
+        left = sorted(guest.running)
+        if dc is not None and dc.node is not None:
+            cib = dc.node.cib.document
+            known = status.histories_by_id(cib, guest.name)
+            # The cluster forgets a service that is removed during its refresh (docs/reliability.md).
+            left = [name for name in left if name not in known or len(known[name])]
+            left = [name for name in left if not _LEFT_ALONE(cib, name=base_name(name))]
+        if left:
             self._fail(f"the guest {guest.name} ends below {', '.join(left)}")
 
     def action_begun(self, box: Box, operation: Operation) -> None:

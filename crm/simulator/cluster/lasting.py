@@ -110,7 +110,7 @@ class Lasting:
     def confirm_unreachable(self) -> None:
         """Switch a member off by hand if the DC has no way to fence it. Confirm that for a lost member."""
         world = self._world
-        dc = next((box for box in world.boxes.values() if _leads_quorum(box)), None) or world.dc()
+        dc = next((box for box in world.boxes.values() if _leads_quorum(box)), None) or world.dc(self.survivors)
         if dc is None or dc.node is None or (view := dc.node.controller.view) is None:
             return
         if self.is_remote and _tries_for_ever(world.configuration):

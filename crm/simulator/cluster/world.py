@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -131,9 +131,9 @@ class ClusterWorld(World):
         for listener in self.moments if box.node_id in self.boxes else ():
             listener(moment, box)
 
-    def dc(self) -> Box | None:
-        """Return the machine whose crm considers itself the DC."""
-        for box in self.boxes.values():
+    def dc(self, preferred: Iterable[Box] = ()) -> Box | None:
+        """Return a machine whose crm considers itself the DC. After a split, `preferred` chooses among several."""
+        for box in (*preferred, *self.boxes.values()):
             if box.crm_up and box.node is not None and box.node.controller.coordinator is not None:
                 return box
         return None
