@@ -336,6 +336,7 @@ class Primitive(Resource):
     leftover_container: str | None = (
         None  # removed connection: what history says it was launched by (spec: Removed resources)
     )
+    spared_on: tuple[Node, ...] = ()  # a deleted resource: the nodes in maintenance on which it is active
     reconnect_interval_ms: int = 0
     allow_migrate: bool = False
     start_pending: bool = False
@@ -361,6 +362,10 @@ class Primitive(Resource):
 
     def leaves(self) -> list[Primitive]:
         return [self]
+
+    def is_spared_on(self, node: Node) -> bool:
+        """Return whether a deleted resource stays on this node, while the cluster stops it on others."""
+        return self.managed and node in self.spared_on
 
     @property
     def agent(self) -> str:

@@ -33,6 +33,7 @@ NOT_OVER = "Nothing is started over an instance that is left alone"
 HELD = "An instance that cannot be demoted counts as promoted"
 INSIDE = "A constraint on the primitive of a clone always holds"
 CLEANLY_DOWN = "A node in maintenance that is cleanly down is not fenced"
+SPARED = "A deleted clone stops beside a node in maintenance"
 
 DELIBERATE = {
     "cases": {"promoted-ordering": INSIDE},
@@ -61,15 +62,19 @@ DELIBERATE = {
         "r0493": BOTH_HOLD,
         "r0505": EXCHANGE,
         "r0511": NOT_OVER,
+        "s1014": SPARED,
+        "s1018": SPARED,
         "s1044": EXCHANGE,
         "s1053": EXCHANGE,
         "s1068": MINIMUM,
         "s1078": BOTH_HOLD,
         "s1081": MINIMUM,
+        "s1088": SPARED,
         "s1092": EXCHANGE,
         "s1145": EXCHANGE,
         "s1165": EXCHANGE,
         "s1223": CLEANLY_DOWN,
+        "s1252": SPARED,
         "s1515": CLEANLY_DOWN,
     },
 }

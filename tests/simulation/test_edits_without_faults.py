@@ -18,6 +18,7 @@ SEEDS = {
     "a promoted instance gets another agent": 3000000767,
     "the connection into a container moves": 3000020582,
     "a service migrates to a remote node whose connection has just moved": 3000021266,
+    "a bundle is deleted while one of its hosts is in maintenance": 3004100031,
 }
 
 

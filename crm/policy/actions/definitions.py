@@ -71,7 +71,7 @@ class DefinitionCheck:
     def _check_resource(self, rsc: Primitive, lrm: LrmResource) -> None:
         plan, node = self.plan, lrm.node
         if rsc.removed:
-            if not (_is_extra_instance(rsc) or _leads_to_lost_services(plan, rsc)):
+            if not (_is_extra_instance(rsc) or _leads_to_lost_services(plan, rsc) or rsc.is_spared_on(node)):
                 _clean_up(plan, rsc, node)
             return
         replaced = _is_replaced(rsc, lrm)

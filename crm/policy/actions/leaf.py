@@ -167,7 +167,7 @@ def stop(plan: Plan, rsc: Primitive, optional: bool) -> None:
     assigned = plan.node[i]
     target = plan.partial.get(rsc, (None, None))[1]
     for node in rsc.active_nodes:
-        if _is_expected(plan, rsc, node):
+        if _is_expected(plan, rsc, node) or rsc.is_spared_on(node):
             continue
         if target is not None:
             if node is target and assigned is not None and target is assigned:
@@ -210,5 +210,5 @@ def promote(plan: Plan, rsc: Primitive, node: Node | None, optional: bool) -> No
 
 def demote(plan: Plan, rsc: Primitive, optional: bool) -> None:
     for node in rsc.active_nodes:
-        if not _is_expected(plan, rsc, node):
+        if not (_is_expected(plan, rsc, node) or rsc.is_spared_on(node)):
             plan.request(rsc, "demote", node, optional)

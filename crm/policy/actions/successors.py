@@ -7,8 +7,8 @@ the new one would find the service of the old one just before it stops.
 A resource is new while it has no history. So its probes wait, too, and it stays new in later decisions. Resources that
 the cluster already knows do not wait.
 
-A removed resource may not be stopped at all, for example because one of its nodes is in maintenance. That can last
-long. So only a resource with the same name waits then: the same clone, after it became unique or anonymous.
+A removed resource may stay active, for example on a node in maintenance. That can last long. So only a resource with
+the same name waits then: the same clone, after it became unique or anonymous.
 """
 
 from __future__ import annotations
@@ -48,9 +48,9 @@ def await_removed(plan: Plan) -> None:
 
 
 def with_namesakes_banned(state: ClusterState, locations: Locations) -> Locations:
-    """Return the locations with bans for the inactive namesakes of removed resources that are not managed."""
+    """Return the locations with bans for the inactive namesakes of removed resources that stay active."""
     services = _services(state)
-    staying = {base_name(rsc.id): rsc for rsc in services if _is_leaving(rsc) and not rsc.managed}
+    staying = {base_name(rsc.id): rsc for rsc in services if _is_leaving(rsc) and (rsc.spared_on or not rsc.managed)}
     bans = [
         Location(rsc, dict.fromkeys(state.nodes, -INFINITY), Cause("namesake", staying[rsc.config_id].id))
         for rsc in services

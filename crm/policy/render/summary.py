@@ -191,6 +191,8 @@ def _other_role(leaf: _Leaf) -> list[Change]:
     if stop is not None and (leaf.next_role is Role.STOPPED or unrunnable):
         lines = []
         for node in rsc.active_nodes:
+            if rsc.is_spared_on(node):
+                continue
             found = plan.find(rsc, "stop", node)
             on_node = found[0] if found else None
             source = on_node if on_node is not None and on_node.reason is not None else start

@@ -82,3 +82,18 @@ def test_the_instances_of_a_removed_clone_stop_under_each_default_of_multiple_ac
     starts = [name for name in plan.real if name.startswith("start")]
     assert starts
     assert all(plan.before(f"stop db on {node}", start) for node in ("n1", "n2") for start in starts)
+
+
+@pytest.mark.parametrize("operation", ["start", "promote"])
+@pytest.mark.parametrize("in_maintenance", [{1}, {2}, {3}, {1, 3}, {1, 2, 3}], ids=str)
+def test_a_deleted_clone_is_left_alone_only_on_nodes_in_maintenance(in_maintenance: set[int], operation: str) -> None:
+    ran = history("db", entry(operation))
+    plan = plan_of([], *(state(ran, transient={"maintenance": str(n in in_maintenance)}) for n in (1, 2, 3)))
+    others = {f"n{number}" for number in {1, 2, 3} - in_maintenance}
+    assert {name.split()[-1] for name in plan.real if name.startswith("stop db")} == others
+    assert {name.split()[-1] for name in plan.real} == others
+
+
+def test_a_deleted_clone_stays_everywhere_while_the_whole_cluster_is_in_maintenance() -> None:
+    nodes = state(history("db", RUNS), transient={"maintenance": "true"}), state(history("db", RUNS))
+    assert not Planned(text([], nodes, options={"maintenance-mode": "true"}), for_dc=True).real
