@@ -267,7 +267,11 @@ def _guest_not_ready(plan: Plan, rsc: Primitive, node: Node, top: Resource) -> b
     c = container.index
     if plan.role_of(container) is Role.STOPPED:
         host = plan.node[c]
-        if host is not None and host not in container.known_on:
+        if _is_unseen(plan, rsc, node):
+            # The guest ran when the history was deleted. Its container may be found on any node, assigned or not.
+            for task in ("start", "promote"):
+                plan.declare(container, "monitor", top, task, ORD)
+        elif host is not None and host not in container.known_on:
             plan.declare(container, "monitor", top, "start", ORD)
         return True
     current, assigned = plan.current_node(container), plan.node[c]

@@ -187,3 +187,39 @@ def test_a_remote_node_is_probed_before_its_connection_moves(migrates: str) -> N
     plan = Planned(text([connection, dummy("A")], states, constraints=location("r1", "n2", 100)), for_dc=True)
     assert plan.before("monitor A on r1", "migrate_from r1" if migrates == "true" else "stop r1")
     assert plan.transition.contradictions == []
+
+
+UNPROBED_CONTAINER = pytest.mark.parametrize(
+    "meta",
+    [{"maintenance": "true"}, {"is-managed": "false"}, {"target-role": "Stopped"}, {}],
+    ids=["in-maintenance", "unmanaged", "disabled", "assigned-to-a-probed-node"],
+)
+
+
+def after_a_refresh_of_the_container(service: str, meta: dict[str, str], elsewhere: str = STOPPED) -> Planned:
+    """Return the plan while only n2 has probed the container, which runs on n1. A may run in its guest."""
+    scores = {"master-A": "10"}
+    states = [
+        state(STOPPED, history("r1", entry("start"), agent="remote")),
+        state(elsewhere, history("vm", entry("monitor", 7)), transient=scores),
+        state(history("A"), remote="r1", in_ccm="true"),
+    ]
+    resources = [dummy("vm", meta={"remote-node": "r1", **meta}), service, DEVICE]
+    constraints = location("vm", "n2", 100) + location("A", "n2", 100)
+    return Planned(text(resources, states, constraints=constraints, options=FENCING), for_dc=True)
+
+
+@SERVICES
+@UNPROBED_CONTAINER
+def test_a_service_of_a_guest_waits_until_its_container_is_found(service: str, meta: dict[str, str]) -> None:
+    plan = after_a_refresh_of_the_container(service, meta)
+    assert starts(plan)
+    assert all(plan.before("monitor vm on n1", start) for start in starts(plan))
+
+
+@UNPROBED_CONTAINER
+def test_a_promotion_waits_until_the_container_of_a_guest_is_found(meta: dict[str, str]) -> None:
+    database = clone("C", dummy("A"), {"promotable": "true", "clone-max": "1"})
+    plan = after_a_refresh_of_the_container(database, meta, history("A", entry("start")))
+    (promotion,) = (name for name in plan.real if name.startswith("promote A"))
+    assert plan.before("monitor vm on n1", promotion)
