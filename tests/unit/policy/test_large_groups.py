@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import sys
-
+import call_count
 import pytest
 from lxml import etree
 from lxml.etree import _Element
@@ -40,19 +39,7 @@ def new_cluster(members: int, cloned: bool) -> _Element:
 
 def calls(cib: _Element) -> int:
     """Return how many functions a decision calls."""
-    count = 0
-
-    def called(_frame: object, event: str, _argument: object) -> None:
-        nonlocal count
-        count += event in ("call", "c_call")
-
-    before = sys.getprofile()
-    sys.setprofile(called)
-    try:
-        schedule(cib, NOW, masked=False).to_xml()
-    finally:
-        sys.setprofile(before)
-    return count
+    return call_count.calls(lambda: schedule(cib, NOW, masked=False).to_xml())
 
 
 def situations(members: int, cloned: bool) -> dict[str, int]:

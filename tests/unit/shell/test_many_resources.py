@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable
 from pathlib import Path
 
 import pytest
+from call_count import calls
 from lxml import etree
 
 from crm.policy.explain import MAX_CONFLICTS, explain_each, explain_text
@@ -48,23 +48,6 @@ def cluster(running: int, stopped: int, banned: int) -> etree._Element:
     )
     execute(cib, schedule(cib, NOW), NOW)
     return cib
-
-
-def calls(work: Callable[[], object]) -> int:
-    """Return how many functions the work calls."""
-    count = 0
-
-    def called(_frame: object, event: str, _argument: object) -> None:
-        nonlocal count
-        count += event in ("call", "c_call")
-
-    before = sys.getprofile()
-    sys.setprofile(called)
-    try:
-        work()
-    finally:
-        sys.setprofile(before)
-    return count
 
 
 COMMANDS: dict[str, Callable[[Path], object]] = {
