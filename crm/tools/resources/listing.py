@@ -13,6 +13,7 @@ from crm.tools import exits
 from crm.tools.command import Failure
 from crm.verbs import relations, resources
 from crm.verbs.overview import xmlform
+from crm.verbs.problems import no_node
 from crm.verbs.times import moment
 from crm.verbs.values import base_name
 from crm.verbs.xmltext import around, element, escape
@@ -143,6 +144,10 @@ def show_relations(cluster: Cluster, given: Given) -> int:
 
 def why(cluster: Cluster, given: Given) -> int:
     """Explain why a resource does not run. If none is named, explain this for all resources that do not run."""
+    if given.has("node"):
+        state, name = resources.state_of(cluster), given.text("node")
+        if name.lower() not in state.nodes_by_name:
+            raise no_node(name, [node.name for node in state.nodes])
     if given.form == "xml":
         return _why_as_xml(cluster, given)
     for text in resources.why(cluster, given.get("resource"), given.get("node")):

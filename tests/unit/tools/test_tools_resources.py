@@ -197,6 +197,13 @@ def test_why_is_answered_in_sentences(bench: Bench) -> None:
     assert "g1" in bench.run("crm_resource", "--why").out
 
 
+@pytest.mark.parametrize("more", [(), ("-r", "d1"), ("--output-as", "xml")])
+def test_why_refuses_an_unknown_node_once(bench: Bench, more: tuple[str, ...]) -> None:
+    ran = bench.run("crm_resource", "--why", "-N", "nope", *more)
+    assert ran.code == exits.NOSUCH
+    assert (ran.out + ran.err).count("Node 'nope' not found") == 1
+
+
 def test_the_monitor_shows_the_cluster_once(bench: Bench) -> None:
     shown = bench.run("crm_mon", "-1rfA").out
     for line in (
