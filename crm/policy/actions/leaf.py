@@ -190,7 +190,8 @@ def stop(plan: Plan, rsc: Primitive, optional: bool) -> None:
 def start(plan: Plan, rsc: Primitive, node: Node | None, optional: bool) -> Action:
     action = plan.request(rsc, "start", node, optional=True)
     unfencing.order_start(plan, rsc, node, action)
-    if action.flags & RUNNABLE and not optional:
+    # The start of an unmanaged resource never happens. If it were required, its dependents would restart without end.
+    if action.flags & RUNNABLE and not optional and plan.managed[rsc.index]:
         action.flags &= ~OPTIONAL
     if _is_expected(plan, rsc, node):
         action.flags |= PSEUDO
