@@ -190,7 +190,7 @@ class Course:
         world.remotes.end()
         self.parts.end()
         self.editor.end()
-        if self._swarm.sound and world.power.cuts > cuts:
+        if self._swarm.sound and world.power.cuts > cuts and not world.watch.fenced_as_configured:
             world.fail("a machine was fenced for one broken part")
 
     def _clients(self) -> None:

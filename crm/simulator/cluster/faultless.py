@@ -20,6 +20,8 @@ from crm.simulator.cluster.box import PROMOTED, Box
 from crm.simulator.cluster.configuration import DEPENDENT
 from crm.simulator.cluster.watch import Watch
 
+_OUTDATED: Final = "with its former"
+"""Part of the message with which a simulated agent refuses other parameters than those of its start."""
 _UNMANAGED: Final = etree.XPath(
     "configuration//nvpair[(@name='is-managed' and @value='false')"
     " or ((@name='maintenance' or @name='maintenance-mode') and @value='true')]"
@@ -33,9 +35,16 @@ _LEFT_ALONE: Final = etree.XPath(
 class FaultlessWatch(Watch):
     """The checkers of a run without faults."""
 
+    _outdated: frozenset[str] = frozenset()
+    """Resources whose monitor has failed, because their parameters were changed while they were not managed."""
+
     def event(self, box: Box, record: dict[str, Any]) -> None:
         super().event(box, record)
         match record["event"]:
+            case "action_result" if _OUTDATED in record["text"]:
+                self._outdated |= {base_name(record["resource"])}
+            case "fence_requested" if base_name(record["reason"].partition(" failed there")[0]) in self._outdated:
+                self.fenced_as_configured = True
             case "fence_requested" if record["action"] != "on" and not self._lacks_ticket():
                 self._fail(f"{record['target']} is fenced without a fault: {record['reason']}")
             case "action_result" if _is_failure(record):
@@ -93,5 +102,4 @@ class FaultlessWatch(Watch):
 def _is_failure(result: dict[str, Any]) -> bool:
     """Return whether an operation has failed. A probe may find anything."""
     is_probe = result["operation"] == "monitor" and not result["interval_ms"]
-    is_excused = result["status"] == ExecStatus.CANCELLED or "with its former" in result["text"]
-    return not (result["ok"] or is_probe or is_excused)
+    return not (result["ok"] or is_probe or result["status"] == ExecStatus.CANCELLED)

@@ -90,6 +90,8 @@ class Watch:
     """The checkers of a run. `fail` is called with each violation."""
 
     def __init__(self, world: ClusterWorld, fail: Callable[[str], None]) -> None:
+        self.fenced_as_configured = False
+        """Whether `on-fail=fence` has answered a failure that an edit caused. Pacemaker fences then, too."""
         self.counts = Counts()
         self.promises: list[Promise] = []
         self.attributes: list[AttributePromise] = []
