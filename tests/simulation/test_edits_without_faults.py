@@ -20,6 +20,7 @@ SEEDS = {
     "a service migrates to a remote node whose connection has just moved": 3000021266,
     "a bundle is deleted while one of its hosts is in maintenance": 3004100031,
     "all resources are refreshed while a virtual machine is in maintenance": 3004110175,
+    "a service migrates into a guest that moves": 3005200194,
 }
 
 

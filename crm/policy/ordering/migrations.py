@@ -27,7 +27,7 @@ def delay_migrations(plan: Plan, synapses: list[Action], inputs: list[list[Actio
     for ordering in _constraints(plan) if migrations else ():
         if ordering.then_task in ("stop", "start"):
             orderings_of.setdefault(ordering.then_rsc, []).append(ordering)
-    impossible = _half_migrations(plan, synapses, migrations)
+    impossible = _half_migrations(plan, synapses, migrations) | _into_ending_guests(plan, synapses)
     for migration in migrations:
         rsc = migration.rsc
         assert rsc is not None
@@ -72,6 +72,22 @@ def _half_migrations(plan: Plan, synapses: list[Action], migrations: list[Action
     sent = {*plan.partial, *plan.not_live, *(action.rsc for action in migrations)}
     arrivals = (action for action in synapses if action.task == "migrate_from")
     return {action.rsc: action for action in arrivals if action.rsc is not None and action.rsc not in sent}
+
+
+def _into_ending_guests(plan: Plan, synapses: list[Action]) -> dict[Resource, Action]:
+    """Return the resources that would migrate into a guest that stops in this transition, each with that stop.
+
+    The migration needs the present connection, so it would come first. The guest would then end below the resource.
+    """
+    found: dict[Resource, Action] = {}
+    for action in synapses:
+        if action.task != "migrate_from" or action.rsc is None or action.node is None:
+            continue
+        container = plan.container_of(action.node)
+        for stop in () if container is None else plan.by_task(container, "stop"):
+            if stop.synapse >= 0 and not stop.flags & MIGRATABLE:
+                found[action.rsc] = stop
+    return found
 
 
 def _constraints(plan: Plan) -> Iterator[Ordering]:

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from crm.policy.actions.model import ELEMENTARY, OPTIONAL, RUNNABLE, Action
+from crm.policy.history.fencing import container_of
 from crm.policy.model import Group, Primitive, Resource
 from crm.policy.reasons.facts import last_words, lineage, names_of
 from crm.policy.reasons.hands_off import why_hands_off
@@ -142,7 +143,7 @@ class PlannedActions:
                 f"restarts on {start.node}" if start.node == stop.node else f"moves from {stop.node} to {start.node}"
             )
             found.append(f"{leaf.id} {where}{self._by_fencing(stop)}{self._because(leaf, start, stop)}.")
-            found += self._why_not_live(leaf) if start.node != stop.node else []
+            found += self._why_not_live(leaf, start.node) if start.node != stop.node else []
         elif start is not None or stop is not None:
             action = start or stop
             assert action is not None
@@ -156,13 +157,15 @@ class PlannedActions:
             found.append(f"{leaf.id} reloads its parameters on {reload.node}: they have changed since it was started.")
         return found
 
-    def _why_not_live(self, leaf: Primitive) -> list[str]:
-        """Return a sentence if new parameters or a loop of orderings turn a live migration into a stop and a start."""
+    def _why_not_live(self, leaf: Primitive, target: str | None) -> list[str]:
+        """Return a sentence if something turns a live migration into a stop and a start."""
         if leaf in self._redefined and leaf.allow_migrate:
             return [f"{leaf.id} cannot migrate live: its parameters have changed, so it has to restart."]
         first = self._not_live.get(leaf)
         if first is None or first.node is None or first.rsc is leaf:
             return []
+        if any(node.name == target and container_of(node) is first.rsc for node in self.state.nodes if node.is_guest):
+            return [f"{leaf.id} cannot migrate live: the guest {target} restarts first."]
         awaited = f"the {first.task} of {first.rsc.id} on" if first.rsc is not None else "the unfencing of"
         needs = f"it needs {awaited} {first.node.name}, which waits until {leaf.id} has stopped"
         return [f"{leaf.id} cannot migrate live: {needs}."]

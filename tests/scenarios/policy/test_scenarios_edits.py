@@ -5,7 +5,9 @@ from __future__ import annotations
 import pytest
 from history_cib import FENCING, OUTDATED, PLAIN, STORAGE, dummy, entry, history, state, text
 from planned import Planned
-from policy_cib import clone, group
+from policy_cib import clone, group, location
+
+from crm.policy.explain import explain_text
 
 SCORE = {"master-db": "10"}
 AFTER_PROMOTION = '<rsc_order id="o" first="ms" first-action="promote" then="web" then-action="start"/>'
@@ -73,3 +75,29 @@ def test_a_guest_counts_as_gone_only_if_its_container_stops_with_the_connection(
     resources = [dummy("vm", meta={"remote-node": "r1"}), dummy("A", meta={"resource-stickiness": "100"})]
     plan = Planned(text(resources, [host, guest]), for_dc=True)
     assert plan.action("stop r1").get_meta("reconnects") == mark
+
+
+REDEFINED = {"op-digest": "0" * 32}
+
+
+@pytest.mark.parametrize("cause", ["moves", "new parameters", "ordering", "migrates", "stays"])
+def test_a_service_migrates_only_into_a_guest_that_keeps_running(cause: str) -> None:
+    guest = dummy("vm", meta={"remote-node": "r1", "allow-migrate": str(cause == "migrates")})
+    resources = [guest, dummy("disk"), dummy("web", meta={"allow-migrate": "true"})]
+    running = [
+        history("vm", entry("start", like=REDEFINED if cause == "new parameters" else None)),
+        history("r1", entry("start"), agent="remote"),
+        history("disk", entry("start", like=REDEFINED if cause == "ordering" else None)),
+        history("web", entry("start")),
+    ]
+    place = location("vm", "n2" if cause in ("moves", "migrates") else "n1", 1000) + location("disk", "n1", 1000)
+    constraints = place + location("web", "r1", 1000) + '<rsc_order id="o" first="disk" then="vm"/>'
+    states = [state(*running), state(), state(remote="r1", in_ccm="true")]
+    options = {"enable-startup-probes": "false"}
+    plan = Planned(text(resources, states, constraints=constraints, options=options), for_dc=True)
+    if cause in ("migrates", "stays"):
+        assert any(name.startswith("migrate_from web") for name in plan.real)
+    else:
+        assert not any(name.startswith("migrate_from web") for name in plan.real)
+        assert plan.before("start vm", "start web on r1")
+        assert "web cannot migrate live: the guest r1 restarts first." in explain_text(plan.cib, "web", None, plan.now)
