@@ -76,8 +76,13 @@ class Wire(Checkers):
         if isinstance(event, View):
             session.view = event
         link = self.boxes[machine.node_id].link
-        if link is not None and link.open:
+        if link is not None and link.open and not _has_new_connection(machine):
             link.tell(event)
+
+
+def _has_new_connection(machine: Machine) -> bool:
+    """Return whether a connection of a crm waits for a daemon that is paused. The daemon knows only the earlier one."""
+    return any(isinstance(each, CrmAttached) for each in machine.inbox)
 
 
 class ClusterWorld(World):
@@ -377,8 +382,7 @@ class ClusterWorld(World):
         if isinstance(effect, Finished):
             self.watchdogs.leave(self.boxes[machine.node_id])
         super()._perform(machine, effect)
-        # A newer connection may wait for a paused daemon. The daemon drops only the one that it knows.
-        if isinstance(effect, DropCrm) and not any(isinstance(each, CrmAttached) for each in machine.inbox):
+        if isinstance(effect, DropCrm) and not _has_new_connection(machine):
             box = self.boxes[machine.node_id]
             link, box.link = box.link, None
             self.note(f"{box.name} messaging drops crm: {effect.reason}")
