@@ -9,8 +9,8 @@ time. This is true for drivers with *magic close*, which only `V` stops, and for
 Any other driver stops when the daemon dies. With such a driver, the others may not assume that this node resets itself.
 
 The kernel also feeds a device that is opened again, or that gets a timeout (`watchdog_start` and WDIOC_SETTIMEOUT in
-drivers/watchdog/watchdog_dev.c). A daemon that is restarted again and again would so keep its node alive for ever. So
-the next daemon of a committed node opens a device that still counts only when it may feed it.
+drivers/watchdog/watchdog_dev.c). So endless restarts of the daemon could keep a node alive. Therefore the next daemon
+of a committed node leaves a counting device closed until it may feed it.
 
 A driver may use a shorter time than requested. It may also act some time before the reset (the *pretimeout*, often a
 panic) and not allow to disable this. Then the node is checked and fed more often.

@@ -363,6 +363,14 @@ class Primitive(Resource):
     def leaves(self) -> list[Primitive]:
         return [self]
 
+    @property
+    def is_deleted(self) -> bool:
+        """Whether only the history knows this resource. It then stands for all instances of a deleted clone.
+
+        A surplus instance of a configured clone is `removed`, too. But it has a parent.
+        """
+        return self.removed and self.parent is None
+
     def is_spared_on(self, node: Node) -> bool:
         """Return whether a deleted resource stays on this node, while the cluster stops it on others."""
         return self.managed and node in self.spared_on

@@ -66,8 +66,5 @@ def _services(state: ClusterState) -> list[Primitive]:
 
 
 def _is_leaving(rsc: Primitive) -> bool:
-    """Return whether a resource is removed and still active.
-
-    A surplus instance of a clone counts as removed, too. But it has a parent, which orders its stop.
-    """
-    return rsc.removed and rsc.parent is None and bool(rsc.active_nodes)
+    """Return whether a resource is deleted and still active. A clone orders the stop of its surplus instances."""
+    return rsc.is_deleted and bool(rsc.active_nodes)

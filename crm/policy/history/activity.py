@@ -56,24 +56,17 @@ def add_active_node(state: ClusterState, rsc: Resource, node: Node, failed: bool
             )  # once for each such member, so instances with more of them are placed later
             parent = parent.parent
         return
-    if isinstance(rsc, Primitive) and not _is_deleted(rsc) and _is_multiply_active(rsc):
+    # The instances of a deleted clone are no double start.
+    if isinstance(rsc, Primitive) and not rsc.is_deleted and _is_multiply_active(rsc):
         _apply_policy(state, rsc)
     if rsc.parent is not None:
         add_active_node(state, rsc.parent, node, failed)
 
 
-def _is_deleted(rsc: Primitive) -> bool:
-    """Return whether only the history knows a resource.
-
-    It then stands for all instances of a deleted clone. They are no double start, and each has a fate of its own.
-    """
-    return rsc.removed and rsc.parent is None
-
-
 def _note_maintenance(rsc: Primitive, node: Node) -> None:
     """Leave a resource alone that is active on a node in maintenance. A deleted one still stops on its other nodes."""
     if node.maintenance:
-        if _is_deleted(rsc) and (rsc.managed or rsc.spared_on):
+        if rsc.is_deleted and (rsc.managed or rsc.spared_on):
             rsc.spared_on += (node,)
         rsc.managed, rsc.maintenance = False, True
     if 0 < len(rsc.spared_on) < len(rsc.active_nodes):

@@ -35,7 +35,7 @@ def find_resource(reader: Reader, node: Node, name: str) -> Primitive | None:
         return rsc
     found = reader.find(name)
     rsc = found if isinstance(found, Primitive) else None
-    removed = rsc if rsc is not None and rsc.removed and rsc.parent is None else None
+    removed = rsc if rsc is not None and rsc.is_deleted else None
     if rsc is None or removed is not None:  # The history of a removed replica has the name of those that stay.
         zeroth = reader.state.by_id.get(f"{base_name(name)}:0")
         if isinstance(zeroth, Primitive) and not zeroth.unique:

@@ -152,7 +152,7 @@ _FIXED = {
     "ticket": "{detail}",
     "no-partner": "colocation constraint {id} pairs it with an instance of {detail}, and there is none for it",
     "unpaired": "it starts after {id} on the same node (interleave), and {id} is not to run on {node}",
-    "namesake": "its former instance {id} is still active, and the cluster cannot stop it while it is not managed",
+    "namesake": "its former instance {id} is still active, and is unmanaged or on a node in maintenance",
     "on-fail": "{detail}",
     "failure": "{detail}",
     "removed": "{detail}",

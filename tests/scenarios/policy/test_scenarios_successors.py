@@ -7,6 +7,8 @@ from history_cib import DEVICE, dummy, entry, history, pending, state, text
 from planned import Planned
 from policy_cib import clone, group
 
+from crm.policy.explain import explain_text
+
 RUNS = entry("start")
 PROBES = pytest.mark.parametrize("probes", ["true", "false"])
 
@@ -97,3 +99,8 @@ def test_a_deleted_clone_is_left_alone_only_on_nodes_in_maintenance(in_maintenan
 def test_a_deleted_clone_stays_everywhere_while_the_whole_cluster_is_in_maintenance() -> None:
     nodes = state(history("db", RUNS), transient={"maintenance": "true"}), state(history("db", RUNS))
     assert not Planned(text([], nodes, options={"maintenance-mode": "true"}), for_dc=True).real
+
+
+def test_why_names_the_former_instance() -> None:
+    plan = plan_of([UNIQUE], state(), state(history("db", RUNS), transient={"maintenance": "true"}))
+    assert "its former instance db is still active" in explain_text(plan.cib, "c", None, plan.now)
