@@ -25,6 +25,8 @@ def _is_missing(node: Node) -> bool:
     connection = node.connection
     if not isinstance(connection, Primitive) or not connection.failure_timeout_s or node.let_go or node.remote_fenced:
         return False
+    if connection.is_deleted:  # Nobody tries again, and the node is unknown until the history has been read.
+        return False
     if node.online and not connection.start_pending:
         return False
     return any(
