@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from crm.policy.actions.model import BLOCK, FIRSTREQ, GUESTOK, OPTIONAL, ORD, PSEUDO, THENREQ, Action
+from crm.policy.actions.model import BLOCK, FIRSTREQ, GUESTOK, MIGRATABLE, OPTIONAL, ORD, PSEUDO, THENREQ, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.model import Node, Primitive, Resource, Role
 
@@ -108,9 +108,11 @@ def mark_reconnects(plan: Plan) -> None:
 
 
 def _ends_with_container(plan: Plan, node: Node) -> bool:
+    """Return whether a guest ends in this transition. One that migrates live keeps running."""
     container = plan.container_of(node)
     stops = () if container is None else plan.by_task(container, "stop")
-    return node.is_guest and (plan.reset[node.index] or any(not action.flags & OPTIONAL for action in stops))
+    ends = any(not action.flags & (OPTIONAL | MIGRATABLE) for action in stops)
+    return node.is_guest and (plan.reset[node.index] or ends)
 
 
 def _happens(action: Action) -> bool:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from history_cib import FENCING, OUTDATED, PLAIN, STORAGE, dummy, entry, history, state, text
+from history_cib import DEVICE, FENCING, OUTDATED, PLAIN, STORAGE, dummy, entry, history, state, text
 from planned import Planned
 from policy_cib import clone, group, location
 
@@ -75,6 +75,28 @@ def test_a_guest_counts_as_gone_only_if_its_container_stops_with_the_connection(
     resources = [dummy("vm", meta={"remote-node": "r1"}), dummy("A", meta={"resource-stickiness": "100"})]
     plan = Planned(text(resources, [host, guest]), for_dc=True)
     assert plan.action("stop r1").get_meta("reconnects") == mark
+
+
+def test_a_guest_that_migrates_live_does_not_count_as_gone_while_its_connection_restarts() -> None:
+    running = history("vm", entry("start")), history("r1", entry("start"), agent="remote"), history("A", entry("start"))
+    guest = state(history("B", entry("start")), remote="r1", in_ccm="true")
+    live = {"allow-migrate": "true"}
+    resources = [dummy("vm", meta={"remote-node": "r1", **live}), dummy("A", meta=live), dummy("B")]
+    constraints = location("vm", "n2", 1000) + location("A", "r1", 1000) + location("B", "r1", 1000)
+    options = {"enable-startup-probes": "false"}
+    cib = text(resources, [state(*running), state(), guest], constraints=constraints, options=options)
+    plan = Planned(cib, for_dc=True)
+    assert plan.before("stop r1", "migrate_to vm")
+    assert plan.action("stop r1").get_meta("reconnects") == "true"
+
+
+def test_a_deleted_connection_with_a_failed_start_gets_its_node_fenced() -> None:
+    pair = '<nvpair id="expiry" name="failure-timeout" value="600s"/>'
+    defaults = f'<rsc_defaults><meta_attributes id="defaults">{pair}</meta_attributes></rsc_defaults>'
+    member = state(history("r1", entry("start", 1, status=4), agent="remote"))
+    remote = state(history("A", entry("start")), remote="r1", in_ccm="true")
+    plan = Planned(text([DEVICE, dummy("A")], [member, remote], options=FENCING, more=defaults), for_dc=True)
+    assert any(name.startswith("stonith") and "r1" in name for name in plan.real), plan.real
 
 
 REDEFINED = {"op-digest": "0" * 32}
