@@ -157,10 +157,24 @@ def survive(made: LabCluster, case: Case, watcher: Watcher) -> None:
         made.first_answer(time.time(), by=running[0], limit_s=LIMIT_S)
 
 
+def all_rely_on_watchdogs(made: LabCluster) -> bool:
+    """Return whether each node has heard that the watchdogs of the others are active."""
+    with suppress(ApiError):
+        for node in made.lab.nodes:
+            with cluster.api(made.lab, node, timeout_s=5.0) as client:
+                peers = client.call("messaging.query", name="watchdog")["peers"]
+            if not (peers and all(peers.values())):
+                return False
+        return True
+    return False
+
+
 def go_through(made: LabCluster, case: Case) -> None:
     if case.watchdog_ms:
         service = WEB.format(address=made.lab.service_address, port=made.lab.service_port())
         made.configure("property stonith-enabled=true fencing-watchdog-timeout=-1\n" + service)
+        # A node that is lost before its next heartbeat has not said so, and cannot be fenced.
+        made.wait(lambda: all_rely_on_watchdogs(made), "the watchdogs are not announced", LIMIT_S)
     else:
         made.configure(web_service(made.lab, action="off"))
     made.watch()
