@@ -15,16 +15,25 @@ def why_hands_off(state: ClusterState, leaf: Primitive) -> str:
     for node in leaf.active_nodes:
         if node.maintenance:
             return f"{node.name} is in maintenance mode"
-    for each in lineage(leaf):
-        if truthy(each.meta.get("maintenance")):
-            return f"{each.id} is in maintenance mode (meta-attribute maintenance{_place(state, each, 'maintenance')})"
-        if "is-managed" in each.meta and not truthy(each.meta["is-managed"]):
-            return f"{each.id} is unmanaged (meta-attribute is-managed{_place(state, each, 'is-managed')})"
+    if setting := own_setting(state, leaf):
+        return setting
     if leaf.blocked:
         return f"it is blocked{_failures(state, leaf)}"
     if state.options.fencing_enabled and not state.has_fence_device:
         return "fencing is enabled, and there is no fence device"
     return "it is unmanaged"
+
+
+def own_setting(state: ClusterState, leaf: Primitive) -> str:
+    """Return the meta-attribute that takes a primitive out of the cluster's care, in words; "" if there is none."""
+    if leaf.managed:  # its own is-managed=true overrides that of its group or clone
+        return ""
+    for each in lineage(leaf):
+        if truthy(each.meta.get("maintenance")):
+            return f"{each.id} is in maintenance mode (meta-attribute maintenance{_place(state, each, 'maintenance')})"
+        if "is-managed" in each.meta and not truthy(each.meta["is-managed"]):
+            return f"{each.id} is unmanaged (meta-attribute is-managed{_place(state, each, 'is-managed')})"
+    return ""
 
 
 def failures(state: ClusterState, leaf: Primitive) -> str:

@@ -17,6 +17,7 @@ from crm.policy.model import (
     Role,
 )
 from crm.policy.reasons.facts import clock, pending_since
+from crm.policy.reasons.hands_off import own_setting
 from crm.policy.reasons.outcomes import outcome
 from crm.policy.resources.meta import is_promotable
 from crm.policy.values import name_key, parse_integer, parse_role
@@ -241,6 +242,9 @@ class Resources:
         options = self._state.options
         if options.stop_all_resources or parse_role(rsc.meta.get("target-role")) is Role.STOPPED or rsc.removed:
             return ""
+        # A reason that holds on all nodes goes before the reasons of single nodes.
+        if setting := own_setting(self._state, rsc):
+            return setting
         usable = [
             node
             for node in self._state.nodes

@@ -194,11 +194,14 @@ def test_a_script_from_standard_input(fenceless: Node) -> None:
 
 
 def test_a_wrong_agent_is_refused_and_the_cluster_sees_nothing_of_it(node: Node) -> None:
-    before = node.good("cib", "version")
+    def epoch() -> str:
+        return node.good("cib", "version").rpartition(".")[0]  # the last number counts changes of the status
+
+    before = epoch()
     code, _, errors = node.crm("configure", "primitive", "x", "ocf:vigil:Dumy")
     assert code == 1
     assert "did you mean Dummy?" in errors
-    assert node.good("cib", "version") == before
+    assert epoch() == before
 
 
 def test_a_present_node_is_neither_deleted_nor_confirmed_off(node: Node) -> None:

@@ -464,3 +464,22 @@ def test_full_has_a_line_for_each_and_so_have_few_resources() -> None:
     assert "by node" not in drawn(read(many(20), None, NOW), full=True)
     assert drawn(read(many(20), None, NOW), full=True).count("site") > 60
     assert "by node" not in drawn(read(many(5), None, NOW))
+
+
+@pytest.mark.parametrize(
+    "nodes", ["", "node n2 attributes maintenance=on", "node n1 attributes standby=on\nnode n2 attributes standby=on"]
+)
+@pytest.mark.parametrize(
+    ("setting", "reason"),
+    [
+        ("group front ip web meta is-managed=false", "is unmanaged (meta-attribute is-managed"),
+        ("group front ip web meta maintenance=true", "is in maintenance mode (meta-attribute maintenance"),
+        ("rsc_defaults is-managed=false", "is unmanaged (meta-attribute is-managed in rsc_defaults"),
+    ],
+)
+def test_a_setting_of_a_stopped_resource_goes_before_the_states_of_nodes(nodes: str, setting: str, reason: str) -> None:
+    configuration = Configuration(cib())
+    configuration.apply(parse(f"{setting}\n{nodes}"), Mode.UPDATE)
+    status = read(configuration.root, OVERVIEW, NOW)
+    assert all(reason in member.reason for member in status.resources[0].children)
+    assert reason in headline(status).reason
