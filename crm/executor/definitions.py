@@ -56,10 +56,12 @@ def may_still_run(resource: Resource, order: Order, former: OperationResult) -> 
     """Return whether the second look has found the resource, or has not shown that it is gone.
 
     A failure counts only if the former definition has run the resource, and has not failed to stop it. Otherwise that
-    definition may have been wrong, and the administrator has corrected it. An agent that is gone always counts.
+    definition may have been wrong, and the administrator has corrected it. Two results say nothing about the
+    definition, so they always count: the agent is gone, or it was killed or could not begin.
     """
     gone = former.status is ExecStatus.NOT_INSTALLED and order.agent != resource.agent
-    return _is_running(former) or gone or (resource.proven and former.rc in _FAILED)
+    unanswered = former.status is ExecStatus.ERROR and former.rc == OcfCode.UNKNOWN_ERROR
+    return _is_running(former) or gone or unanswered or (resource.proven and former.rc in _FAILED)
 
 
 def after_second_look(resource: Resource, order: Order, former: OperationResult) -> OperationResult:

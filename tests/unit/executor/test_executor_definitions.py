@@ -147,6 +147,26 @@ def test_a_former_definition_whose_monitor_fails_is_stopped_once(new: dict[str, 
             world.done(failed)
 
 
+@CHANGES
+@pytest.mark.parametrize("start", [OK, TIMED_OUT], ids=["started", "start failed"])
+@pytest.mark.parametrize("reason", ["monitor was ended by signal 9", "Dummy cannot be executed: Too many open files"])
+def test_a_monitor_without_an_answer_cannot_show_that_a_service_has_ended(
+    new: dict[str, Any], start: OperationResult, reason: str
+) -> None:
+    world = World()
+    world.order("start", ip="10.0.0.1")
+    world.done(start)
+    world.order("stop", **new)
+    world.done(TIMED_OUT)
+    unanswered = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, reason)
+    for former, reported in ((unanswered, OcfCode.UNKNOWN_ERROR), (STOPPED, OcfCode.NOT_RUNNING)):
+        world.order("monitor", **new)
+        world.done(STOPPED)
+        assert at_work(world) == FORMER
+        world.done(former)
+        assert world.reports[-1].rc == reported
+
+
 def test_a_former_agent_that_is_gone_cannot_show_that_its_service_has_ended() -> None:
     world = started()
     world.order("monitor", agent=UNIT)
