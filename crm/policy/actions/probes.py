@@ -275,13 +275,20 @@ def _guest_not_ready(plan: Plan, rsc: Primitive, node: Node, top: Resource) -> b
             plan.declare(container, "monitor", top, "start", ORD)
         return True
     current, assigned = plan.current_node(container), plan.node[c]
-    if (
+    if not (
         plan.reset[node.index]
         or plan.unclean[node.index]
         or plan.failed[c]
         or plan.next_role[c] is Role.STOPPED
         or (current is not None and assigned is not None and current is not assigned)
     ):
+        return False
+    if not _is_unseen(plan, rsc, node):
         plan.declare(container, "stop", top, "start", ORD)
         return True
-    return False
+    # Only a probe or the end of the guest shows that the resource does not run there.
+    if not plan.managed[c]:
+        return False
+    for task in ("start", "promote"):
+        plan.declare(container, "stop", top, task, ORD | BLOCK)
+    return True

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 from history_cib import DEVICE, FENCING, OFFLINE, OUTDATED, STORAGE, dummy, entry, history, pending, state, text
 from planned import Planned
@@ -223,3 +225,53 @@ def test_a_promotion_waits_until_the_container_of_a_guest_is_found(meta: dict[st
     plan = after_a_refresh_of_the_container(database, meta, history("A", entry("start")))
     (promotion,) = (name for name in plan.real if name.startswith("promote A"))
     assert plan.before("monitor vm on n1", promotion)
+
+
+CONTAINERS = {
+    "probe failed": ([entry("monitor", 1)], [entry("start")], {}),
+    "monitor failed": ([entry("start"), entry("monitor", 1, every=10)], [entry("start")], {}),
+    "stop failed": ([entry("start"), entry("stop", 1)], [entry("start")], {}),
+    "connection failed": ([entry("start")], [entry("start"), entry("monitor", 1, every=10)], {}),
+    "connection stopped": ([entry("start")], [entry("start"), entry("stop")], {}),
+    "disabled": ([entry("start")], [entry("start")], {"target-role": "Stopped"}),
+}
+"""Guests that cannot be probed or are about to end: entries of container and connection, and meta-attributes."""
+
+
+@pytest.mark.parametrize("trouble", CONTAINERS)
+@pytest.mark.parametrize("care", ["managed", "maintenance", "is-managed", "host in maintenance", "held"])
+@pytest.mark.parametrize("action", ["start", "promote"])
+@pytest.mark.parametrize("options", [FENCING, {}], ids=["fencing", "no fencing"])
+def test_a_service_of_a_guest_waits_until_it_is_probed_or_the_guest_has_ended(
+    trouble: str, care: str, action: str, options: dict[str, str]
+) -> None:
+    """Seed 2981000285: the start was ordered after a stop of the container, which never came in maintenance."""
+    container, connection, meta = CONTAINERS[trouble]
+    meta = meta | {"maintenance": {"maintenance": "true"}, "is-managed": {"is-managed": "false"}}.get(care, {})
+    of_host = {"maintenance": "true"} if care == "host in maintenance" else {}
+    promotes = action == "promote"
+    service = clone("C", dummy("A"), {"promotable": "true", "clone-max": "1"}) if promotes else dummy("A")
+    unused = [history("vm", entry("monitor", 7)), history("r1", entry("monitor", 7), agent="remote")]
+    on_host = [
+        STOPPED,
+        history("vm", *container),
+        history("r1", *connection, agent="remote"),
+        history("B", entry("start")),
+    ]
+    states = [
+        state(*on_host, transient=of_host),
+        state(history("A", entry("start")) if promotes else STOPPED, *unused, transient={"master-A": "10"}),
+        state(history("A"), remote="r1", in_ccm="true"),
+    ]
+    resources = [
+        dummy("vm", meta={"remote-node": "r1", **meta}),
+        service,
+        dummy("B", meta={"is-managed": "false"}),
+        DEVICE,
+    ]
+    held = '<rsc_order id="o" first="vm" then="B"/>' if care == "held" else ""  # B must stop first, and may not
+    plan = Planned(text(resources, states, constraints=location("A", "n2", 100) + held, options=options), for_dc=True)
+    proofs = [name for name in plan.real if re.match("monitor A.* on r1|stop vm on n1", name)] + fencings(plan)
+    for name in (each for each in plan.real if each.startswith(f"{action} A")):
+        assert any(plan.before(proof, name) for proof in proofs), plan.real
+    assert plan.transition.contradictions == []
