@@ -21,7 +21,9 @@ def until_idle(cib: _Element, first: Transition, now: int, *, masked: bool = Tru
     """
     transition = first
     for _ in range(MAX_ROUNDS):
-        execute(cib, transition, now, realistic=True)
+        # The first transition may not be that of a running DC, so another one can follow it in any case.
+        if not execute(cib, transition, now, realistic=True).had_effect and transition is not first:
+            return
         transition = schedule(cib, now, masked=masked, for_dc=True)
         if transition.idle:
             return

@@ -37,6 +37,11 @@ class Execution:
     failed: bool = False
     executed: list[Action] = field(default_factory=list)
 
+    @property
+    def had_effect(self) -> bool:
+        """Whether the next transition can differ. Of all pseudo-actions, only the fencing of a guest has an effect."""
+        return any(not action.flags & PSEUDO or action.task == "stonith" for action in self.executed)
+
 
 def execute(
     cib: _Element,

@@ -183,10 +183,10 @@ def _settle(
         transition = schedule(cib, now, masked=False, for_dc=True)
         if transition.idle:
             break
-        executed = execute(cib, transition, now, realistic=True, unfenceable=unfenced).executed
-        if not executed or (unfenced and all(action.flags & PSEUDO for action in executed)):
+        execution = execute(cib, transition, now, realistic=True, unfenceable=unfenced)
+        if not execution.had_effect or (unfenced and all(action.flags & PSEUDO for action in execution.executed)):
             break
-        clock = _follow(transition, executed, times, clock, touched, done)
+        clock = _follow(transition, execution.executed, times, clock, touched, done)
     else:
         restless = True
     placement = placement_of(transition.state)

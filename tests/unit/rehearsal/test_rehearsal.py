@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 from lxml import etree
 
+from crm.policy.forecast import MAX_ROUNDS, until_idle
 from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
 from crm.rehearsal import assumed, run
@@ -169,3 +170,15 @@ def test_a_rehearsal_says_that_a_lost_node_could_not_be_fenced(
         path.write_bytes(etree.tostring(cib))
         crm(["--cib", str(path), "rehearse"])
         assert ("fence is stopped, and no other device can fence" in capsys.readouterr().out) is expected
+
+
+@pytest.mark.parametrize("strategy", ["utilization", "balanced", "minimal"])
+def test_a_cluster_with_capacities_comes_to_rest(strategy: str) -> None:
+    """Each of its transitions has pseudo-actions, even if there is nothing to do."""
+    cib = cluster("a b c", primitive("web"), options=f"placement-strategy={strategy}")
+    for each in cib.xpath("configuration/nodes/node | //primitive[@id='web']"):
+        pairs = etree.SubElement(each, "utilization", id=f"u-{each.get('id')}")
+        etree.SubElement(pairs, "nvpair", id=f"cpu-{each.get('id')}", name="cpu", value="2")
+    found = ask(cib)
+    assert found.results and not any(result.restless for result in found.results)
+    assert len(list(until_idle(cib, schedule(cib, NOW), NOW))) < MAX_ROUNDS
