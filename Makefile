@@ -26,18 +26,22 @@ quick: setup
 	$(PYTEST) -q -n 2 -m "not slow" tests/unit
 
 # Tests with machines wait half of the time. So the checks, scenarios and simulations run beside them at the lowest
-# priority, and their output comes last. Tests that are sensitive to delays run after all other tests with machines.
+# priority. Some unit tests start daemons, so they keep the normal priority. The output of both comes last.
+# Tests that are sensitive to delays run after the unit tests and all other tests with machines.
 test: setup
-	@failed=0; said=$$(mktemp); export VIGIL_TEST_FAILURES=$$(mktemp); \
+	@failed=0; said=$$(mktemp); of_units=$$(mktemp); export VIGIL_TEST_FAILURES=$$(mktemp); \
 	$(BIN)/python tests/spare_time.py $(MAKE) --no-print-directory --keep-going check computed > "$$said" 2>&1 & beside=$$!; \
-	$(MAKE) --no-print-directory --keep-going units machines || failed=1; \
+	$(MAKE) --no-print-directory units UNIT_WORKERS=0 > "$$of_units" 2>&1 & units=$$!; \
+	$(MAKE) --no-print-directory machines || failed=1; \
+	wait $$units || failed=1; \
 	$(MAKE) --no-print-directory undisturbed || failed=1; \
 	wait $$beside || failed=1; \
-	cat "$$said" "$$VIGIL_TEST_FAILURES"; rm -f "$$said" "$$VIGIL_TEST_FAILURES"; \
+	cat "$$of_units" "$$said" "$$VIGIL_TEST_FAILURES"; rm -f "$$of_units" "$$said" "$$VIGIL_TEST_FAILURES"; \
 	exit $$failed
 
+UNIT_WORKERS ?= 2
 units: setup
-	$(PYTEST) -q -n 2 tests/unit
+	$(PYTEST) -q -n $(UNIT_WORKERS) tests/unit
 
 computed: setup
 	$(PYTEST) -q -n 2 --timeout 1800 tests/scenarios tests/properties tests/simulation

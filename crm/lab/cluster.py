@@ -28,6 +28,7 @@ from crm.lab.layout import MAX_NODES, MAX_REMOTES, Isolation, Lab, LabError, Tie
 KEEPER_LIMIT_S = 60.0
 POLL_S = 0.05
 LONGEST_POLL_S = 0.25
+AFTER_SLOW_LOOK_S = 1.0
 PORTS = range(21000, 32000)
 """Ports for labs. The range is below the ports that the kernel assigns automatically."""
 
@@ -280,18 +281,21 @@ def view_at(lab: Lab, node: str) -> str:
 
 def wait_for(condition: Callable[[], bool], limit_s: float, what: str) -> float:
     """Wait until `condition()` holds, and return the seconds that it took. Raise LabError after `limit_s`."""
-    began = time.monotonic()
+    began = looked = time.monotonic()
     while not condition():
-        waited_s = time.monotonic() - began
-        if waited_s > limit_s:
+        now = time.monotonic()
+        if now - began > limit_s:
             raise LabError(f"{what}: not within {limit_s:.0f} s")
-        time.sleep(pause_s(waited_s))
+        time.sleep(pause_s(now - began, now - looked))
+        looked = time.monotonic()
     return time.monotonic() - began
 
 
-def pause_s(waited_s: float) -> float:
+def pause_s(waited_s: float, look_s: float = 0.0) -> float:
     """Return the time until the next look at something that was awaited for `waited_s`.
 
     Each look costs the nodes several milliseconds of processor time. So the pauses grow with the time that has passed.
+    They also grow with `look_s`, the time of the last look, because a look that starts programs costs much more.
     """
-    return min(max(POLL_S, waited_s / 20), LONGEST_POLL_S)
+    usual_s = min(max(POLL_S, waited_s / 20), LONGEST_POLL_S)
+    return max(usual_s, min(5 * look_s, waited_s / 4, AFTER_SLOW_LOOK_S))

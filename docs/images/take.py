@@ -60,7 +60,9 @@ def photograph(lab: Lab, node: str, victim: str) -> None:
     with cluster.api(lab, node) as client:
         link = login_links(client)[0]
     with sync_playwright() as playwright:
-        browser = playwright.chromium.launch(executable_path=shutil.which("chromium"))
+        browser = playwright.chromium.launch(
+            executable_path=shutil.which("chromium-headless-shell") or shutil.which("chromium")
+        )
         page = browser.new_page(viewport=SIZE)
         page.goto(link)
         page.get_by_text(f"{victim} is offline").first.wait_for()

@@ -494,10 +494,14 @@ async def stopped(folder: Path) -> None:
 
 
 async def load(folder: Path) -> None:
-    """Two busy loops on each core for ten deadtimes, at the default timers: no node counts as dead, messages go on."""
+    """All nodes share one core with two busy loops for ten deadtimes, at the default timers.
+
+    No node counts as dead, and messages go on.
+    """
+    os.sched_setaffinity(0, {max(os.sched_getaffinity(0))})  # the daemons and the loops inherit it
     async with Network(folder, ["unicast", "multicast"]) as network:
         views = network.views()
-        busy = busy_loops(2 * (os.cpu_count() or 1))
+        busy = busy_loops(2)
         try:
             end = time.monotonic() + 10 * network.nodes[1].config.timers.deadtime_ms / 1000
             while time.monotonic() < end:

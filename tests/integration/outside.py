@@ -18,6 +18,7 @@ from typing import Any, Self
 
 from crm.lab.layout import PREFIX, SUBNET, Lab
 
+SEPARATOR = "<end of an answer>"
 PAGE = """
 import http.server, ssl, sys
 class Page(http.server.BaseHTTPRequestHandler):
@@ -108,11 +109,13 @@ class Outside:
         server.communicate()
 
     def ask(self, address: str) -> str:
-        words = [*self._keeper, "curl", "-s", "-k", "-m", "3", address]
-        return subprocess.run(words, capture_output=True, text=True, check=False).stdout
+        return self.answers(address, 1).pop()
 
     def answers(self, address: str, times: int = 8) -> set[str]:
-        return {self.ask(address) for _ in range(times)}
+        """Return the answers to several requests, each with a new connection. A failure gives an empty text."""
+        curl = ("curl", "-s", "-k", "-m", "3", "-H", "Connection: close", "-w", SEPARATOR, *[address] * times)
+        said = subprocess.run([*self._keeper, *curl], capture_output=True, text=True, check=False).stdout
+        return set(said.removesuffix(SEPARATOR).split(SEPARATOR))
 
     def _on(self, name: str) -> list[str]:
         return ["nsenter", "--target", str(self._machines[name]), "--net", "--"]

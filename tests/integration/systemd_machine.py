@@ -26,7 +26,7 @@ from typing import Any, Self
 import evidence
 
 from crm.lab import systemd_init
-from crm.lab.cluster import pause_s
+from crm.lab.cluster import wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
 SYSTEMD = Path("/lib/systemd/systemd")
@@ -166,11 +166,7 @@ class SystemdMachine(evidence.Witness):
 
     @staticmethod
     def wait(condition: Any, what: str, limit_s: float = 90.0) -> None:
-        began = time.monotonic()
-        while not condition():
-            waited_s = time.monotonic() - began
-            assert waited_s < limit_s, f"{what}: not within {limit_s:.0f} s"
-            time.sleep(pause_s(waited_s))
+        wait_for(condition, limit_s, what)
 
     def last_words(self) -> list[evidence.Section]:
         units = self.run("systemctl", "--no-pager", "list-units", "--failed", check=False).stdout

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 import re
 import shutil
+import socket
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -18,7 +19,8 @@ from crm.lab import cluster, isolation
 from crm.lab.layout import Isolation, LabError
 from messaging import keyring
 
-CHROMIUM = shutil.which("chromium") or ""
+CHROMIUM = shutil.which("chromium-headless-shell") or shutil.which("chromium") or ""
+"""The browser. Without its own windows and menus, it needs a third of the processor time."""
 FLAGS = ["--disable-quic", "--disable-background-networking", "--disable-component-update", "--disable-sync"]
 LIMIT_MS = 60_000
 """Time limit for a wait. Only a failing test reaches it."""
@@ -61,8 +63,15 @@ def browser() -> Iterator[Browser]:
         started.close()
 
 
+def listens(path: Path) -> bool:
+    with socket.socket(socket.AF_UNIX) as connection:
+        return connection.connect_ex(str(path)) == 0
+
+
 def link(lab: LabCluster, node: str = "n1") -> str:
     """Return the login link that `crm console` prints."""
+    # The console of a node that was just switched on may start later than its crm.
+    lab.wait(lambda: listens(lab.lab.console_socket(node)), f"the console of {node} does not listen")
     return lab.crm(node, "console").stdout.split()[0]
 
 

@@ -22,17 +22,23 @@ pytestmark = pytest.mark.integration
 
 DURATION_S = 40.0
 PAUSES_S = (0.05, 0.3, 1.0, 2.0)
+BURST_S = 0.1
+"""Time before and after a death in which the clients write as fast as they can."""
+GAPS_S = (0.02, 0.4)
+"""Pauses of a client during a burst, and otherwise. Each change makes the configuration larger and all nodes slower."""
 OPTIONS = '<cluster_property_set id="cib-bootstrap-options"><nvpair id="o1" name="stonith-enabled" value="true"/></cluster_property_set>'
 
 
 class Witness:
-    """Watches where `web` runs, and changes the configuration on every node as fast as the changes are acknowledged."""
+    """Watches where `web` runs, and changes the configuration on every node. Most changes are made around a death."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
         self.twice: list[list[str]] = []
         self.acknowledged: list[str] = []
         self._over = threading.Event()
+        self._burst = threading.Event()
+        self._burst.set()
         self._threads = [threading.Thread(target=self._watch)]
         self._threads += [threading.Thread(target=self._change, args=(name,)) for name in cluster.nodes]
         for thread in self._threads:
@@ -43,6 +49,15 @@ class Witness:
         for thread in self._threads:
             thread.join()
 
+    def pause(self, seconds: float) -> None:
+        """Wait between two deaths. The clients slow down in the middle of a long pause."""
+        self._over.wait(min(seconds, BURST_S))
+        if seconds > 2 * BURST_S:
+            self._burst.clear()
+            self._over.wait(seconds - 2 * BURST_S)
+            self._burst.set()
+            self._over.wait(BURST_S)
+
     def _watch(self) -> None:
         while not self._over.wait(0.005):
             where = self.cluster.at_once("web")
@@ -52,7 +67,8 @@ class Witness:
     def _change(self, node: str) -> None:
         number = 0
         path = "//cluster_property_set[@id='cib-bootstrap-options']"
-        while not self._over.wait(0.02):
+        while not self._over.wait(GAPS_S[0]):
+            self._burst.wait(GAPS_S[1])
             number += 1
             name = f"change-{node}-{number}"
             with suppress(ApiError):
@@ -114,7 +130,7 @@ def test_random_deaths_under_load(tmp_path: Path, nodes: int, power: bool, seed:
             until = time.monotonic() + DURATION_S
             while time.monotonic() < until:
                 disturb(cluster, dice, power)
-                time.sleep(dice.choice(PAUSES_S))
+                witness.pause(dice.choice(PAUSES_S))
             witness.stop()
             wait_for(lambda: revive(cluster), "everybody to be back")
             cluster.wait_idle("n1")
