@@ -8,7 +8,7 @@ in maintenance, so its resources stay and start nowhere else. If the connection 
 from __future__ import annotations
 
 from crm.policy.history.fencing import container_of
-from crm.policy.model import ClusterState, Node, Primitive
+from crm.policy.model import ClusterState, HistoryEntry, Node, Primitive
 
 
 def await_connection(state: ClusterState, guest: Node) -> bool:
@@ -21,10 +21,18 @@ def await_connection(state: ClusterState, guest: Node) -> bool:
     host = container.active_nodes[0]
     if not host.online or host.unclean or not isinstance(connection, Primitive) or connection.failed:
         return False
-    # A stop of the connection means that the cluster has given the guest up, and its recovery is under way.
     history = connection.history.get(host)
-    if history is not None and any(entry.operation == "stop" for entry in history.entries[-1:]):
+    if history is not None and _is_given_up(history.entries):
         return False
     guest.maintenance = True
     state.awaited_guests.append(guest)
     return True
+
+
+def _is_given_up(entries: list[HistoryEntry]) -> bool:
+    """Return whether a connection was stopped after a failure. The recovery of its guest is then under way.
+
+    A stop alone proves nothing: the connection also stops when an administrator removes `remote-node` for a while.
+    """
+    failed = any(entry.rc != entry.expected_rc and not entry.is_probe for entry in entries)
+    return failed and entries[-1].operation == "stop"

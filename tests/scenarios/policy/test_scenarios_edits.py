@@ -123,3 +123,25 @@ def test_a_service_migrates_only_into_a_guest_that_keeps_running(cause: str) -> 
         assert not any(name.startswith("migrate_from web") for name in plan.real)
         assert plan.before("start vm", "start web on r1")
         assert "web cannot migrate live: the guest r1 restarts first." in explain_text(plan.cib, "web", None, plan.now)
+
+
+@pytest.mark.parametrize(
+    ("before", "restarts"),
+    [
+        ("", False),
+        (entry("monitor", every=30, call=2), False),
+        (entry("monitor", 0, name="last_failure_0", call=2), False),
+        (entry("monitor", 1, every=30, name="last_failure_0", call=2), True),
+        (entry("start", 1, status=2, name="last_failure_0", call=2), True),
+    ],
+    ids=["nothing", "a monitor", "found by a probe", "a failed monitor", "a failed start"],
+)
+def test_a_guest_with_a_stopped_connection_restarts_only_after_a_failure(before: str, restarts: bool) -> None:
+    """`remote-node` was removed and is back. A service has run on in the guest meanwhile."""
+    connection = history("r1", before, entry("stop", call=3), agent="remote")
+    guest = state(history("A", entry("start")), remote="r1", in_ccm="false")
+    resources = [DEVICE, dummy("vm", meta={"remote-node": "r1"}), dummy("A")]
+    host = state(history("vm", entry("start")), connection)
+    plan = Planned(text(resources, [host, guest], options=FENCING), for_dc=True)
+    assert ("stop vm on n1" in plan.real) == restarts
+    assert restarts or ("start r1 on n1" in plan.real and "start A on n1" not in plan.real)
