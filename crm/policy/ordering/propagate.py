@@ -187,6 +187,8 @@ class Propagation:
                     self.update(outputs[number].then)
                 self.update(first)
         if minimum:
+            if plan.for_dc and not self.settling and then.flags & RUNNABLE and self._all_restart(then):
+                then.flags &= ~OPTIONAL
             changed = (then.flags ^ entry) & _MEANINGLESS != 0
             if changed:
                 self.changes.touch(then)
@@ -197,6 +199,21 @@ class Propagation:
             outputs = then.outputs
             for number in range(len(outputs) - 1, -1, -1):
                 self.update(outputs[number].then)
+
+    def _all_restart(self, counter: Action) -> bool:
+        """Return whether some of the counted resources run now, and none of them keeps running.
+
+        The resources after the counter then restart, as they do after a single resource (spec: Minimum of instances).
+        """
+        counted = [relation.first for relation in counter.inputs if relation.bits & MIN]
+        if any(first.task not in ("start", "promote") for first in counted):
+            return False
+        active = [first for first in counted if first.rsc and any(leaf.active_nodes for leaf in first.rsc.leaves())]
+        return bool(active) and not any(self._keeps_running(first) for first in active)
+
+    def _keeps_running(self, start: Action) -> bool:
+        flags = self.summaries.of(start)
+        return bool(flags & OPTIONAL and flags & RUNNABLE)
 
     def _is_milestone(self, action: Action) -> bool:
         """Return whether this is an action of a group that its members do not have, such as "running".

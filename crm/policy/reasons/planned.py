@@ -255,7 +255,7 @@ class PlannedActions:
         return f"{said}, because {behind}" if behind is not None else said
 
     def _none_of(self, gate: Action, depth: int) -> str:
-        """Return why none of several resources can run if one of them is needed (`require-all=false`)."""
+        """Return why none of several resources runs on if one of them is needed (`require-all=false`, `clone-min`)."""
         firsts = {each.first.rsc.id: each.first for each in gate.inputs if each.first.rsc is not None}
         reasons = []
         for name, first in firsts.items():
@@ -263,7 +263,8 @@ class PlannedActions:
                 self._reason(first.rsc, PlannedAction.of(first), depth + 1) if first.rsc and depth < _CHAIN else None
             )
             reasons.append(f"{name}: {behind}" if behind else f"see `crm why {name}`")
-        return f"it needs one of {listed(list(firsts))}, and none can start ({'; '.join(reasons)})"
+        lack = "none keeps running" if gate.flags & RUNNABLE else "none can start"
+        return f"it needs one of {listed(list(firsts))}, and {lack} ({'; '.join(reasons)})"
 
     def _verb(self, rsc: Resource, task: str) -> str:
         task = ELEMENTARY.get(task, task)
