@@ -243,6 +243,10 @@ class Coordinator:
             if unforeseen is not None:
                 self.need(unforeseen, changes.causes, connecting=remote.connected(changes))
                 self._wait_for_connections(changes, now_ms)
+            elif remote.connected(changes):
+                # The status section may have shown the node as connected all the time. The last decision has left
+                # its resources alone nevertheless, if it had no connection to it.
+                self._later(changes.reason, changes.causes)
         return effects + self.pump(now_ms)
 
     def _later(self, reason: str, causes: Causes) -> None:
