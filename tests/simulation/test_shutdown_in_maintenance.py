@@ -69,3 +69,8 @@ def test_a_shutdown_that_all_have_heard_resets_nothing(nodes: tuple[int, ...], p
             run.world.run_for(pause_ms)
 
     assert boots_of_the_holder(story) == 0
+
+
+def test_the_maintenance_may_end_while_the_order_to_leave_is_on_its_way() -> None:
+    seed = 2981004253
+    assert course.run(seed).failure == "", f"seed {seed}"

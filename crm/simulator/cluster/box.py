@@ -83,7 +83,7 @@ class Box:
     cut_in: int = 0
     """The incarnation of messaging in which the storage was last cut off."""
     let_go: set[str] | None = None
-    """Resources that were not managed when crm got the order to leave. Maintenance may end before it has left."""
+    """Resources that were not managed when the DC sent the order to leave. Maintenance may end meanwhile."""
     left_running: frozenset[str] = frozenset()
     """Resources that ran on when crm left the cluster last."""
     left: bool = False

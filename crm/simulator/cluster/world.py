@@ -14,6 +14,8 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
+from lxml import etree
+
 from crm.api.errors import ApiError
 from crm.controller.messages import Changes
 from crm.daemon import clock as daemon_clock
@@ -291,13 +293,20 @@ class ClusterWorld(World):
         box.left = True
         self.leave(box.node_id)
 
+    def _note_release(self, dc: Box) -> None:
+        """Note what the leaving nodes may leave running, according to the DC that sends the order to leave."""
+        for box in self.boxes.values():
+            if dc.node is not None and box.node is not None and box.node.controller.shutting_down:
+                box.let_go = (box.let_go or set()) | _left_alone(box, dc.node.cib.document)
+
     def _check_release(self, box: Box) -> None:
         """Check a node that the cluster has let go."""
         if box.running and box.node is not None:
             # A node that leaves does not stop unmanaged resources, as with Pacemaker. They continue to run. If it
             # returns and leaves again before it has joined, only these may run.
             joined = box.node.controller.has_joined
-            may_run = _left_alone(box) | (box.let_go or set()) if joined else box.left_running
+            document = box.node.cib.document
+            may_run = _left_alone(box, document) | (box.let_go or set()) if joined else box.left_running
             if managed := set(box.running) - may_run:
                 self.fail(f"{box.name} has left while it runs {', '.join(sorted(managed))}")
         if box.link is not None and box.link.open:
@@ -320,10 +329,10 @@ class ClusterWorld(World):
         if not node_id:
             return
         box = self.boxes[node_id]
-        if box.node is None or not box.node.controller.leaving:
+        if box.node is None or not box.node.controller.shutting_down:
             box.let_go = None
-        elif box.let_go is None:
-            box.let_go = _left_alone(box)
+        if b"do_shutdown" in body:
+            self._note_release(box)
         match kind:
             case Kind.VOUCH:
                 self.give(node_id, CrmVouched())
@@ -454,14 +463,13 @@ class ClusterWorld(World):
         self.loop.start(process, call)
 
 
-def _left_alone(box: Box) -> set[str]:
+def _left_alone(box: Box, document: etree._Element) -> set[str]:
     """Return the resources that a node may leave running, because the cluster does not manage them there.
 
     In maintenance, these are all that run, even if their history was deleted a moment ago. Others were deleted from the
     configuration, and a refresh has deleted their history. So the cluster does not know them.
     """
-    assert box.node is not None
-    state = unpack(box.node.cib.document, daemon_clock.epoch_s())
+    state = unpack(document, daemon_clock.epoch_s())
     if state.options.maintenance_mode or any(each.maintenance for each in state.nodes if each.name == box.name):
         return set(box.running)
     leaves = [each for each in state.all_resources if isinstance(each, Primitive)]
