@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Final
 
 from crm.cib import xml
+from crm.cib.live_migrations import SOURCE
 from crm.cib.replica import configuration_bytes
 from crm.cib.store import CibStore
 from crm.controller import status
@@ -338,7 +339,7 @@ class Course:
         verdict, text = decide(xml.to_bytes(dc.cib.document), daemon_clock.epoch_s(), Documents())
         if verdict != OK:
             return f"the policy engine fails: {text.decode()}"
-        actions = _actions(text)
+        actions = [each for each in _actions(text) if not self._looks_for_arrival(dc, *each[:2])]
         if self.lasting.is_remote:
             return self.lasting.waiting_services(actions)
         self._last_asked = None if actions else asked
@@ -346,6 +347,15 @@ class Course:
         if moves and set(actions) <= set(_actions(_decided_after(dc.deciding.last.document, dc.deciding.last.epoch_s))):
             self.clients.recheck(self.world.boxes[dc.settings.node_id])
         return f"the policy engine wants {', '.join(key for key, _, _ in actions[:8])}" if actions else ""
+
+    def _looks_for_arrival(self, dc: Node, key: str, node: str | None) -> bool:
+        """Return whether this probes the target of a live migration whose source is lost for good.
+
+        Each decision repeats that probe until the source is fenced. In maintenance, nobody fences it.
+        """
+        lost = {box.name for box in self.world.boxes.values() if box.burnt_out}
+        histories = dc.cib.document.iterfind(f"status/node_state[@uname='{node}']/lrm/*/*") if lost else ()
+        return any(each.get(SOURCE) in lost and key == f"{each.get('id')}_monitor_0" for each in histories)
 
     def _audit(self) -> None:
         nodes = self._together() or {}
