@@ -95,9 +95,3 @@ CYCLES = {
 @pytest.mark.parametrize("seed", CYCLES.values(), ids=CYCLES)
 def test_the_probes_of_a_container_after_a_refresh_block_nothing(seed: int) -> None:
     assert course.run(seed).failure == "", f"seed {seed}"
-
-
-def test_monitors_resume_in_a_guest_whose_new_connection_changes_no_status() -> None:
-    """The status section still shows the guest as connected, and has its whole history."""
-    seed = 2981004434
-    assert course.run(seed).failure == "", f"seed {seed}"

@@ -133,9 +133,16 @@ def test_a_rebooted_remote_node_triggers_a_decision_even_if_its_loss_was_never_r
     world = connected()
     dc = world.dc()
     world.deciding = False
-    connect(world, 1, NOTHING_THERE)
-    assert dc.decisions == [], "the remote node is already known to be up"
     connect(world, 2, NOTHING_THERE, fresh=True)
+    assert [each.reason for each in dc.decisions] == ["the remote node r1 is connected"]
+
+
+def test_a_new_connection_triggers_a_decision_even_if_it_changes_no_status() -> None:
+    """The last decision may have left the resources of the node alone, because it had no connection."""
+    world = connected()
+    dc = world.dc()
+    world.deciding = False
+    connect(world, 1, NOTHING_THERE)
     assert [each.reason for each in dc.decisions] == ["the remote node r1 is connected"]
 
 
