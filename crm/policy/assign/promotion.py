@@ -204,9 +204,10 @@ def _set_roles(run: Run, clone: Clone, rank: dict[Resource, int]) -> None:
 
 
 def _cannot_be_demoted(run: Run, instance: Resource) -> bool:
-    """Return whether the instance, or a member of it, is promoted and the cluster may not change that."""
+    """Return whether the instance, or a member of it, may be promoted and the cluster may not change that."""
     return any(
-        run.role[leaf.index] is Role.PROMOTED and (not run.managed[leaf.index] or run.blocked[leaf.index])
+        (run.role[leaf.index] is Role.PROMOTED or leaf.demotion_failed)
+        and (not run.managed[leaf.index] or run.blocked[leaf.index])
         for leaf in instance.leaves()
     )
 

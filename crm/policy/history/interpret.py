@@ -256,6 +256,8 @@ class Interpreter:
         """Apply a success (spec: Success). `rc` is the result, or the expected one if a failure is ignored."""
         rsc, operation = self.rsc, entry.operation
         clears = False
+        if self.last_failure is not None and rc != 8 and operation in (*_CHANGING, "monitor"):
+            rsc.demotion_failed = False
         if rc == 5 or masked:
             rsc.role = Role.STOPPED
         elif rc == 7:
@@ -318,6 +320,7 @@ class Interpreter:
 
     def _demote_failed(self, reaction: OnFail, rc: int) -> None:
         rsc = self.rsc
+        rsc.demotion_failed = rc != 7
         if reaction is OnFail.BLOCK:
             rsc.role = Role.PROMOTED
             rsc.next_role = Role.STOPPED

@@ -199,6 +199,9 @@ class Placement:
             return f"this part of the cluster has no quorum (no-quorum-policy={policy})"
         if rsc.promoted_max == 0:
             return f"no instance of {rsc.id} may be promoted (promoted-max=0)"
+        for leaf in leaves:
+            if leaf.demotion_failed and (leaf.blocked or not leaf.managed):
+                return f"{leaf.id} may still be promoted: its demotion has failed, and the cluster may not stop it"
         for ticket in self.state.missing_promotion_tickets.get(rsc, ()):
             held = self.state.tickets[ticket].granted
             return f"ticket {ticket} is {'in standby' if held else 'not granted'}, so {rsc.id} may not be promoted"

@@ -7,10 +7,23 @@ from history_cib import dummy, entry, history, state, text
 from planned import Planned
 from policy_cib import clone, group
 
+from crm.policy.explain import explain_text
+
 PROMOTABLE = {"promotable": "true"}
 MEMBERS = ("a", "b", "c")
 ENTRIES = {"P": (entry("promote"),), "U": (entry("start"),), "-": (entry("monitor", 7),)}
 """The history of a member that is promoted, unpromoted or stopped."""
+FAILED = entry("demote", 1, name="last_failure_0", call=5)
+ENTRIES |= {
+    "F": (FAILED,),
+    "T": (entry("demote", 1, status=2, call=5),),
+    "M": (FAILED, entry("monitor", 8, every=10, expected=8, call=6)),
+    "d": (FAILED, entry("demote", call=6)),
+    "m": (FAILED, entry("monitor", every=10, call=6)),
+    "s": (FAILED, entry("stop", call=6)),
+    "g": (entry("demote", 7, call=5),),
+}
+"""Failed demotions. Capital letters: the member may still be promoted. Small letters: a result says that it is not."""
 
 
 def instance(roles: str, score: int) -> str:
@@ -36,7 +49,7 @@ def named(plan: Planned, task: str) -> list[str]:
     return [name for name in plan.real if name.startswith(f"{task} ")]
 
 
-@pytest.mark.parametrize("roles", ["PPP", "PPU", "P--"])
+@pytest.mark.parametrize("roles", ["PPP", "PPU", "P--", "FUU", "UUF", "T--", "M--", "sFd"])
 def test_a_promoted_group_on_a_node_in_maintenance_gets_no_rival(roles: str) -> None:
     assert named(planned(roles, maintenance=True), "promote") == []
 
@@ -45,8 +58,25 @@ def test_a_promoted_group_in_maintenance_takes_only_one_of_two_places() -> None:
     assert len(named(planned("PPP", maintenance=True, promoted_max=2), "promote")) == len(MEMBERS)
 
 
-def test_an_unpromoted_group_in_maintenance_takes_no_place() -> None:
-    assert len(named(planned("UUU", maintenance=True), "promote")) == len(MEMBERS)
+@pytest.mark.parametrize("roles", ["UUU", "dUU", "mUU", "s--", "g--"])
+def test_an_unpromoted_group_in_maintenance_takes_no_place(roles: str) -> None:
+    assert len(named(planned(roles, maintenance=True), "promote")) == len(MEMBERS)
+
+
+def test_an_unmanaged_member_whose_demotion_has_failed_gets_no_rival() -> None:
+    assert not [name for name in named(planned("UUF", unmanaged="c"), "promote") if name.endswith("n2")]
+
+
+def test_why_names_the_failed_demotion() -> None:
+    plan = planned("UUF", maintenance=True)
+    assert "not promoted: c:0 may still be promoted" in explain_text(plan.cib, "C", None, plan.now)
+
+
+def test_a_promotion_waits_for_the_stop_of_a_member_whose_demotion_has_failed() -> None:
+    plan = planned("UUF")
+    stop = next(name for name in named(plan, "stop") if name.startswith("stop c"))
+    assert len(named(plan, "promote")) == len(MEMBERS)
+    assert all(plan.before(stop, promotion) for promotion in named(plan, "promote"))
 
 
 @pytest.mark.parametrize("member", MEMBERS)
