@@ -126,8 +126,9 @@ def test_stop_one_by_one_and_start_one_by_one(ground: Ground) -> None:
     ground.off(third)
     ground.on(third)
     ground.on(second)
-    ground.settled(second, third)
-    ground.on(first)
+    # After a cold start nobody knows what the absent node does. So it is fenced, and the reboot switches it on.
+    ground.made.wait(lambda: first in powered(ground.made), f"{first} is not fenced", exercises.SETTLE_LIMIT_S)
+    assert ground.made.ask("status")["power_log"][-1]["plug"] == first
 
 
 def test_restart_one_by_one_every_node_once(ground: Ground) -> None:
