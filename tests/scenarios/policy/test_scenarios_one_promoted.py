@@ -11,7 +11,7 @@ from crm.policy.explain import explain_text
 
 PROMOTABLE = {"promotable": "true"}
 MEMBERS = ("a", "b", "c")
-ENTRIES = {"P": (entry("promote"),), "U": (entry("start"),), "-": (entry("monitor", 7),)}
+ENTRIES: dict[str, tuple[str, ...]] = {"P": (entry("promote"),), "U": (entry("start"),), "-": (entry("monitor", 7),)}
 """The history of a member that is promoted, unpromoted or stopped."""
 FAILED = entry("demote", 1, name="last_failure_0", call=5)
 ENTRIES |= {
