@@ -51,6 +51,20 @@ class DefinitionCheck:
                         continue
                     if node in rsc.active_nodes or rsc.removed or _is_replaced(rsc, lrm):
                         self._check_resource(rsc, lrm)
+            elif self.plan.for_dc and node.online:
+                # Its resources leave anyway. But one with a new definition must not leave by live migration.
+                leaving = (rsc for rsc in by_name.get(lrm.id, nobody) if rsc.allow_migrate and node in rsc.active_nodes)
+                self.plan.redefined.update(rsc for rsc in leaving if self._needs_restart(rsc, lrm))
+
+    def _needs_restart(self, rsc: Primitive, lrm: LrmResource) -> bool:
+        """Return whether an active resource has another agent now, or parameters that it cannot reload."""
+        if rsc.removed or rsc.is_connection:
+            return False
+        entries = lrm.entries[max(lrm.start_index, 0) :]
+        begun = (entry for entry in entries if not entry.interval_ms and entry.operation in _CHECKED_BY_DC)
+        return _is_replaced(rsc, lrm) or any(
+            _restarts(self.digests.compare(rsc, lrm.node, each), each) for each in begun
+        )
 
     def run_deferred(self) -> None:
         """Check the connections whose address is known only after the assignment (`#uname`)."""
@@ -119,11 +133,11 @@ class DefinitionCheck:
             action = plan.request(rsc, entry.operation, node, True, interval_ms=entry.interval_ms)
             action.flags |= RESCHEDULE
             unfencing.device_changed(plan, rsc, node, "Device parameters changed (reschedule)")
-        elif entry.xml.get("op-restart-digest") is not None:
+        elif _restarts(change, entry):
+            self._restart(rsc, node, entry)
+        else:
             self._reload(rsc, node)
             unfencing.device_changed(plan, rsc, node, "Device parameters changed (reload)")
-        else:
-            self._restart(rsc, node, entry)
         return True
 
     def _restart(self, rsc: Primitive, node: Node, entry: HistoryEntry) -> None:
@@ -155,6 +169,12 @@ class DefinitionCheck:
         self.plan.give_reason(action, reason)
         action.set_meta("call-id", str(entry.call_id))
         self.plan.declare_before(rsc, "stop", action, ORD)
+
+
+def _restarts(change: Change, entry: HistoryEntry) -> bool:
+    """Return whether a change of the parameters restarts the resource. Otherwise a reload is enough, or nothing."""
+    reloads = entry.xml.get("op-restart-digest") is not None
+    return change is Change.RESTART or (change not in (Change.NONE, Change.PRIVATE) and not reloads)
 
 
 def _is_looked_at(node: Node) -> bool:

@@ -60,7 +60,8 @@ def create_leaf_actions(plan: Plan, rsc: Primitive) -> None:
             need_stop = True
         elif rsc.multiple_active is MultipleActive.STOP_UNEXPECTED:
             need_stop = True
-            plan.stop_unexpected.add(rsc)
+            if not (plan.for_dc and _must_stop(plan, rsc, assigned)):
+                plan.stop_unexpected.add(rsc)
     else:
         plan.stop_unexpected.discard(rsc)
     if rsc in plan.start_pending:
@@ -102,6 +103,11 @@ def _continue_partial(plan: Plan, rsc: Primitive, current: Node | None, allow_mi
         return True
     del plan.partial[rsc]
     return False
+
+
+def _must_stop(plan: Plan, rsc: Primitive, node: Node | None) -> bool:
+    """Return whether a stop on this node is required already, such as for another agent. It then needs a real start."""
+    return node is not None and any(not stop.flags & OPTIONAL for stop in plan.find_exact(rsc, "stop", node, 0))
 
 
 def _multiply_active(plan: Plan, rsc: Primitive) -> bool:

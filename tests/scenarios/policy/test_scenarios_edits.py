@@ -145,3 +145,29 @@ def test_a_guest_with_a_stopped_connection_restarts_only_after_a_failure(before:
     plan = Planned(text(resources, [host, guest], options=FENCING), for_dc=True)
     assert ("stop vm on n1" in plan.real) == restarts
     assert restarts or ("start r1 on n1" in plan.real and "start A on n1" not in plan.real)
+
+
+@pytest.mark.parametrize("leaves", ["standby", "shutdown"])
+@pytest.mark.parametrize("change", ["parameters", "fixed parameters", "agent", "reloadable parameters", "nothing"])
+def test_a_service_with_a_new_definition_does_not_migrate_from_a_node_that_leaves(leaves: str, change: str) -> None:
+    digests = {
+        "parameters": REDEFINED,
+        "fixed parameters": REDEFINED | {"op-force-restart": " x ", "op-restart-digest": "0" * 32},
+        "reloadable parameters": REDEFINED | {"op-force-restart": " x ", "op-restart-digest": PLAIN},
+    }
+    running = history("web", entry("start", like=digests.get(change)), agent="Other" if change == "agent" else "Dummy")
+    states = [state(running, transient={leaves: "1"}), state(history("web", entry("monitor", 7)))]
+    plan = Planned(text([dummy("web", meta={"allow-migrate": "true"})], states), for_dc=True)
+    if change in ("nothing", "reloadable parameters"):
+        assert plan.before("migrate_to web on n1", "migrate_from web on n2")
+    else:
+        assert plan.before("stop web on n1", "start web on n2") and "migrate_to web on n1" not in plan.real
+
+
+@pytest.mark.parametrize("replaced", [("Other", "Other"), ("Other", "Dummy"), ("Dummy", "Other"), ("Dummy", "Dummy")])
+def test_stop_unexpected_starts_the_service_if_it_must_stop_on_its_own_node(replaced: tuple[str, str]) -> None:
+    states = [state(history("web", entry("start"), agent=agent)) for agent in replaced]
+    web = dummy("web", "monitor 10s", meta={"multiple-active": "stop_unexpected"})
+    plan = Planned(text([web], states, constraints=location("web", "n1", 1000)), for_dc=True)
+    assert "stop web on n2" in plan.real
+    assert ("stop web on n1" in plan.real) == ("start web on n1" in plan.real) == (replaced[0] == "Other")
