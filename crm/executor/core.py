@@ -237,7 +237,9 @@ class Executor:
         """
         effects: list[Effect] = []
         for resource in list(self._resources.values()):
-            told = resource.entries or resource.running is not None or resource.queue
+            # A monitor that was cancelled while it runs reports nothing.
+            reports = resource.running is not None and not resource.running.over
+            told = resource.entries or reports or resource.queue
             fence_device = resource.agent.standard == Standard.STONITH
             name, colon, _ = resource.id.partition(":")
             if resource.active and not (told or fence_device or name + colon in configured):

@@ -56,7 +56,7 @@ class GraphWriter:
         self.inputs: list[list[Action]] = []
         self._inputs: Inputs = {}
         self._meta_names: dict[int, tuple[dict[str, str], dict[str, str]]] = {}
-        self._resource_lines: dict[Resource, str] = {}
+        self._resource_lines: dict[tuple[Resource, str], str] = {}
         self._above: dict[Resource, dict[str, str]] = {}
         self._texts: dict[tuple[object, ...], tuple[str, str, str]] = {}
         self._node_texts: dict[Node, str] = {}
@@ -231,7 +231,7 @@ class GraphWriter:
         lines = [f"      <{reference}{lock}>\n"]
         rsc = action.rsc
         if isinstance(rsc, Primitive) and not action.flags & PSEUDO:
-            lines.append(self._resource_line(rsc))
+            lines.append(self._resource_line(rsc, action))
         lines.append(self._attributes(action))
         if not action.flags & PSEUDO or action.task == "stonith":
             lines.append(self._downed(action))
@@ -260,22 +260,25 @@ class GraphWriter:
         rsc = action.rsc
         if not isinstance(rsc, Primitive):
             return action.key
-        name = self._numbered_name(rsc) or rsc.history_name
+        name = self._numbered_name(rsc, action) or rsc.history_name
         return action.key if name is None or name == rsc.id else history_key(action, name)
 
-    def _numbered_name(self, rsc: Primitive) -> str | None:
+    def _numbered_name(self, rsc: Primitive, action: Action) -> str | None:
         """Return the name `ID:NUMBER` of an anonymous instance that was started while its clone was unique.
 
-        The executor and the agent know it only by this name. So it keeps the name until it has stopped.
+        The executor and the agent know it only by this name. So it keeps the name until it has stopped. A probe on
+        another node gets the name without a number, because it looks for any instance there.
         """
         if rsc.unique or not self.plan.for_dc:
             return None
         names = (rsc.history[node].id for node in rsc.active_nodes if node in rsc.history)
-        return next((name for name in names if ":" in name), None)
+        numbered = next((name for name in names if ":" in name), None)
+        is_probe = action.task == "monitor" and not action.interval_ms
+        return rsc.config_id if numbered and is_probe and action.node not in rsc.active_nodes else numbered
 
-    def primitive_ids(self, rsc: Primitive) -> tuple[str, str | None]:
+    def primitive_ids(self, rsc: Primitive, action: Action) -> tuple[str, str | None]:
         """Return `id` and `long-id` of a primitive in the graph."""
-        if numbered := self._numbered_name(rsc):
+        if numbered := self._numbered_name(rsc, action):
             return numbered, rsc.id
         name = rsc.history_name
         if rsc.removed and name is not None:
@@ -284,10 +287,10 @@ class GraphWriter:
             return rsc.config_id, name if name is not None and name != rsc.config_id else rsc.id
         return rsc.id, None
 
-    def _resource_line(self, rsc: Primitive) -> str:
-        line = self._resource_lines.get(rsc)
+    def _resource_line(self, rsc: Primitive, action: Action) -> str:
+        identity, long_id = self.primitive_ids(rsc, action)
+        line = self._resource_lines.get((rsc, identity))
         if line is None:
-            identity, long_id = self.primitive_ids(rsc)
             attributes = [
                 ("id", identity),
                 ("long-id", long_id),
@@ -295,7 +298,7 @@ class GraphWriter:
                 ("provider", rsc.provider or None),
                 ("type", rsc.type),
             ]
-            line = self._resource_lines[rsc] = f"        <{rsc.xml.tag}{attribute_text(attributes)}/>\n"
+            line = self._resource_lines[rsc, identity] = f"        <{rsc.xml.tag}{attribute_text(attributes)}/>\n"
         return line
 
     # --- attributes ---------------------------------------------------------------------------------------------------

@@ -150,7 +150,7 @@ class _Simulation:
 
     def _ids(self, action: Action) -> tuple[str, str | None]:
         assert isinstance(action.rsc, Primitive)
-        return self.transition.writer.primitive_ids(action.rsc)
+        return self.transition.writer.primitive_ids(action.rsc, action)
 
     def _primitive_id(self, action: Action) -> str:
         return self._ids(action)[0]

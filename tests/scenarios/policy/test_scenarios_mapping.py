@@ -278,6 +278,16 @@ def test_an_instance_keeps_its_numbered_name_after_its_clone_has_become_anonymou
     assert [(each.task, each.resource and each.resource.id) for each in stops] == [("stop", name)]
 
 
+@pytest.mark.parametrize("name", ["db:0", "db:1"])
+@pytest.mark.parametrize("most", ["1", "2"])
+def test_the_probe_on_another_node_does_not_get_the_numbered_name(name: str, most: str) -> None:
+    """Seed 3007003590: the executor did not know that name, so it overlooked the instance of a former agent."""
+    cib = text([clone("c", dummy("db"), {"clone-max": most})], [state(history(name, entry("start"))), state()])
+    graph = parse(Planned(cib, for_dc=True).transition.to_xml().encode())
+    probes = [each.action for each in graph.synapses if each.action.is_probe]
+    assert [(each.node, each.resource and each.resource.id) for each in probes] == [("n2", "db")]
+
+
 @pytest.mark.parametrize("step", [1, -1], ids=["before", "after"])
 def test_an_inactive_numbered_history_does_not_restart_an_anonymous_instance(step: int) -> None:
     """Seed 2824000427: that history had the former agent, and nothing ever deleted it."""

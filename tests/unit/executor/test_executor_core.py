@@ -450,6 +450,20 @@ def test_a_forgotten_instance_is_probed_if_its_name_is_gone(
     assert bool(world.running) is probed
 
 
+def test_a_resource_that_is_forgotten_during_its_monitor_is_probed_afterwards(world: World) -> None:
+    """Seed 3007003644: the cancelled monitor reports nothing, so the service ran on unseen."""
+    world.order("start")
+    world.done()
+    world.order("monitor", interval_ms=10_000)
+    world.take(world.executor.forget("web"))
+    world.take(world.executor.find_removed((), world.now, 0))
+    world.done()
+    (run,) = world.running.values()
+    assert (run.operation.action, run.operation.interval_ms) == ("monitor", 0)
+    world.done()
+    assert world.entries()["web_last_0"]["rc-code"] == "0"
+
+
 def test_a_removed_and_forgotten_resource_is_probed_without_an_order(world: World) -> None:
     """Seed 213533530: all resources were refreshed a moment after one had been taken out of the configuration."""
     world.order("start")
