@@ -237,9 +237,7 @@ class Executor:
         """
         effects: list[Effect] = []
         for resource in list(self._resources.values()):
-            # A monitor that was cancelled while it runs reports nothing.
-            reports = resource.running is not None and not resource.running.over
-            told = resource.entries or reports or resource.queue
+            told = resource.entries or not all(job.silent for job in resource.jobs())
             fence_device = resource.agent.standard == Standard.STONITH
             name, colon, _ = resource.id.partition(":")
             if resource.active and not (told or fence_device or name + colon in configured):
@@ -545,11 +543,10 @@ class Executor:
         found = []
         for job in resource.jobs():
             order = job.order
-            silent = job.check or job.over or order.action == "notify"
             probe = order.action == "monitor" and not order.interval_ms
             repeat = resource.repeats.get((order.action, order.interval_ms)) if order.interval_ms else None
             known = repeat is not None and (repeat.last is not None or repeat.postponed)
-            if not silent and not probe and not known:
+            if not job.silent and not probe and not known:
                 found.append(history.pending_entry(order, self._node))
         return found
 

@@ -37,6 +37,11 @@ class Job:
     found_as_started: bool = False
     """Whether the resource may still run, according to that second run."""
 
+    @property
+    def silent(self) -> bool:
+        """Whether the job leaves no entry in the history."""
+        return self.check or self.over or self.order.action == "notify"
+
 
 @dataclass(slots=True)
 class Repeat:

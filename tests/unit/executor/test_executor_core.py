@@ -450,11 +450,14 @@ def test_a_forgotten_instance_is_probed_if_its_name_is_gone(
     assert bool(world.running) is probed
 
 
-def test_a_resource_that_is_forgotten_during_its_monitor_is_probed_afterwards(world: World) -> None:
-    """Seed 3007003644: the cancelled monitor reports nothing, so the service ran on unseen."""
+@pytest.mark.parametrize(("action", "interval_ms"), [("monitor", 10_000), ("notify", 0)])
+def test_a_resource_that_is_forgotten_during_a_silent_operation_is_probed_afterwards(
+    world: World, action: str, interval_ms: int
+) -> None:
+    """Seeds 3007003644 and 3007005988: these operations leave no entry, so the service ran on unseen."""
     world.order("start")
     world.done()
-    world.order("monitor", interval_ms=10_000)
+    world.order(action, interval_ms=interval_ms)
     world.take(world.executor.forget("web"))
     world.take(world.executor.find_removed((), world.now, 0))
     world.done()
