@@ -620,7 +620,7 @@ class ClusterState:
     dc_node: Node | None = None
     before_tickets: ClusterState | None = None  # what listings show: the state without what lost tickets demand
     lost_guests: frozenset[str] | None = None  # see `history.guests`
-    awaited_guests: list[Node] = field(default_factory=list)
+    awaited_guests: list[Node] = field(default_factory=list)  # also those of `history.removed_remotes`
     unseen: dict[Node, set[str]] = field(
         default_factory=dict
     )  # ids of resources that may run on a node: its history names them, but has no result that counts

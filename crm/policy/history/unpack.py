@@ -17,6 +17,7 @@ from crm.policy.history.instances import attach_leftovers
 from crm.policy.history.nodestate import compute_remote_status, note_fenced, read_cluster_node, read_remote_node
 from crm.policy.history.outcome import read_resources
 from crm.policy.history.reader import Reader
+from crm.policy.history.removed_remotes import keep_needed_connections
 from crm.policy.model import Node, NodeKind, Role
 from crm.policy.nodes import find_node
 from crm.policy.tickets import read_tickets
@@ -47,6 +48,7 @@ def read_status(state: ClusterState, builder: Builder, status: _Element) -> Read
             if rsc in reader.deferred_stops and rsc.active_nodes:
                 reader.force_stop(rsc, None)
     _finish_remote_nodes(reader)
+    keep_needed_connections(state)
     return reader
 
 

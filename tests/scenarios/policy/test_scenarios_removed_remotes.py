@@ -1,0 +1,76 @@
+"""The connection to a removed remote node stays while a later stop of a service needs it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import pytest
+from history_cib import DEVICE, FENCING, dummy, entry, history, state, text
+from planned import Planned
+from policy_cib import location
+
+UNMANAGED = {"is-managed": "false"}
+LEFT_ALONE = pytest.mark.parametrize("meta", [UNMANAGED, {"maintenance": "true"}], ids=["unmanaged", "maintenance"])
+KINDS = pytest.mark.parametrize("guest", [True, False], ids=["guest", "machine"])
+
+
+def planned(
+    meta: Mapping[str, str],
+    *,
+    guest: bool,
+    vm: str = dummy("vm"),
+    constraints: str = location("vm", "n1", 100),
+    member: Mapping[str, str] | None = None,
+    remote: Mapping[str, str] | None = None,
+) -> Planned:
+    """Return the plan after r1 was removed. A and B run there, and A has these meta-attributes."""
+    connected = entry("start", container="vm") if guest else entry("start")
+    states = [
+        state(history("vm", entry("start")), history("r1", connected, agent="remote"), transient=member),
+        state(),
+        state(history("A", entry("start")), history("B", entry("start")), remote="r1", in_ccm="true", transient=remote),
+    ]
+    resources = [dummy("A", meta=meta), dummy("B"), vm, DEVICE]
+    return Planned(text(resources, states, options=FENCING, constraints=constraints), for_dc=True)
+
+
+def endings(plan: Planned) -> list[str]:
+    return [name for name in plan.real if name.startswith(("stop", "stonith", "delete r1"))]
+
+
+@KINDS
+@LEFT_ALONE
+def test_only_the_managed_services_leave(meta: dict[str, str], guest: bool) -> None:
+    assert endings(planned(meta, guest=guest)) == ["stop B on r1"]
+
+
+@KINDS
+def test_the_connection_ends_after_the_service_is_managed_again(guest: bool) -> None:
+    plan = planned({}, guest=guest)
+    assert endings(plan) == ["delete r1 on n1", "stop A on r1", "stop B on r1", "stop r1 on n1"]
+    assert plan.before("stop A on r1", "stop r1 on n1")
+
+
+@KINDS
+@pytest.mark.parametrize("leaving", [{"standby": "on"}, {"shutdown": "1"}], ids=["standby", "shutdown"])
+def test_the_connection_does_not_hold_its_member(leaving: dict[str, str], guest: bool) -> None:
+    assert {"stop r1 on n1", "stop vm on n1"} <= set(endings(planned(UNMANAGED, guest=guest, member=leaving)))
+
+
+@pytest.mark.parametrize("cause", ["stopped", "removed", "moved", "new parameters"])
+def test_the_connection_does_not_hold_its_container(cause: str) -> None:
+    vm = {
+        "stopped": dummy("vm", meta={"target-role": "Stopped"}),
+        "removed": "",
+        "new parameters": dummy("vm", parameters="fake=new"),
+    }.get(cause, dummy("vm"))
+    place = "" if cause == "removed" else location("vm", "n2" if cause == "moved" else "n1", 100)
+    plan = planned(UNMANAGED, guest=True, vm=vm, constraints=place)
+    assert plan.before("stop B on r1", "stop r1 on n1")
+    assert plan.before("stop r1 on n1", "stop vm on n1")
+
+
+@KINDS
+def test_a_node_in_maintenance_is_let_go_with_its_services(guest: bool) -> None:
+    assert "stop r1 on n1" in endings(planned(UNMANAGED, guest=guest, remote={"maintenance": "true"}))
+    assert "stop B on r1" not in endings(planned(UNMANAGED, guest=guest, remote={"maintenance": "true"}))
