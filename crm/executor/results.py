@@ -35,13 +35,17 @@ def judged(resource: Resource, order: Order, result: OperationResult) -> Operati
     A failed reload is recorded as a monitor, so the same rules apply to it.
     """
     result = _without_false_absence(resource, order, result)
-    replaces_history = order.action in ("monitor", RELOAD) and not order.interval_ms
-    shows_no_role = result.status is not ExecStatus.CANCELLED and result.rc not in _SHOWN_ROLES
-    if replaces_history and shows_no_role and resource.active and resource.role_rc == OcfCode.RUNNING_PROMOTED:
+    if _hides_role(order, result) and resource.active and resource.role_rc == OcfCode.RUNNING_PROMOTED:
         # Nothing has shown that it is no longer promoted, so no other instance may be promoted yet.
         reason = result.exit_reason or OcfCode.text_of(result.rc)
         return replace(result, rc=int(OcfCode.FAILED_PROMOTED), exit_reason=reason)
     return result
+
+
+def _hides_role(order: Order, result: OperationResult) -> bool:
+    """Return whether a result replaces the entry of a promotion or a failed demotion, and shows no role itself."""
+    replaces_history = order.action in ("monitor", RELOAD, "stop") and not order.interval_ms
+    return replaces_history and result.status is not ExecStatus.CANCELLED and result.rc not in _SHOWN_ROLES
 
 
 def _without_false_absence(resource: Resource, order: Order, result: OperationResult) -> OperationResult:
@@ -58,12 +62,8 @@ def _without_false_absence(resource: Resource, order: Order, result: OperationRe
     if order.action == "stop" and not resource.active and resource.definition is not None:
         return replace(result, rc=int(OcfCode.OK), status=ExecStatus.DONE, exit_reason="")
     if order.action == "stop":
-        # The policy engine blocks the resource for this status. For any other failure of a stop it fences the node. The
-        # exit code tells it that no other instance may be promoted.
-        promoted = resource.role_rc == OcfCode.RUNNING_PROMOTED
-        return replace(
-            result, rc=int(OcfCode.FAILED_PROMOTED) if promoted else result.rc, status=ExecStatus.NOT_INSTALLED
-        )
+        # The policy engine blocks the resource for this status. For any other failure of a stop it fences the node.
+        return replace(result, status=ExecStatus.NOT_INSTALLED)
     if not looks:
         return result
     if resource.active:
@@ -109,7 +109,7 @@ _SHOWN_ROLES: Final[Mapping[int, int]] = {
 
 def role_after(before: int, order: Order, result: OperationResult) -> int:
     """Return the exit code that monitors should have from now on: running, or running promoted."""
-    if order.action == "monitor":
+    if order.action == "monitor" or (order.action == "demote" and result.rc == OcfCode.NOT_RUNNING):
         return _SHOWN_ROLES.get(result.rc, before)
     # A failed promotion may have had its effect. The policy engine and the interlock assume that, too.
     return _ROLES.get(order.action, before) if result.ok or order.action == "promote" else before

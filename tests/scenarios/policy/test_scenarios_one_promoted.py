@@ -67,6 +67,16 @@ def test_an_unmanaged_member_whose_demotion_has_failed_gets_no_rival() -> None:
     assert not [name for name in named(planned("UUF", unmanaged="c"), "promote") if name.endswith("n2")]
 
 
+@pytest.mark.parametrize("status", [0, 2, 4], ids=["error", "timeout", "killed"])
+@pytest.mark.parametrize("rc", [1, 9], ids=["demoted", "promoted"])
+def test_a_failed_stop_says_whether_another_instance_may_be_promoted(rc: int, status: int) -> None:
+    stuck = state(history("a", entry("stop", rc, status=status), agent="Stateful"), transient={"master-a": "5"})
+    other = state(history("a", entry("start"), agent="Stateful"), transient={"master-a": "100"})
+    plan = Planned(text([clone("C", dummy("a", agent="Stateful"), PROMOTABLE)], [stuck, other]), for_dc=True)
+    assert named(plan, "promote") == ([] if rc == 9 else ["promote a:1 on n2"])
+    assert not named(plan, "demote")
+
+
 def test_why_names_the_failed_demotion() -> None:
     plan = planned("UUF", maintenance=True)
     assert "not promoted: c:0 may still be promoted" in explain_text(plan.cib, "C", None, plan.now)

@@ -77,6 +77,27 @@ def test_an_instance_whose_promotion_has_failed_may_be_promoted(
     assert last(world) == ("stop", OcfCode.FAILED_PROMOTED, ExecStatus.NOT_INSTALLED)
 
 
+FAILURES = [
+    OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.TIMEOUT, "too slow"),
+    OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, "killed"),
+    OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.DONE, "no connection"),
+    OperationResult(OcfCode.NOT_CONFIGURED, ExecStatus.DONE, "no password"),
+]
+FAILING = pytest.mark.parametrize("answer", FAILURES, ids=lambda each: each.exit_reason)
+
+
+@FAILING
+@pytest.mark.parametrize("demotion", [OK, STOPPED, FAILURES[0], FAILURES[2]], ids=["ok", "gone", "timeout", "error"])
+def test_a_failed_stop_does_not_hide_a_failed_demotion(demotion: OperationResult, answer: OperationResult) -> None:
+    """The entry of the stop replaces that of the demotion. Without fencing, the instance is then only blocked."""
+    world = World()
+    for action, result in (("start", OK), ("promote", OK), ("demote", demotion), ("stop", answer)):
+        world.order(action)
+        world.done(result)
+    assert last(world) == ("stop", OcfCode.FAILED_PROMOTED if demotion in FAILURES else answer.rc, answer.status)
+    assert world.reports[-1].text == answer.exit_reason
+
+
 @ABSENT
 def test_a_probe_does_not_forget_a_started_resource(absent: OperationResult) -> None:
     """The history was cleaned up after the agent's package had been removed.
@@ -117,16 +138,7 @@ def test_a_probe_without_its_agent_does_not_deny_a_promoted_instance(absent: Ope
     assert last(world)[1] == OcfCode.UNKNOWN_ERROR, "it was seen unpromoted in the meantime"
 
 
-@pytest.mark.parametrize(
-    "answer",
-    [
-        OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.TIMEOUT, "too slow"),
-        OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, "killed"),
-        OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.DONE, "no connection"),
-        OperationResult(OcfCode.NOT_CONFIGURED, ExecStatus.DONE, "no password"),
-    ],
-    ids=lambda each: each.exit_reason,
-)
+@FAILING
 @pytest.mark.parametrize("promoted", [False, True])
 def test_a_failed_probe_does_not_hide_the_role(answer: OperationResult, promoted: bool) -> None:
     """Seed 2796000814: the instance was in maintenance, so it was not stopped. Another one was to be promoted."""
