@@ -52,19 +52,19 @@ class DefinitionCheck:
                     if node in rsc.active_nodes or rsc.removed or _is_replaced(rsc, lrm):
                         self._check_resource(rsc, lrm)
             elif self.plan.for_dc and node.online:
-                # Its resources leave anyway. But one with a new definition must not leave by live migration.
-                leaving = (rsc for rsc in by_name.get(lrm.id, nobody) if rsc.allow_migrate and node in rsc.active_nodes)
-                self.plan.redefined.update(rsc for rsc in leaving if self._needs_restart(rsc, lrm))
+                for rsc in by_name.get(lrm.id, nobody):
+                    if rsc.allow_migrate and node in rsc.active_nodes and not (rsc.removed or rsc.is_connection):
+                        self._check_leaving(rsc, lrm)
 
-    def _needs_restart(self, rsc: Primitive, lrm: LrmResource) -> bool:
-        """Return whether an active resource has another agent now, or parameters that it cannot reload."""
-        if rsc.removed or rsc.is_connection:
-            return False
+    def _check_leaving(self, rsc: Primitive, lrm: LrmResource) -> None:
+        """Check a resource that has to leave its node anyway. A live migration would not apply a new definition."""
         entries = lrm.entries[max(lrm.start_index, 0) :]
         begun = (entry for entry in entries if not entry.interval_ms and entry.operation in _CHECKED_BY_DC)
-        return _is_replaced(rsc, lrm) or any(
-            _restarts(self.digests.compare(rsc, lrm.node, each), each) for each in begun
-        )
+        changes = [(self.digests.compare(rsc, lrm.node, entry), entry) for entry in begun]
+        if _is_replaced(rsc, lrm) or any(_restarts(change, entry) for change, entry in changes):
+            self.plan.redefined.add(rsc)
+        elif any(change not in (Change.NONE, Change.PRIVATE) for change, _ in changes):
+            self._reload(rsc, lrm.node)
 
     def run_deferred(self) -> None:
         """Check the connections whose address is known only after the assignment (`#uname`)."""

@@ -49,6 +49,10 @@ def create(plan: Plan, rsc: Primitive, current: Node, assigned: Node) -> None:
         migrate_to.needs = start.needs
         plan.declare(rsc, "monitor", rsc, "migrate_to", ORD)
         plan.declare(rsc, "migrate_to", rsc, "migrate_from", ORD | MIGBLOCK)
+        if plan.for_dc and rsc in plan.reload and not rsc.is_connection:
+            # The target's history will say that the new parameters are in use.
+            plan.declare(rsc, "reload-agent", rsc, "migrate_to", ORD)
+            plan.reloads_first.add(rsc)
         _describe(migrate_to, current, assigned)
         if not rsc.is_connection:
             migrate_to.set_meta("record-pending", "true")

@@ -73,7 +73,8 @@ class Plan(ActionStore):
         self.start_pending: set[Resource] = {r for r in everything if isinstance(r, Primitive) and r.start_pending}
         self.unfinished: dict[Resource, tuple[str, Node]] = {}  # see `actions.unfinished`
         self.for_dc = False  # see `crm.policy.schedule.schedule`
-        self.redefined: set[Resource] = set()  # resources that must restart because their parameters have changed
+        self.redefined: set[Resource] = set()  # resources that must restart because their definition has changed
+        self.reloads_first: set[Resource] = set()  # resources that reload before they migrate live
         self.known_restarts: frozenset[Resource] = frozenset()  # see `ordering.promoted`
         self.not_live: Mapping[Resource, Action] = {}  # see `ordering.migrations`
         self.reload: set[Resource] = set()

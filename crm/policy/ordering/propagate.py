@@ -240,7 +240,7 @@ class Propagation:
         if bits & SAMENODE and first_node is not None and then_node is not None and first_node is not then_node:
             relation.bits = 0
             return 0
-        if bits & CANCEL and first_rsc is not None and not then.flags & OPTIONAL and not first.flags & OPTIONAL:
+        if bits & CANCEL and first_rsc is not None and self._cancels(then, first):
             first.flags |= OPTIONAL
             self.changes.touch(first)
             if first.task == "reload-agent":
@@ -258,6 +258,11 @@ class Propagation:
                     return _THEN
                 return 0
         return self._apply(relation, first, then, first_node, then_node)
+
+    def _cancels(self, then: Action, first: Action) -> bool:
+        """Return whether `then` makes a required `first` pointless. The stop after a live migration does not."""
+        keeps_running = then.flags & MIGRATABLE and first.rsc in self.plan.reloads_first
+        return not ((then.flags | first.flags) & OPTIONAL or keeps_running)
 
     def await_counted_collectives(self) -> None:
         """Let the actions after a minimum wait until the counted groups and clones have finished.

@@ -160,7 +160,7 @@ class PlannedActions:
     def _why_not_live(self, leaf: Primitive, target: str | None) -> list[str]:
         """Return a sentence if something turns a live migration into a stop and a start."""
         if leaf in self._redefined and leaf.allow_migrate:
-            return [f"{leaf.id} cannot migrate live: its parameters have changed, so it has to restart."]
+            return [f"{leaf.id} cannot migrate live: its agent or its parameters have changed, so it has to restart."]
         first = self._not_live.get(leaf)
         if first is None or first.node is None or first.rsc is leaf:
             return []

@@ -164,6 +164,26 @@ def test_a_service_with_a_new_definition_does_not_migrate_from_a_node_that_leave
         assert plan.before("stop web on n1", "start web on n2") and "migrate_to web on n1" not in plan.real
 
 
+@pytest.mark.parametrize("leaves", ["standby", "shutdown", "constraint"])
+@pytest.mark.parametrize("way", ["live", "stopped", "with its storage", "not allowed"])
+def test_a_service_reloads_before_it_migrates_live(way: str, leaves: str) -> None:
+    outdated = REDEFINED | {"op-force-restart": " x ", "op-restart-digest": PLAIN}
+    running = [history("web", entry("start", like=outdated)), history("disk", entry("start"))]
+    probed = [history(name, entry("monitor", 7)) for name in ("web", "disk")]
+    meta = {"allow-migrate": str(way != "not allowed"), "target-role": "Stopped" if way == "stopped" else "Started"}
+    constraints = location("web", "n2", 100) + location("disk", "n2", 100)
+    constraints += '<rsc_order id="o" first="disk" then="web"/>' if way == "with its storage" else ""
+    states = [state(*running, transient={leaves: "1"}), state(*probed)]
+    resources = [dummy("web", "monitor 10s", meta=meta), dummy("disk")]
+    plan = Planned(text(resources, states, constraints=constraints), for_dc=True)
+    if way == "live":
+        assert plan.before("reload-agent web on n1", "migrate_to web on n1")
+        assert leaves != "shutdown" or plan.before("reload-agent web on n1", "do_shutdown on n1")
+    else:
+        assert "stop web on n1" in plan.real
+        assert not [name for name in plan.real if name.startswith(("reload", "migrate"))]
+
+
 @pytest.mark.parametrize("replaced", [("Other", "Other"), ("Other", "Dummy"), ("Dummy", "Other"), ("Dummy", "Dummy")])
 def test_stop_unexpected_starts_the_service_if_it_must_stop_on_its_own_node(replaced: tuple[str, str]) -> None:
     states = [state(history("web", entry("start"), agent=agent)) for agent in replaced]
