@@ -273,8 +273,7 @@ class GraphWriter:
             return None
         names = (rsc.history[node].id for node in rsc.active_nodes if node in rsc.history)
         numbered = next((name for name in names if ":" in name), None)
-        is_probe = action.task == "monitor" and not action.interval_ms
-        return rsc.config_id if numbered and is_probe and action.node not in rsc.active_nodes else numbered
+        return rsc.config_id if numbered and action.is_probe and action.node not in rsc.active_nodes else numbered
 
     def primitive_ids(self, rsc: Primitive, action: Action) -> tuple[str, str | None]:
         """Return `id` and `long-id` of a primitive in the graph."""

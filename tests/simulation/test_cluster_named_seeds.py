@@ -106,3 +106,8 @@ def test_a_refresh_of_everything_starts_nothing_that_runs_in_a_guest() -> None:
     """
     outcome = run(692398588)
     assert (outcome.failure, outcome.refused) == ("", [])
+
+
+def test_a_migration_target_may_be_probed_again_while_its_source_is_lost(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.undo()  # This seed was found with the rare options and the edits.
+    assert run(2981005112).failure == ""

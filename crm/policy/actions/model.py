@@ -140,6 +140,10 @@ class Action:
     def migratable(self) -> bool:
         return bool(self.flags & MIGRATABLE)
 
+    @property
+    def is_probe(self) -> bool:
+        return self.task == "monitor" and not self.interval_ms
+
     def get_meta(self, name: str) -> str | None:
         if self.own_meta is not None:
             value = self.own_meta.get(name)

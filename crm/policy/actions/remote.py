@@ -68,7 +68,7 @@ def order_remote(plan: Plan) -> None:
             for stop in plan.by_task(rsc, "stop"):
                 if stop.node is not None and stop.node is not node:
                     plan.declare_before(node.connection, "start", stop, ORD)
-        if action.task == "monitor" and not _is_recurring(action) and is_probed_first(plan, rsc, node):
+        if action.is_probe and is_probed_first(plan, rsc, node):
             for task in ("stop", "migrate_to"):
                 plan.declare_after(action, node.connection, task, GUESTOK)
         elif node.is_guest:
@@ -123,7 +123,7 @@ def _may_run_on(plan: Plan, node: Node) -> bool:
     """Return whether a node keeps a resource in this transition, or has yet to be probed for one."""
     here = [action for action in plan.actions if action.node is node and _happens(action)]
     stopped = {action.rsc for action in here if action.task == "stop"}
-    return not stopped.issuperset(node.running) or any(a.task == "monitor" and not a.interval_ms for a in here)
+    return not stopped.issuperset(node.running) or any(action.is_probe for action in here)
 
 
 def _start_then(plan: Plan, rsc: Resource, action: Action, extra: int = 0) -> None:
@@ -211,7 +211,7 @@ def router(plan: Plan, action: Action) -> Node | None:
     began, ends = plan.current_node(connection), plan.node[connection.index]
     if began is None or ends is None or began is ends:
         return began if began is not None else ends
-    if action.task == "monitor" and not _is_recurring(action) and is_probed_first(plan, action.rsc, node):
+    if action.is_probe and is_probed_first(plan, action.rsc, node):
         return began
     task = (action.get_meta("notify_operation") or "") if action.task == "notify" else action.task
     target = plan.partial.get(connection, (None, None))[1]

@@ -214,7 +214,7 @@ def _rank(plan: Plan, first: Action, then: Action, bits: int) -> int | None:
         return 0
     if first.rsc is None or then.rsc is None:
         return None
-    if first.task == "monitor" and not first.interval_ms and first.rsc is not then.rsc and not bits & ~_PREFERENCES:
+    if first.is_probe and first.rsc is not then.rsc and not bits & ~_PREFERENCES:
         return 4  # also of another member of the same group
     if _belong_together(first, then):
         return None

@@ -52,8 +52,7 @@ def _with_earlier_stops(plan: Plan, stops: list[Action], inputs: list[list[Actio
 
 
 def _may_find(action: Action) -> bool:
-    is_probe = action.task == "monitor" and not action.interval_ms and not action.pseudo
-    return is_probe and action.rsc is not None and not action.rsc.active_nodes
+    return action.is_probe and not action.pseudo and action.rsc is not None and not action.rsc.active_nodes
 
 
 def _interrupts(plan: Plan, action: Action) -> bool:

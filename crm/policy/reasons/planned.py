@@ -314,6 +314,6 @@ def _unanswered_probe(action: Action) -> str | None:
     """
     for relation in action.inputs:
         probe = relation.first
-        if probe.task == "monitor" and not probe.interval_ms and not probe.runnable and probe.node is not None:
+        if probe.is_probe and not probe.runnable and probe.node is not None:
             return f"whether it is active on {probe.node.name} is not known, and cannot be found out now"
     return None

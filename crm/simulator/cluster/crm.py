@@ -217,6 +217,8 @@ def _account(world: ClusterWorld, box: Box, node: Node, life: int) -> None:
 
     def sending(orders: Orders) -> list[Effect]:
         world.watch.sent(box, node, orders)
+        if any(order.action.task == "do_shutdown" for order in orders.orders):
+            world.note_release(box)
         world.moment(Moment.ORDERED, box)
         return send(orders)
 

@@ -293,7 +293,7 @@ class ClusterWorld(World):
         box.left = True
         self.leave(box.node_id)
 
-    def _note_release(self, dc: Box) -> None:
+    def note_release(self, dc: Box) -> None:
         """Note what the leaving nodes may leave running, according to the DC that sends the order to leave."""
         for box in self.boxes.values():
             if dc.node is not None and box.node is not None and box.node.controller.shutting_down:
@@ -331,8 +331,6 @@ class ClusterWorld(World):
         box = self.boxes[node_id]
         if box.node is None or not box.node.controller.shutting_down:
             box.let_go = None
-        if b"do_shutdown" in body:
-            self._note_release(box)
         match kind:
             case Kind.VOUCH:
                 self.give(node_id, CrmVouched())

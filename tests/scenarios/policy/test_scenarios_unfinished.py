@@ -93,7 +93,8 @@ def test_a_service_with_changed_parameters_does_not_migrate_live(arrival: str) -
     assert "migrate_to A on n1" in Planned(cib(PLAIN), for_dc=True).real
     changed = Planned(cib("of-other-parameters"), for_dc=True)
     assert changed.real == ["start A on n2", "stop A on n1"]
-    assert "A cannot migrate live: its parameters have changed" in explain_text(changed.cib, "A", None, changed.now)
+    said = explain_text(changed.cib, "A", None, changed.now)
+    assert "A cannot migrate live: its agent or its parameters have changed" in said
 
 
 def test_no_resource_arrives_by_a_migration_that_nobody_begins() -> None:
