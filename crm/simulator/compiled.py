@@ -5,7 +5,8 @@ The same seeds give the same runs, in less than half of the time:
     python -m crm.simulator.compiled /tmp/compiled
     cd /tmp/compiled && PYTHONPATH=. python -m crm.simulator --seeds 1000-2000
 
-This is useful only for many seeds. Mutants do not work in the copy, because they replace functions at run time.
+This is useful only for many seeds of the scope `membership`. The other scopes do not work in the copy, because their
+world inherits from a compiled class. Mutants do not work either, because they replace functions at run time.
 """
 
 from __future__ import annotations
