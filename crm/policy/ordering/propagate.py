@@ -99,12 +99,24 @@ class Propagation:
         self._finish()
 
     def run(self) -> None:
+        """Evaluate all actions. A running DC repeats that until nothing changes.
+
+        An instance can make the action of its clone required after the actions that follow the clone were evaluated.
+        Pacemaker misses that, so a service runs on while the clone below it restarts.
+        """
+        while self._sweep() and self.plan.for_dc and self.budget >= 0:
+            pass
+        self._settle()
+
+    def _sweep(self) -> bool:
+        """Evaluate each action once, newest first. Return whether any has changed."""
+        before = self.plan.clock
         for action in reversed(list(self.plan.actions)):
             if action.inputs or action.minimum:
                 self.update(action)
                 if self.postponed:
                     self._finish()
-        self._settle()
+        return self.plan.clock != before
 
     def _settle(self) -> None:
         """Block the actions that wait for a start that cannot run, if they are not blocked yet.
@@ -115,14 +127,8 @@ class Propagation:
         """
         self.settling = True
         self.summaries.demand(False)
-        while True:
-            before = self.plan.clock
-            for action in reversed(list(self.plan.actions)):
-                if action.inputs or action.minimum:
-                    self.update(action)
-            self._finish()
-            if self.plan.clock == before or self.budget < 0:
-                break
+        while self._sweep() and self.budget >= 0:
+            pass
         self.summaries.demand(True)
 
     def _finish(self) -> None:
