@@ -273,7 +273,7 @@ def _plan(
     create_lock_deletions(plan)
     for rsc in plan.resource_order:
         declare_internal(plan, rsc)
-    definitions = DefinitionCheck(plan, plan.state.digests)
+    definitions = DefinitionCheck(plan, plan.state.digests, assignment)
     definitions.run()
     plan.adopt(assignment)
     if for_dc:

@@ -12,7 +12,7 @@ from crm.policy.actions.model import CANCEL, ORD, RESCHEDULE
 from crm.policy.actions.plan import Plan
 from crm.policy.actions.requested import clear_failcount
 from crm.policy.digests import Change, DigestStore
-from crm.policy.model import CheckDefinition, Clone, HistoryEntry, LrmResource, Node, Primitive, Resource
+from crm.policy.model import Assignment, CheckDefinition, Clone, HistoryEntry, LrmResource, Node, Primitive, Resource
 
 _CHECKED = frozenset(("monitor", "start", "promote", "migrate_from"))
 _CHECKED_BY_DC = _CHECKED | {"demote"}
@@ -25,8 +25,9 @@ class DefinitionCheck:
     The second stage handles connections whose address is known only after their container has a node.
     """
 
-    def __init__(self, plan: Plan, digests: DigestStore) -> None:
+    def __init__(self, plan: Plan, digests: DigestStore, assignment: Assignment) -> None:
         self.plan = plan
+        self._assignment = assignment
         self.digests = digests
         self.deferred: list[tuple[Primitive, Node, HistoryEntry, bool]] = [
             (request.resource, request.node, request.entry, True)
@@ -47,7 +48,7 @@ class DefinitionCheck:
             node = lrm.node
             if node in looked_at:
                 for rsc in by_name.get(lrm.id, nobody):
-                    if self.plan.for_dc and _is_outdated_name(rsc, lrm):
+                    if self.plan.for_dc and _is_of_another_instance(rsc, lrm):
                         continue
                     if node in rsc.active_nodes or rsc.removed or _is_replaced(rsc, lrm):
                         self._check_resource(rsc, lrm)
@@ -84,7 +85,7 @@ class DefinitionCheck:
 
     def _check_resource(self, rsc: Primitive, lrm: LrmResource) -> None:
         plan, node = self.plan, lrm.node
-        if rsc.removed:
+        if rsc.removed and not self._stays(rsc, node):
             if not (_is_extra_instance(rsc) or _leads_to_lost_services(plan, rsc) or rsc.is_spared_on(node)):
                 _clean_up(plan, rsc, node)
             return
@@ -108,6 +109,10 @@ class DefinitionCheck:
                     self.deferred.append((rsc, node, entry, False))
                 else:
                     self._check_active(rsc, node, entry)
+
+    def _stays(self, removed: Primitive, node: Node) -> bool:
+        """Return whether an extra instance of a clone keeps running in place of another one (`assign.identity`)."""
+        return self._assignment.managed[removed.index] and self._assignment.node[removed.index] is node
 
     def _check_active(self, rsc: Primitive, node: Node, entry: HistoryEntry) -> None:
         if self._check_entry(rsc, node, entry) and rsc.fail_counts.get(node):
@@ -191,13 +196,14 @@ def _is_replaced(rsc: Primitive, lrm: LrmResource) -> bool:
     )
 
 
-def _is_outdated_name(rsc: Primitive, lrm: LrmResource) -> bool:
-    """Return whether an inactive history is from the time when an anonymous clone was unique.
+def _is_of_another_instance(rsc: Primitive, lrm: LrmResource) -> bool:
+    """Return whether a history has the name of an anonymous instance, but says nothing about that instance.
 
-    It says nothing about the instance that has the same number now.
+    Another instance is active under this name, or the history is from the time when the clone was unique.
     """
-    is_current = lrm.node in rsc.active_nodes and rsc.history.get(lrm.node) is lrm
-    return not rsc.unique and ":" in lrm.id and not is_current
+    if rsc.unique or (lrm.node in rsc.active_nodes and rsc.history.get(lrm.node) is lrm):
+        return False
+    return ":" in lrm.id or (lrm.resource is not None and lrm.node in lrm.resource.active_nodes)
 
 
 def _is_extra_instance(rsc: Primitive) -> bool:
@@ -214,12 +220,12 @@ def _is_extra_instance(rsc: Primitive) -> bool:
 
 
 def _leads_to_lost_services(plan: Plan, rsc: Primitive) -> bool:
-    """Return whether this is the connection to an offline remote node on which resources may still run.
+    """Return whether this is the connection or the container of an offline remote node with active resources.
 
-    Only its history makes the node known after the connection was removed. So it stays until the node is fenced.
+    Only these histories make a removed node known, and show that a guest is off. So they stay until it is fenced.
     """
-    node = rsc.remote_node
-    return node is not None and not node.online and any(node in each.active_nodes for each in plan.state.all_resources)
+    nodes = (each.remote_node for each in (rsc, *rsc.launched) if isinstance(each, Primitive))
+    return any(node is not None and not node.online and node.running for node in nodes)
 
 
 def _clean_up(plan: Plan, rsc: Primitive, node: Node) -> None:

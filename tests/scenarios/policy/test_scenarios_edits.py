@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import pairwise
+
 import pytest
 from history_cib import DEVICE, FENCING, OUTDATED, PLAIN, STORAGE, dummy, entry, history, state, text
 from planned import Planned
@@ -191,3 +193,46 @@ def test_stop_unexpected_starts_the_service_if_it_must_stop_on_its_own_node(repl
     plan = Planned(text([web], states, constraints=location("web", "n1", 1000)), for_dc=True)
     assert "stop web on n2" in plan.real
     assert ("stop web on n1" in plan.real) == ("start web on n1" in plan.real) == (replaced[0] == "Other")
+
+
+@pytest.mark.parametrize("cause", ["agent", "parameters", "failure"])
+@pytest.mark.parametrize("dependent", ["primitive", "group", "clone"])
+@pytest.mark.parametrize("depth", [1, 2])
+def test_a_restart_reaches_the_services_above_interleaved_clones(depth: int, dependent: str, cause: str) -> None:
+    layers = ["base", *(f"layer{number}" for number in range(depth))]
+    resources = [clone(f"{name}s", dummy(name), {"interleave": "true"}) for name in layers]
+    resources.append(
+        {"group": group("top", dummy("web")), "clone": clone("top", dummy("web"))}.get(dependent, dummy("web"))
+    )
+    chain = [*(f"{name}s" for name in layers), "web" if dependent == "primitive" else "top"]
+    constraints = "".join(
+        f'<rsc_order id="o-{then}" first="{first}" then="{then}"/>' for first, then in pairwise(chain)
+    )
+    entries = [entry("start", like=REDEFINED if cause == "parameters" else None)]
+    entries += [entry("monitor", 7, every=10, name="last_failure_0")] if cause == "failure" else []
+    base = history("base", *entries, agent="Other" if cause == "agent" else "Dummy")
+    running = [base, *(history(name, entry("start")) for name in (*layers[1:], "web"))]
+    plan = Planned(text(resources, [state(*running)], constraints=constraints), for_dc=True)
+    web = "web:0" if dependent == "clone" else "web"
+    assert plan.before(f"stop {web}", f"stop {layers[-1]}:0")
+    assert plan.before(f"start {layers[-1]}:0", f"start {web}")
+
+
+@pytest.mark.parametrize("change", ["agent", "parameters"])
+@pytest.mark.parametrize("kept", ["n1", "n2", "n3"])
+def test_the_instance_that_a_smaller_clone_keeps_gets_its_new_definition(kept: str, change: str) -> None:
+    started = entry("start", like=REDEFINED if change == "parameters" else None)
+    states = [state(history("a", started, agent="Other" if change == "agent" else "Dummy"))] * 3
+    resources = [clone("C", dummy("a"), {"clone-max": "1"})]
+    plan = Planned(text(resources, states, constraints=location("C", kept, 1000)), for_dc=True)
+    assert [name.split()[-1] for name in plan.real if name.startswith("start")] == [kept]
+    assert sorted(name.split()[-1] for name in plan.real if name.startswith("stop")) == ["n1", "n2", "n3"]
+
+
+@pytest.mark.parametrize("second", [{}, {"maintenance": "true"}], ids=["online", "maintenance"])
+def test_no_instance_deletes_the_history_of_another_one_that_runs(second: dict[str, str]) -> None:
+    former = history("a", entry("start"), agent="Other")
+    plan = Planned(text([clone("C", dummy("a"))], [state(former), state(former, transient=second)]), for_dc=True)
+    deletions = [name for name in plan.real if name.startswith("delete")]
+    assert deletions == ["delete a:0 on n1", *([] if second else ["delete a:1 on n2"])]
+    assert all(plan.before(name.replace("delete", "stop"), name) for name in deletions)

@@ -74,3 +74,12 @@ def test_the_connection_does_not_hold_its_container(cause: str) -> None:
 def test_a_node_in_maintenance_is_let_go_with_its_services(guest: bool) -> None:
     assert "stop r1 on n1" in endings(planned(UNMANAGED, guest=guest, remote={"maintenance": "true"}))
     assert "stop B on r1" not in endings(planned(UNMANAGED, guest=guest, remote={"maintenance": "true"}))
+
+
+@pytest.mark.parametrize("meta", [UNMANAGED, {}], ids=["unmanaged", "managed again"])
+def test_the_history_of_a_removed_container_shows_that_its_guest_is_off(meta: dict[str, str]) -> None:
+    host = state(history("vm", entry("stop")), history("r1", entry("stop", container="vm"), agent="remote"))
+    guest = state(history("A", entry("start")), remote="r1", in_ccm="false")
+    plan = Planned(text([dummy("A", meta=meta), DEVICE], [host, guest], options=FENCING), for_dc=True)
+    assert not [name for name in plan.real if name.startswith(("delete", "stonith"))]
+    assert ("start A on n1" in plan.real) == (not meta)
