@@ -274,9 +274,10 @@ def _interleaves(run: Run, dependent: Resource, primary: Clone) -> bool:
 def _avoids_all(run: Run, colocation: Colocation) -> bool:
     """Return whether an instance must avoid every instance of the primary.
 
-    Pacemaker keeps an interleaved instance away from one partner only, so it may run beside another one.
+    Pacemaker keeps an interleaved instance away from one partner only, so it may run beside another one. With a finite
+    score, it moves from one partner to the next at each decision.
     """
-    return run.for_dc and colocation.score <= -INFINITY
+    return run.for_dc and colocation.score < 0
 
 
 def _pair(run: Run, colocation: Colocation, dependent: Resource, partner: Resource | None) -> int:

@@ -8,6 +8,7 @@ from planned import Planned
 from policy_cib import NOW, clone, colocation, group, location, parsed
 
 from crm.policy.explain import Explanation
+from crm.policy.forecast import until_idle
 
 BELOW = clone("locks", dummy("dlm"))
 NOT_ON_N1 = location("locks", "n1", "-INFINITY") + '<rsc_order id="o" first="locks" then="mounts"/>'
@@ -69,3 +70,16 @@ def test_an_interleaved_clone_keeps_away_from_all_instances_of_another_one(nodes
     plan = Planned(text(resources, [state()] * nodes, options=NO_PROBES, constraints=apart), for_dc=True)
     places = {word: {name.split()[-1] for name in plan.real if f"start {word}" in name} for word in ("dlm", "fs")}
     assert places == {"dlm": {"n1", "n2"}, "fs": {f"n{number}" for number in range(3, nodes + 1)}}
+
+
+@pytest.mark.parametrize("score", [-2, -100])
+@pytest.mark.parametrize(("nodes", "disliked", "instances"), [(2, 2, 1), (3, 2, 2), (3, 3, 1), (4, 3, 2), (4, 4, 3)])
+def test_an_instance_that_dislikes_all_free_nodes_comes_to_rest(
+    nodes: int, disliked: int, instances: int, score: int
+) -> None:
+    mounts = clone("mounts", dummy("fs"), {"interleave": "true", "clone-max": str(instances)})
+    resources = [clone("locks", dummy("dlm"), {"clone-max": str(disliked)}), mounts]
+    apart = colocation("mounts", "locks", score)
+    plan = Planned(text(resources, [state()] * nodes, options=NO_PROBES, constraints=apart), for_dc=True)
+    assert len([name for name in plan.real if name.startswith("start fs")]) == instances
+    assert list(until_idle(plan.cib, plan.transition, NOW)) == []
