@@ -92,9 +92,15 @@ def found_where_it_had_failed(document: etree._Element, effective: list[Update])
 def left_unprobed(document: etree._Element, transition: Transition) -> str | None:
     """Return why a new decision is needed after histories were deleted. None if it is not needed.
 
-    A resource loses its histories when it gets another agent. That agent has to probe the nodes.
+    A resource loses its histories when it gets another agent, and one of them when its shutdown lock ends. It then has
+    to be probed.
     """
-    actions = (each.action for each in transition.graph.synapses)
+    actions = [each.action for each in transition.graph.synapses]
+    unlocked = ((each.node_id, each.resource.id) for each in actions if each.task == "lrm_delete" and each.resource)
+    for node_id, name in unlocked:
+        history = status.lrm_resource(document, node_id or "", name)
+        if history is None or len(history) == 0:
+            return f"the shutdown lock of {name} has ended"
     deleted = {failures.base(each.resource.id) for each in actions if each.task == "delete" and each.resource}
     replaced = deleted.difference(remote.not_configured(document, deleted)) if deleted else ()
     return f"{min(replaced)} has another agent" if replaced else None

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from controller_world import World, graph, rsc_op, two
+from controller_world import NOTHING, World, crm_event, graph, rsc_op, two
 from lxml import etree
 
 from crm.cib import xml
@@ -40,3 +40,14 @@ def test_each_event_gets_one_second_decision_at_most(task: str, limited: bool, e
     for node in world.nodes.values() if limited else ():
         xml.ensure_section(node.replica.document, "crm_config").append(etree.fromstring(LIMITED))
     assert [decisions_after_a_change(world, task) for _ in range(2)] == [expected, expected]
+
+
+def test_the_end_of_a_shutdown_lock_is_followed_by_a_decision() -> None:
+    """The lock goes together with the history, so the resource has to be probed on that node."""
+    world = two()
+    primitive = '<primitive id="web" class="ocf" provider="vigil" type="Dummy"/>'
+    plans = [graph((crm_event(1, "lrm_delete", 2).replace("<attributes", f"{primitive}<attributes"), ())), NOTHING]
+    world.policy = lambda _: plans.pop(0)
+    dc = world.nodes[1]
+    world.perform(dc, dc.controller.on_configuration_changed("a change", world.now_ms))
+    assert plans == []
