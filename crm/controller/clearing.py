@@ -5,7 +5,8 @@ their history until then: the connection to a remote node, and the resource that
 behind them would count as lost, and its resources would start elsewhere. So while that node is connected, these
 resources lose only their failures and their recurring monitors. The cluster then orders the monitors again, and they
 run at once. A connection that was removed from the configuration keeps its whole history while resources may run on its
-node. Nothing else makes that node known, so it would not be fenced.
+node. Nothing else makes that node known, so it would not be fenced. The same holds for a removed resource that contains
+this node: only its history shows that the guest is off.
 
 If the cluster saves probes (`enable-startup-probes=false`, `resource-discovery`), it still probes each resource whose
 history was deleted while it might run. `crm.controller.status` keeps an empty history for that. It always does so on a
@@ -18,7 +19,8 @@ that the node is off (`crm node clearstate`), the whole history goes. A remote n
 does not work, or was removed.
 
 A node can leave while a refresh is on its way. So each member looks again at the nodes of the view when it receives the
-changes (`without_absent`).
+changes (`without_absent`). If a member has asked to shut down, its order to leave may already be on its way. So only
+failed resources are cleared there: they can block the shutdown.
 """
 
 from __future__ import annotations
@@ -66,6 +68,7 @@ def clear(
     """
     configured = frozenset(connections.remote_nodes(document))
     carriers = _carriers(document, configured)
+    needed = _leading_to_services(document, configured)
     reachable = configured.intersection(_working_connections(document)) if configured else configured
     for state in xml.elements(xml.section(document, xml.STATUS), "node_state"):
         name, identity = state.get("uname", ""), state.get("id", "")
@@ -82,7 +85,7 @@ def clear(
             if only_failed and not counts and not _has_failure(history, task, interval_ms):
                 continue
             updates: list[Update] = [Attributes(identity, name, counts)] if counts else []
-            if (absent and _may_run(history)) or (resource not in configured and _leads_to_services(document, history)):
+            if (absent and _may_run(history)) or resource in needed:
                 if counts:
                     yield Cleared(state, history, counts, tuple(updates))
                 continue
@@ -111,14 +114,20 @@ def without_absent(updates: Iterable[Update], document: etree._Element, group: C
 
 
 def _left_running(document: etree._Element, node_id: str, group: Collection[int]) -> frozenset[str]:
-    """Return the ids of the resources that may run on a cluster node that is absent, or has the order to leave.
+    """Return the ids of the resources that may run on a cluster node that is absent, or may leave before a probe.
 
-    The result is empty for a node that can still be probed. Remote nodes have names instead of numbers.
+    Remote nodes have names instead of numbers.
     """
     state = status.node_state(document, node_id) if node_id.isdecimal() else None
-    if state is None or (int(node_id) in group and not _leaves(document, state)):
+    if state is None:
         return frozenset()
-    return may_run_on(document, node_id)
+    if int(node_id) not in group:
+        return may_run_on(document, node_id)
+    if SHUTDOWN not in status.transient_attributes(document, node_id):
+        return frozenset()
+    has_order = state.get("expected") == "down"
+    running = (each for each in state.iterfind(_HISTORIES) if _may_run(each))
+    return frozenset(each.get("id", "") for each in running if has_order or not any(map(_is_failure, each)))
 
 
 def may_run_on(document: etree._Element, node_id: str) -> frozenset[str]:
@@ -126,11 +135,6 @@ def may_run_on(document: etree._Element, node_id: str) -> frozenset[str]:
     state = status.node_state(document, node_id)
     known = () if state is None else state.iterfind(_HISTORIES)
     return frozenset(each.get("id", "") for each in known if _may_run(each))
-
-
-def _leaves(document: etree._Element, state: etree._Element) -> bool:
-    """Return whether a member has asked to shut down, and has the order to leave."""
-    return state.get("expected") == "down" and SHUTDOWN in status.transient_attributes(document, state.get("id", ""))
 
 
 def _carriers(document: etree._Element, remote_nodes: Iterable[str]) -> frozenset[str]:
@@ -159,9 +163,18 @@ def _newest_with_failures_last(entry: etree._Element) -> tuple[int, bool]:
     return status.recency(entry), _is_failure(entry)
 
 
-def _leads_to_services(document: etree._Element, history: etree._Element) -> bool:
-    """Return whether this is the history of a connection to a remote node on which resources may still run."""
-    return connections.is_remote(history) and bool(may_run_on(document, history.get("id", "")))
+def _leading_to_services(document: etree._Element, configured: Collection[str]) -> set[str]:
+    """Return the ids of the removed connections and containers of remote nodes on which resources may still run."""
+    states = list(xml.elements(xml.section(document, xml.STATUS), "node_state"))
+    removed = {each.get("id", "") for each in states if each.get("remote_node") == "true"}.difference(configured)
+    busy = {name for name in removed if may_run_on(document, name)}
+    histories = [each for state in states for name in busy for each in _connection_in(state, name)]
+    containers = {part.get("container", "") for history in histories for part in history.iter()} - {""}
+    return {each.get("id", "") for each in histories} | remote.not_configured(document, containers)
+
+
+def _connection_in(state: etree._Element, name: str) -> Iterator[etree._Element]:
+    return (each for each in state.iterfind(_HISTORIES) if each.get("id") == name and connections.is_remote(each))
 
 
 def _to_look_again(history: etree._Element) -> Iterator[str]:

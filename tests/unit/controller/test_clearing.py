@@ -171,3 +171,28 @@ def test_a_late_refresh_keeps_the_history_of_active_resources_on_a_departed_node
     assert without_absent((forget,), leaves, {1, 2}) == [], "the node has been ordered to shut down"
     elsewhere = (ForgetResource("2", "web"), ForgetResource("far", "web"), ForgetResource("1", "unknown"))
     assert without_absent(elsewhere, _document(RUNS), {2, 3}) == list(elsewhere)
+
+
+@pytest.mark.parametrize("failure", [(), (("vm_last_failure_0", "stop", 0, 1, 9),)], ids=["healthy", "failed"])
+def test_a_node_that_asks_to_shut_down_forgets_only_failed_resources(
+    failure: tuple[tuple[str, str, int, int, int], ...],
+) -> None:
+    """The order to leave may be on its way. A failed stop holds that order back, and needs the cleanup."""
+    forget = ForgetResource("1", "web")
+    assert without_absent((forget,), _document((*RUNS, *failure), "shutdown"), {1, 2}) == ([forget] if failure else [])
+
+
+@pytest.mark.parametrize("configured", [True, False], ids=["configured", "removed"])
+@pytest.mark.parametrize("last", ["start", "stop"])
+def test_a_removed_container_keeps_its_history_while_its_guest_has_services(last: str, configured: bool) -> None:
+    stop = '<lrm_rsc_op id="e" operation="stop" interval="0" rc-code="0" op-status="0" call-id="1"/>'
+    vm = '<primitive id="vm" class="ocf" provider="x" type="vm"/>' if configured else ""
+    document = etree.fromstring(
+        f"""<cib><configuration><resources>{vm}</resources></configuration><status>
+<node_state id="1" uname="n1"><lrm id="1"><lrm_resources><lrm_resource id="vm">{stop}</lrm_resource>
+<lrm_resource id="guest" {REMOTE}>{stop.replace("/>", ' container="vm"/>')}</lrm_resource></lrm_resources></lrm></node_state>
+<node_state id="guest" uname="guest" remote_node="true" in_ccm="false"><lrm id="guest"><lrm_resources>
+<lrm_resource id="web">{stop.replace("stop", last)}</lrm_resource></lrm_resources></lrm></node_state></status></cib>"""
+    )
+    assert bool(_forgotten(document, "guest")) == (last == "stop")
+    assert bool(_forgotten(document, "vm")) == (last == "stop" or configured)
