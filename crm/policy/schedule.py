@@ -43,6 +43,7 @@ from crm.policy.ordering.migrations import delay_migrations, finish_despite_abor
 from crm.policy.ordering.pointless import pointless_restarts
 from crm.policy.ordering.promoted import left_unpromoted
 from crm.policy.ordering.propagate import Propagation
+from crm.policy.ordering.unexpected import kept_despite_restart
 from crm.policy.ordering.unpaired import with_unpaired_banned
 from crm.policy.ordering.unprobed import await_colocated_probes
 from crm.policy.ordering.validate import drop_invalid
@@ -245,8 +246,8 @@ def plan_transition(
         elif plans_left > 1 and (found := pointless_restarts(plan)):
             plans_left -= 1
             pointless.update(dict.fromkeys(found))
-        elif for_dc and (unpromoted := left_unpromoted(plan)):
-            restarts |= unpromoted
+        elif for_dc and (overlooked := left_unpromoted(plan) | kept_despite_restart(plan)):
+            restarts |= overlooked
         else:
             break
         problems = list(state.problems)

@@ -60,7 +60,7 @@ def create_leaf_actions(plan: Plan, rsc: Primitive) -> None:
             need_stop = True
         elif rsc.multiple_active is MultipleActive.STOP_UNEXPECTED:
             need_stop = True
-            if not (plan.for_dc and _must_stop(plan, rsc, assigned)):
+            if not plan.for_dc or _may_keep_running(plan, rsc, assigned):
                 plan.stop_unexpected.add(rsc)
     else:
         plan.stop_unexpected.discard(rsc)
@@ -105,9 +105,11 @@ def _continue_partial(plan: Plan, rsc: Primitive, current: Node | None, allow_mi
     return False
 
 
-def _must_stop(plan: Plan, rsc: Primitive, node: Node | None) -> bool:
-    """Return whether a stop on this node is required already, such as for another agent. It then needs a real start."""
-    return node is not None and any(not stop.flags & OPTIONAL for stop in plan.find_exact(rsc, "stop", node, 0))
+def _may_keep_running(plan: Plan, rsc: Primitive, node: Node | None) -> bool:
+    """Return whether a resource runs on this node and need not stop there. Otherwise it needs a real start."""
+    if node is None or node not in rsc.active_nodes or rsc in plan.known_restarts or rsc in plan.redefined:
+        return False
+    return all(stop.flags & OPTIONAL for stop in plan.find_exact(rsc, "stop", node, 0))
 
 
 def _multiply_active(plan: Plan, rsc: Primitive) -> bool:

@@ -236,3 +236,42 @@ def test_no_instance_deletes_the_history_of_another_one_that_runs(second: dict[s
     deletions = [name for name in plan.real if name.startswith("delete")]
     assert deletions == ["delete a:0 on n1", *([] if second else ["delete a:1 on n2"])]
     assert all(plan.before(name.replace("delete", "stop"), name) for name in deletions)
+
+
+@pytest.mark.parametrize("target", ["n1", "n3"], ids=["one of its nodes", "another node"])
+def test_stop_unexpected_starts_the_service_on_a_node_where_it_did_not_run(target: str) -> None:
+    running = state(history("web", entry("start")))
+    web = dummy("web", "monitor 10s", meta={"multiple-active": "stop_unexpected"})
+    states = [running, running, state(history("web", entry("monitor", 7)))]
+    plan = Planned(text([web], states, constraints=location("web", target, 1000)), for_dc=True)
+    assert [name for name in plan.real if name.startswith("start")] == ([] if target == "n1" else ["start web on n3"])
+    assert ("stop web on n1" in plan.real) == (target == "n3")
+
+
+@pytest.mark.parametrize("below", ["restarts", "runs", "is active twice"])
+@pytest.mark.parametrize("layout", ["ordering", "same group", "group after", "after a group", "after a clone"])
+def test_stop_unexpected_keeps_no_service_running_above_one_that_restarts(layout: str, below: str) -> None:
+    web, disk = (dummy(name, meta={"multiple-active": "stop_unexpected"}) for name in ("web", "disk"))
+    resources, first, then = {
+        "ordering": ([disk, web], "disk", "web"),
+        "same group": ([group("G", disk, web)], "", ""),
+        "group after": ([disk, group("G", web)], "disk", "G"),
+        "after a group": ([group("G", disk), web], "G", "web"),
+        "after a clone": ([clone("G", disk, {"clone-max": "1"}), web], "G", "web"),
+    }[layout]
+    constraints = f'<rsc_order id="o" first="{first}" then="{then}"/>' if first else ""
+    constraints += "".join(location(name, "n1", 1000) for name in {first or "G", then or "G"})
+    here = history("disk", entry("start", like=REDEFINED if below == "restarts" else None))
+    there = history("disk", entry("start") if below == "is active twice" else entry("monitor", 7))
+    states = [state(each, history("web", entry("start"))) for each in (here, there)]
+    plan = Planned(text(resources, states, constraints=constraints), for_dc=True)
+    assert "stop web on n2" in plan.real
+    assert ("stop web on n1" in plan.real) == ("start web on n1" in plan.real) == (below == "restarts")
+
+
+def test_stop_unexpected_restarts_a_service_with_new_parameters() -> None:
+    running = state(history("web", entry("start", like=REDEFINED)))
+    web = dummy("web", "monitor 10s", meta={"multiple-active": "stop_unexpected"})
+    plan = Planned(text([web], [running, running], constraints=location("web", "n1", 1000)), for_dc=True)
+    assert plan.before("stop web on n1", "start web on n1")
+    assert "start web on n1" in plan.real
