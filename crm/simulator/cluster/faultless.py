@@ -61,6 +61,8 @@ class FaultlessWatch(Watch):
         return any('loss-policy="fence"' in text for text in self._world.configuration.constraints)
 
     def guest_ends(self, guest: Box) -> None:
+        if any(self._world.remotes.guest_in(name) is guest for name in self._outdated):
+            return  # The container counts as failed, and the recovery of a failed container stops nothing inside.
         dc = self._world.dc()
         left = sorted(guest.running)
         if dc is not None and dc.node is not None:
