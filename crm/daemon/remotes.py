@@ -21,7 +21,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
@@ -238,6 +238,9 @@ class Remotes:
                         await held.parted.wait()
             held.stream = None
             await stream.close()
+        for order in [] if held.successor else list(held.orders.values()):
+            if order.action.task == "notify":  # No history has its result, and the stop does not wait for it.
+                self._give_up(held, order)
         known = known and not held.successor  # the successor reports for the machine from now on
         self._node.perform(self._node.controller.on_remote_gone(name, left=known))
         return OperationResult(OcfCode.OK)
@@ -349,6 +352,8 @@ class Remotes:
             if frame.get("do") == "over":
                 by = str(frame.get("by"))
                 held.successor = "" if by == self._node.settings.node_name else by
+                if held.successor:
+                    self._give_up_ignored(held, frame.get("open"))
                 break
             if frame.get("do") == "left":
                 break
@@ -365,6 +370,15 @@ class Remotes:
         await self._resume(held)
         if held.stream is None and self._held.get(held.name) is held:
             self._node.executing.look_now(held.name)
+
+    def _give_up_ignored(self, held: Held, taken: Collection[str] | None) -> None:
+        """End the orders that reached the machine after another member had taken over. Nobody would report them.
+
+        `taken`: the transition keys of the orders that the machine carries out. Older versions do not send them.
+        """
+        for key in [] if taken is None else [key for key in held.orders if key not in taken]:
+            held.sent.discard(key)
+            self._give_up(held, held.orders[key])
 
     async def _taken_over(self, held: Held, stream: Stream) -> None:
         _log.info("%s has taken over the connection to %s", held.successor, held.name)

@@ -71,6 +71,8 @@ class Machine:
         Empty if no member has connected since the machine was booted.
         """
         self._stream: Stream | None = None
+        self._open: set[str] = set()
+        """Transition keys of the orders that were taken and have had no report."""
         self._connected = asyncio.Event()
         self._asked: dict[int, asyncio.Future[Any]] = {}
         self._numbers = itertools.count(1)
@@ -129,7 +131,7 @@ class Machine:
             stream.send({"do": "refused", "reason": held})
             return
         if self._stream is not None:
-            self._stream.send({"do": "over", "by": who})
+            self._stream.send({"do": "over", "by": who, "open": sorted(self._open)})
         self._stream = stream
         _log.info("%s holds the connection%s", who, " again" if first.get("resume") else "")
         stream.send({**self._knowledge(), "do": "taken", "fresh": not before})
@@ -166,7 +168,9 @@ class Machine:
             case "ping":
                 stream.send({"do": "pong"})
             case "order":
-                self.executing.order(frames.read_order(frame))
+                order = frames.read_order(frame)
+                self._open.add(order.transition_key)
+                self.executing.order(order)
             case "secret":
                 self._keep_secret(str(frame["resource"]), str(frame["name"]), frame["value"])
             case "forget":
@@ -195,6 +199,7 @@ class Machine:
         return {"history": core.history(), "active": core.active_resources()}
 
     def _on_report(self, report: OperationReport) -> None:
+        self._open.discard(report.transition_key)
         if self._stream is not None:
             self._stream.send(frames.report(report))
 

@@ -19,7 +19,7 @@ The remote machine sends:
     report     the result of an operation
     call       a request of a tool on the machine to the cluster: id, method, params
     left       the answer to `leave`, and the last message
-    over       another member, `by`, holds the connection now
+    over       another member, `by`, holds the connection now; it gets the reports of the `open` orders
     pong       the answer to `ping`; also a sign of life while a large object arrives, which either end may send
 """
 

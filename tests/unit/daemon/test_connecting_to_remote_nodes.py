@@ -292,3 +292,40 @@ def test_a_member_drops_the_request_of_a_tool_that_has_given_up(monkeypatch: pyt
     asyncio.run(main())
     (answer,) = [frame for frame in answered if frame["do"] == "answer"]
     assert (answer["id"], answer["error"]["code"]) == (7, errors.TIMEOUT)
+
+
+@pytest.mark.parametrize(
+    ("ending", "expected"),
+    [
+        ({"do": "over", "by": "n2", "open": ["a", "b"]}, {"c": ExecStatus.CANCELLED, "d": ExecStatus.DONE}),
+        ({"do": "over", "by": "n2"}, {}),
+        ({"do": "left"}, {"b": ExecStatus.DONE, "d": ExecStatus.DONE}),
+    ],
+    ids=["taken over", "taken over from an older version", "stopped"],
+)
+def test_orders_that_no_member_would_report_end_with_the_connection(
+    ending: dict[str, Any], expected: dict[str, ExecStatus]
+) -> None:
+    """The DC would wait for them until their timeout and the cluster delay are over."""
+    reports: list[OperationReport] = []
+    machine = Machine()
+
+    async def reach(name: str, address: str, port: int, limit_s: float) -> Machine:
+        return machine
+
+    node = node_that_reaches(reach, cib())
+    node.controller.on_operation = lambda report, *rest: reports.append(report) or []
+    node.controller.on_remote_gone = lambda name, **how: []
+    remotes = Remotes(cast(Any, node))
+
+    async def main() -> None:
+        assert (await remotes.run(Operation(CONNECTION, "start", "web7", {}, timeout_ms=AN_HOUR_MS))).ok
+        for task, key in zip(("start", "notify") * 2, "abcd", strict=True):
+            remotes.order(order(task, key))
+        machine.answer(ending)
+        assert (await remotes.run(Operation(CONNECTION, "stop", "web7", {}, timeout_ms=AN_HOUR_MS))).ok
+        await remotes.close()
+
+    asyncio.run(main())
+    assert {each.transition_key: each.op_status for each in reports} == expected
+    assert not any(each.unheard for each in reports)

@@ -111,7 +111,7 @@ def test_a_started_resource_keeps_running_for_the_next_member(tmp_path: Path) ->
         assert not taken["fresh"]
         assert taken["active"] == ["web"]
         assert [entry.get("operation") for entry in etree.fromstring(taken["history"]).iter("lrm_rsc_op")] == ["start"]
-        assert (await heard(first, "over"))["by"] == "n2"
+        assert await heard(first, "over") == {"do": "over", "by": "n2", "open": []}
 
         first.send(order("stop"))  # The first member no longer holds the connection.
         second.send(order("monitor"))
