@@ -187,6 +187,19 @@ def _with_clone(run: Run, colocation: Colocation, dependent: Resource, clone: Cl
         places = {run.location(instance) for instance in instances if not run.is_blocked(instance)}
         _only_on(run, colocation, dependent, places)
         return 0
+    return _with_each(run, colocation, dependent, instances)
+
+
+def _with_each(run: Run, colocation: Colocation, dependent: Resource, instances: list[Resource]) -> int:
+    """Apply a colocation with each instance or container, and return the change of the dependent's priority.
+
+    A finite negative score spares the last node that the dependent has left. Pacemaker goes by the numbers of the
+    instances, which change between decisions. A running DC goes by their nodes, and spares the dependent's own one.
+    """
+    if run.for_dc and -INFINITY < colocation.score < 0:
+        places = {each: run.location(each) for each in instances}
+        ranks = {each: (node in dependent.active_nodes, node.index) for each, node in places.items() if node}
+        instances = sorted(instances, key=lambda each: ranks.get(each, (False, -1)))
     return sum(apply(run, colocation, dependent, instance) for instance in instances)
 
 
@@ -301,7 +314,7 @@ def _with_bundle(run: Run, colocation: Colocation, dependent: Resource, bundle: 
     if isinstance(colocation.dependent, Clone | Bundle) and not (follows_role or _avoids_all(run, colocation)):
         return _pair(run, colocation, dependent, _compatible_container(run, dependent, containers))
     if colocation.score < INFINITY:
-        return sum(apply(run, colocation, dependent, container) for container in containers)
+        return _with_each(run, colocation, dependent, containers)
     places: set[Node | None] = set()
     for container in containers:
         if run.is_blocked(container):

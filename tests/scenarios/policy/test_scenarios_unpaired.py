@@ -83,3 +83,12 @@ def test_an_instance_that_dislikes_all_free_nodes_comes_to_rest(
     plan = Planned(text(resources, [state()] * nodes, options=NO_PROBES, constraints=apart), for_dc=True)
     assert len([name for name in plan.real if name.startswith("start fs")]) == instances
     assert list(until_idle(plan.cib, plan.transition, NOW)) == []
+
+
+@pytest.mark.parametrize("home", [0, 1, 2])
+@pytest.mark.parametrize("service", [dummy("web"), group("G", dummy("web"))], ids=["primitive", "group"])
+def test_a_service_that_dislikes_every_node_stays_where_it_is(service: str, home: int) -> None:
+    dlm, web = history("dlm", entry("start")), history("web", entry("start"))
+    states = [state(dlm, web if number == home else "") for number in range(3)]
+    apart = colocation("G" if "<group" in service else "web", "locks", -100)
+    assert Planned(text([BELOW, service], states, options=NO_PROBES, constraints=apart), for_dc=True).real == []
