@@ -51,15 +51,23 @@ def awaits_member(state: ClusterState, node: Node) -> bool:
     """Return whether a remote machine lacks a connection only because all members are in standby or in maintenance.
 
     Nothing says that the machine is broken, and its services could start nowhere else. So a running DC leaves it on.
-    That is not true while a ticket is missing: another site may start them.
+    That is not true while services have to stop for a missing ticket: another site may start them.
     """
     connection = node.connection
     if node.kind is not NodeKind.REMOTE or connection is None or connection.failed:
         return False
-    if any(ticket.standby or not ticket.granted for ticket in state.tickets.values()):
+    if _lacks_ticket(state):
         return False
     members = (each for each in state.nodes if each.online and not (each.is_remote or each.unclean))
     return all((each.standby or each.maintenance) and each not in connection.active_nodes for each in members)
+
+
+def _lacks_ticket(state: ClusterState) -> bool:
+    """Return whether a ticket is missing whose loss ends a service or a role. `loss-policy=freeze` ends nothing."""
+    section = state.config.section("constraints")
+    constraints = () if section is None else section.iterchildren("rsc_ticket")
+    needed = {each.get("ticket") for each in constraints if each.get("loss-policy", "").lower() != "freeze"}
+    return any(ticket.id in needed and (ticket.standby or not ticket.granted) for ticket in state.tickets.values())
 
 
 def request_fencing(state: ClusterState, node: Node, reason: str, priority_delay: bool = False) -> None:

@@ -54,14 +54,14 @@ def test_a_member_connects_again_when_its_standby_ends() -> None:
     assert "start r1 on n1" in plan.real
 
 
-@pytest.mark.parametrize("policy", ["stop", "fence"])
+@pytest.mark.parametrize("policy", ["stop", "fence", "freeze"])
 @pytest.mark.parametrize("granted", ["true", "false"])
-def test_a_lost_ticket_is_still_a_reason_to_fence(policy: str, granted: str) -> None:
+def test_a_lost_ticket_is_a_reason_to_fence_unless_it_freezes(policy: str, granted: str) -> None:
     ticket = f'<rsc_ticket id="t" rsc="A" ticket="site" loss-policy="{policy}"/>'
     states = [state(connection(entry("monitor", 7)), transient=STANDBY), SERVING]
     cib = text([dummy("A"), CONNECTION, DEVICE], states, options=FENCING, constraints=ticket)
     cib = cib.replace("</status>", f'<tickets><ticket_state id="site" granted="{granted}"/></tickets></status>')
-    assert fencings(Planned(cib, for_dc=True)) == ({} if granted == "true" else {"r1": "reboot"})
+    assert fencings(Planned(cib, for_dc=True)) == ({} if granted == "true" or policy == "freeze" else {"r1": "reboot"})
 
 
 def test_a_failed_connection_is_still_a_reason_to_fence() -> None:
