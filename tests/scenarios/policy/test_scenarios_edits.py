@@ -275,3 +275,11 @@ def test_stop_unexpected_restarts_a_service_with_new_parameters() -> None:
     plan = Planned(text([web], [running, running], constraints=location("web", "n1", 1000)), for_dc=True)
     assert plan.before("stop web on n1", "start web on n1")
     assert "start web on n1" in plan.real
+
+
+def test_a_live_migration_waits_for_the_end_of_the_monitor_that_expects_nothing_on_its_target() -> None:
+    web = dummy("web", "monitor 7s role=Stopped", meta={"allow-migrate": "true"})
+    watched = history("web", entry("monitor", 7), entry("monitor", 7, every=7, expected=7))
+    states = [state(history("web", entry("start"))), state(watched)]
+    plan = Planned(text([web], states, constraints=location("web", "n2", 100)), for_dc=True)
+    assert plan.before("cancel=7000 web on n2", "migrate_to web on n1")
