@@ -301,14 +301,8 @@ class Guard:
             if order.startswith(f"{node} "):
                 self._interlock.ended(order)
         for resource in () if told.lrm is None else etree.fromstring(told.lrm).iter("lrm_resource"):
-            self._interlock.found(node, resource.get("id", ""), _may_be_active(resource))
+            self._interlock.found(node, resource.get("id", ""), not found_inactive(resource))
             self._interlock.found(node, _arrival(resource.get("id", "")), False)
-
-
-def _may_be_active(history: etree._Element) -> bool:
-    """Return whether a resource may run. A monitor of the role `Stopped` can be its only entry."""
-    never_found = len(history) > 0 and all(entry.get("rc-code") == NOT_RUNNING for entry in history)
-    return not (found_inactive(history) or (never_found and last_operation(history)[0] is None))
 
 
 def _remotes_in(message: Changes) -> Iterator[str]:

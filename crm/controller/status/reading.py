@@ -117,9 +117,12 @@ def recency(entry: etree._Element) -> int:
 def found_inactive(resource: etree._Element) -> bool:
     """Return whether the last result on the node was a successful stop, or a probe that found nothing active.
 
-    A probe that could not examine the resource counts, too (`UNSEEING`).
+    A probe that could not examine the resource counts, too (`UNSEEING`). A recurring monitor counts only if the
+    history has nothing else, as that of the role `Stopped` can.
     """
     operation, rc = last_operation(resource)
+    if operation is None:
+        return len(resource) > 0 and all(entry.get("rc-code") == "7" for entry in resource)
     return (operation, rc) == ("stop", "0") or (operation == "monitor" and rc in ("7", *UNSEEING))
 
 
