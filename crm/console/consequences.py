@@ -60,6 +60,7 @@ def consequences(command: Command, cib: _Element, live: Target | None = None) ->
     fenced = {line.removeprefix("  * ") for line in found.lines if line.startswith("  * Fence ")}  # a step says it
     others = tuple(each for each in found.others(command.arguments) if each not in fenced)
     warnings += tuple(f"No node can run {each} then: it stops." for each in found.lost(command.arguments))
+    warnings += found.warnings
     return Consequences(found.steps, others, data_loss.of(cib, found.steps), warnings)
 
 

@@ -136,6 +136,7 @@ def examine(target: Target, cib: _Element, draft: Draft) -> Examined:
     lines = (*difference.unified(cib, configuration.root, ("now", "then"))[2:], *_passwords(cib, configuration.root))
     found = plan.Plan((), ()) if wrong else plan.of(cib, configuration.root)
     lost = data_loss.of(cib, found.steps) if found is not None else ""
+    warnings += found.warnings if found is not None else ()
     return Examined(wrong, warnings, lines, found, digest, configuration.root, lost)
 
 

@@ -42,7 +42,7 @@ def refuse(live: Target, trial: Callable[[DocumentTarget], object], named: Colle
         costs += [f"{each} would stop or move." for each in found.others(named)]
         costs.append(data_loss.of(cib, found.steps))
     raise_for(costs)
-    return _items(each.text for each in lost if not each.now)
+    return _items((*(each.text for each in lost if not each.now), *(found.warnings if found else ())))
 
 
 def refuse_fencing(live: Target, node: str) -> list[ErrorItem]:

@@ -619,8 +619,8 @@ class ClusterState:
     unfencing_in_use: bool = False  # 5
     dc_node: Node | None = None
     before_tickets: ClusterState | None = None  # what listings show: the state without what lost tickets demand
-    lost_guests: frozenset[str] | None = None  # see `history.guests`
-    awaited_guests: list[Node] = field(default_factory=list)  # also those of `history.removed_remotes`
+    given_up: frozenset[str] | None = None  # only in a running DC: remote nodes that it must not spare
+    spared_remotes: list[Node] = field(default_factory=list)  # see `history.guests` and `history.removed_remotes`
     unseen: dict[Node, set[str]] = field(
         default_factory=dict
     )  # ids of resources that may run on a node: its history names them, but has no result that counts

@@ -168,9 +168,9 @@ def schedule(
             constraints = read_constraints(state)
             return plan_transition(state, constraints, place(state, constraints.locations, constraints.colocations))
         lost: frozenset[str] = frozenset()
-        while True:  # Each round gives up another guest. So the loop ends.
+        while True:  # Each round gives up another remote node. So the loop ends.
             transition = _with_partners(unpack(cib, now, masked, lost), place)
-            if not (more := _unreachable_guests(transition)):
+            if not (more := _unreachable_remotes(transition)):
                 return transition
             lost |= more
 
@@ -192,9 +192,9 @@ def _with_partners(
         state.problems[:] = problems
 
 
-def _unreachable_guests(transition: Transition) -> set[str]:
-    """Return the awaited guests whose connection gets no node, or whose container stops or moves first."""
-    awaited = transition.state.awaited_guests
+def _unreachable_remotes(transition: Transition) -> set[str]:
+    """Return the spared remote nodes whose connection gets no node, or whose container stops or moves first."""
+    awaited = transition.state.spared_remotes
     stopping = {action.rsc for action in transition.synapses if action.task == "stop"} if awaited else set()
     return {
         node.name

@@ -45,25 +45,25 @@ def effective_now(cib: _Element, argument: str | None, wall_clock: int) -> tuple
     return wall_clock, "clock"
 
 
-def unpack(cib: _Element, now: int, masked: bool = True, lost_guests: frozenset[str] | None = None) -> ClusterState:
+def unpack(cib: _Element, now: int, masked: bool = True, given_up: frozenset[str] | None = None) -> ClusterState:
     """Return the state of the cluster that a CIB describes, at the time `now` (seconds since 1970).
 
-    `masked`: private parameters may be hidden, as in a file for others. `lost_guests`: only a running DC passes this.
+    `masked`: private parameters may be hidden, as in a file for others. `given_up`: only a running DC passes this.
     It connects again to all other guests whose connection has ended unnoticed (`history.guests`). It also lets each
     member try to connect to a missing remote machine (`history.attempts`).
     """
     now = max(EARLIEST, min(LATEST, now))
-    state = _unpack(cib, now, masked, lost_guests, frozenset())
-    missing = frozenset() if lost_guests is None else missing_machines(state)
+    state = _unpack(cib, now, masked, given_up, frozenset())
+    missing = frozenset() if given_up is None else missing_machines(state)
     if missing:  # They are known only after all histories were read, and they change how these are read.
-        state = _unpack(cib, now, masked, lost_guests, missing)
+        state = _unpack(cib, now, masked, given_up, missing)
     if apply_tickets(state):
-        state.before_tickets = _unpack(cib, now, masked, lost_guests, missing)
+        state.before_tickets = _unpack(cib, now, masked, given_up, missing)
     return state
 
 
 def _unpack(
-    cib: _Element, now: int, masked: bool, lost_guests: frozenset[str] | None, missing: frozenset[str]
+    cib: _Element, now: int, masked: bool, given_up: frozenset[str] | None, missing: frozenset[str]
 ) -> ClusterState:
     config = Configuration(cib, now)
     quorate = is_quorate(config)
@@ -85,7 +85,7 @@ def _unpack(
         config=config,
         operations=Operations(config),
         recheck_candidates=config.changes,
-        lost_guests=lost_guests,
+        given_up=given_up,
     )
     config.check_dates()
     state.digests = DigestStore(state, masked)

@@ -147,6 +147,8 @@ def tell_consequences(
     for loss in losses.of_edit(base, root):
         _ask_or_warn(shell, loss.text, ask=ask, in_scripts=loss.now)
     found = plan.of(base, root, limit=None if safe else plan.MAX_RESOURCES)
+    for note in found.notes if found else ():
+        shell.warn(note)
     if found is None or not found.lines:
         return
     others = found.others(named)
@@ -165,6 +167,8 @@ def tell_consequences(
     if ending := found.lost(named):
         it = "it stops" if len(ending) == 1 else "they stop"
         _ask_or_warn(shell, f"No node can run {', '.join(ending)} then: {it}.", ask=ask, in_scripts=False)
+    if found.unwatched:
+        _ask_or_warn(shell, found.unwatched, ask=ask, in_scripts=False)
     lost = data_loss.of(base, found.steps)
     if lost and (shell.force or (script_goes_on and not sys.stdin.isatty())):
         shell.warn(f"warning: {lost}")

@@ -19,8 +19,10 @@ from lxml.etree import _Element
 from crm.policy.explain import Explanation, explain
 from crm.policy.model import INFINITY, Clone, ClusterState, Node, Primitive, Resource
 from crm.policy.reasons.facts import constraint_element, depends_on_circumstances
+from crm.policy.reasons.hands_off import needs_connection
 from crm.policy.reasons.words import listed
 from crm.verbs import tickets
+from crm.verbs.hands_off import how_to_end
 from crm.verbs.status import spare, waiting
 from crm.verbs.status.model import BETWEEN, MAKE_SURE, REPAIR_FENCING, decide_again
 from crm.verbs.status.waiting import Waiting
@@ -161,9 +163,20 @@ def answer(
     places = found.explanation.starts_elsewhere(found.rsc)
     if places and (waits := tuple(waiting.fencing(cib, found.state, question.about))):
         return _after_fencing(question, found.state, places, waits)
+    if found.rsc.removed:
+        return _removed(found)
     question = replace(question, part=connected(part, resource, now, above=MANY))
     ways = ways_out(question.part, now, resource, node)
     return _without_command(question, found) if ways == () else _with_commands(question, found, ways, target)
+
+
+def _removed(found: _Explained) -> Answer:
+    """Return the answer for a resource that is no longer configured. Nobody wants it to run."""
+    hints: tuple[str, ...] = ()
+    service = needs_connection(found.state, found.rsc)
+    if service is not None and (command := how_to_end(found.state, service.active_nodes[0], service)):
+        hints = (f"{found.rsc.id} ends after:  {command}",)
+    return Answer(_for_nodes(found.lines(), found.state), hints=hints)
 
 
 def _without_command(question: _Question, found: _Explained) -> Answer:

@@ -12,11 +12,11 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection
 from copy import deepcopy
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING
 
 from crm.cib import connections
-from crm.editing.review import plan
-from crm.policy.reasons.hands_off import why_hands_off
+from crm.editing.review import plan, unwatched
+from crm.editing.review.unwatched import MAX_NAMED
 from crm.policy.reasons.words import listed
 from crm.verbs import data_loss, fence_reach, hands_off, nodes, quorum
 from crm.verbs.documents import DocumentTarget
@@ -27,9 +27,6 @@ if TYPE_CHECKING:
     from lxml import etree
 
     from crm.verbs.target import Target
-
-MAX_NAMED: Final = 8
-"""Maximum number of services that a sentence names. The others are counted."""
 
 
 def cost(target: Target, leaving: Collection[str], *, power: bool = False) -> str:
@@ -59,12 +56,7 @@ def left_alone(cib: etree._Element, leaving: Collection[str], *, power: bool = F
     """
     state = state_in(cib)
     held = [(node, leaf) for node in state.nodes if node.name in leaving for leaf in hands_off.left_alone_on(node)]
-    if not held:
-        return ""
-    services = list(dict.fromkeys(leaf.config_id for _, leaf in held))
-    where = listed(list(dict.fromkeys(node.name for node, _ in held)), MAX_NAMED)
-    fate = f"would die with {where}, and start nowhere else" if power else f"will run on at {where}, unwatched"
-    return f"{listed(services, MAX_NAMED)} {fate}: {why_hands_off(state, held[0][1])}."
+    return unwatched.sentence(state, held, power=power) if held else ""
 
 
 def lost_services(cib: etree._Element, leaving: Collection[str], *, standby: bool = False) -> str:
@@ -85,7 +77,7 @@ def lost_services(cib: etree._Element, leaving: Collection[str], *, standby: boo
     if found is None:
         return ""
     ending = [each.name for each in found.disturbed if each.ends]
-    return " ".join(filter(None, (_stopping("No other node", ending), data_loss.of(cib, found.steps))))
+    return " ".join(filter(None, (_stopping("No other node", ending), found.unwatched, data_loss.of(cib, found.steps))))
 
 
 def ended_by(cib: etree._Element, verb: Callable[[DocumentTarget], object]) -> str:
@@ -96,8 +88,10 @@ def ended_by(cib: etree._Element, verb: Callable[[DocumentTarget], object]) -> s
     changed = deepcopy(cib)
     verb(DocumentTarget(changed, check=False))
     found = plan.of(cib, changed, limit=None)
-    disturbed = found.disturbed if found else ()
-    return _stopping("After this change no node", [each.name for each in disturbed if each.ends and not each.meant])
+    if found is None:
+        return ""
+    ending = [each.name for each in found.disturbed if each.ends and not each.meant]
+    return " ".join(filter(None, (_stopping("After this change no node", ending), found.unwatched)))
 
 
 def _stopping(subject: str, names: list[str]) -> str:

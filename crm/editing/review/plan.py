@@ -18,6 +18,8 @@ from typing import Final
 
 from lxml import etree
 
+from crm.cib import connections
+from crm.editing.review import unwatched
 from crm.editing.review.following import following
 from crm.policy.model import Clone, Primitive, Role
 from crm.policy.render.summary import Change
@@ -68,6 +70,15 @@ class Plan:
     lines: tuple[str, ...]
     disturbed: tuple[Disturbed, ...]
     steps: tuple[Step, ...] = ()
+    unwatched: str = ""
+    """Sentences about services that the cluster leaves alone, and whose remote node ends."""
+    notes: tuple[str, ...] = ()
+    """Sentences about what the edit asks for, and the cluster puts off."""
+
+    @property
+    def warnings(self) -> tuple[str, ...]:
+        """Return the sentences about effects that no step shows."""
+        return tuple(filter(None, (self.unwatched, *self.notes)))
 
     def others(self, named: Collection[str] = ()) -> tuple[str, ...]:
         """Return what would be disturbed apart from the named resources and nodes.
@@ -95,8 +106,11 @@ def of(base: etree._Element, root: etree._Element, *, limit: int | None = MAX_RE
         return None
     now_s = int(time.time())
     first = schedule(root, now_s, masked=False, for_dc=True)
+    kept = unwatched.kept_connections(first.state)
+    configured = connections.remote_nodes(base) if kept else ()
+    notes = tuple(text for name, text in kept.items() if name in configured)
     if not first.summary.changes and not first.summary.fencing:
-        return Plan((), ())
+        return Plan((), (), notes=notes)
     anyway = schedule(base, now_s, masked=False, for_dc=True)
     transitions = [first, *following(root, first, now_s, masked=False)]
     before = [each.summary for each in (anyway, *following(base, anyway, now_s, masked=False))]
@@ -117,7 +131,8 @@ def of(base: etree._Element, root: etree._Element, *, limit: int | None = MAX_RE
     ]
     steps = [Step("Fence", _target(line), "") for line in fenced]
     steps += [Step(each.change, each.resource.id, each.details.strip()) for each in fresh]
-    return Plan(tuple(lines), (*(Disturbed(line) for line in fenced), *disturbed), tuple(steps))
+    left = " ".join(unwatched.on_remote_nodes(first.state, {(each.change, each.what) for each in steps}))
+    return Plan(tuple(lines), (*(Disturbed(line) for line in fenced), *disturbed), tuple(steps), left, notes)
 
 
 def _target(line: str) -> str:

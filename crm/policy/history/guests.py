@@ -14,7 +14,7 @@ from crm.policy.model import ClusterState, HistoryEntry, Node, Primitive
 def await_connection(state: ClusterState, guest: Node) -> bool:
     """Put an offline guest into maintenance for this decision, if nothing says that it is broken. Return whether so."""
     connection, container = guest.connection, container_of(guest)
-    if state.lost_guests is None or guest.name in state.lost_guests or guest.remote_reset:
+    if state.given_up is None or guest.name in state.given_up or guest.remote_reset:
         return False
     if container is None or container.failed or len(container.active_nodes) != 1:
         return False
@@ -25,7 +25,7 @@ def await_connection(state: ClusterState, guest: Node) -> bool:
     if history is not None and _is_given_up(history.entries):
         return False
     guest.maintenance = True
-    state.awaited_guests.append(guest)
+    state.spared_remotes.append(guest)
     return True
 
 

@@ -13,15 +13,15 @@ from crm.policy.model import ClusterState, Node, Resource
 
 def keep_needed_connections(state: ClusterState) -> None:
     """Make the removed connections unmanaged that a later stop of a service needs."""
-    if state.lost_guests is None:
+    if state.given_up is None:
         return
     for node in state.nodes:
         connection = node.connection
-        if connection is None or not connection.removed or node.name in state.lost_guests:
+        if connection is None or not connection.removed or node.name in state.given_up:
             continue
         if _works(connection) and _keeps_service(node):
             connection.managed = False
-            state.awaited_guests.append(node)
+            state.spared_remotes.append(node)
 
 
 def _works(rsc: Resource) -> bool:

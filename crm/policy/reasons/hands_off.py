@@ -17,11 +17,26 @@ def why_hands_off(state: ClusterState, leaf: Primitive) -> str:
             return f"{node.name} is in maintenance mode"
     if setting := own_setting(state, leaf):
         return setting
+    if service := needs_connection(state, leaf):
+        return f"it was removed, but it is needed to stop {service.id} later, and {_about(state, service)}"
     if leaf.blocked:
         return f"it is blocked{_failures(state, leaf)}"
     if state.options.fencing_enabled and not state.has_fence_device:
         return "fencing is enabled, and there is no fence device"
     return "it is unmanaged"
+
+
+def needs_connection(state: ClusterState, leaf: Resource) -> Primitive | None:
+    """Return an unmanaged service for which the cluster keeps this removed connection (`history.removed_remotes`)."""
+    node = leaf.remote_node if isinstance(leaf, Primitive) and leaf.removed else None
+    if node is None or node not in state.spared_remotes:
+        return None
+    return next((each for each in node.running if isinstance(each, Primitive) and not each.managed), None)
+
+
+def _about(state: ClusterState, leaf: Primitive) -> str:
+    """Return why the cluster leaves a primitive alone, with its name as the subject."""
+    return why_hands_off(state, leaf).replace("it is", f"{leaf.id} is", 1)
 
 
 def own_setting(state: ClusterState, leaf: Primitive) -> str:

@@ -1,0 +1,101 @@
+"""An edit that ends a remote node names the services there that the cluster leaves alone."""
+
+from __future__ import annotations
+
+from copy import deepcopy
+
+import pytest
+from lxml import etree
+from test_fence_reach import EACH_ITS_OWN, REMOTE, WEB, edited, site
+from test_rehearsal import NOW
+
+from crm.editing.review import leaving, plan
+from crm.verbs import lifecycle
+from crm.why.answer import answer
+
+GUEST = "primitive vm ocf:vigil:Dummy meta remote-node=far"
+ON_A = "location near {} 100: a"
+UNMANAGED = "web is unmanaged (meta-attribute is-managed)."
+
+
+def serving(node: str, *more: str, setting: str = "is-managed=false") -> etree._Element:
+    """Return a cluster in which web runs on the node far, and then gets this meta-attribute."""
+    holder = node.split()[1]
+    cib = site("a b", EACH_ITS_OWN, node, ON_A.format(holder), WEB, "location there web 100: far", *more)
+    return edited(cib, f"{WEB} meta {setting}")
+
+
+def planned(cib: etree._Element, *lines: str) -> plan.Plan:
+    found = plan.of(cib, edited(cib, *lines))
+    assert found is not None and found.steps
+    return found
+
+
+def without_connection(cib: etree._Element) -> etree._Element:
+    changed = deepcopy(cib)
+    for element in changed.xpath("//primitive[@id='far'] | //rsc_location[@rsc='far']"):
+        element.getparent().remove(element)
+    return changed
+
+
+@pytest.mark.parametrize("setting", ["is-managed=false", "maintenance=true"])
+@pytest.mark.parametrize(("fencing", "later"), [("true", "far is fenced."), ("false", "it can run twice.")])
+@pytest.mark.parametrize("edit", [f"{REMOTE} meta target-role=Stopped", "location no far rule -inf: defined #uname"])
+def test_a_service_runs_on_when_the_connection_ends(edit: str, fencing: str, later: str, setting: str) -> None:
+    text = planned(serving(REMOTE, f"property fencing-enabled={fencing}", setting=setting), edit).unwatched
+    assert text.startswith("web will run on at far, unwatched: web is ")
+    assert text.endswith(f"before far is back, {later}")
+
+
+@pytest.mark.parametrize(
+    "edit",
+    [f"{GUEST} target-role=Stopped", "location no vm -inf: a", GUEST.replace("meta", "params fake=new meta")],
+    ids=["stop", "move", "restart"],
+)
+def test_a_service_dies_with_its_guest(edit: str) -> None:
+    assert planned(serving(GUEST), edit).warnings == (f"web would die with far, and start nowhere else: {UNMANAGED}",)
+
+
+@pytest.mark.parametrize(
+    ("node", "setting", "edit"),
+    [
+        (REMOTE, "is-managed=true", f"{REMOTE} meta target-role=Stopped"),
+        (GUEST, "is-managed=true", "location no vm -inf: a"),
+        (REMOTE, "is-managed=false", "location no far -inf: a"),
+        (f"{GUEST} allow-migrate=true", "is-managed=false", "location no vm -inf: a"),
+    ],
+    ids=["a managed service on a machine", "a managed service in a guest", "the connection moves", "live migration"],
+)
+def test_nothing_is_said_if_the_cluster_keeps_its_service(node: str, setting: str, edit: str) -> None:
+    assert planned(serving(node, setting=setting), edit).warnings == ()
+
+
+def test_the_questions_before_a_standby_and_before_a_tool_name_the_service() -> None:
+    cib = serving(GUEST)
+    assert "web would die with far" in leaving.lost_services(cib, ["a"], standby=True)
+    assert leaving.lost_services(cib, ["b"], standby=True) == ""
+    assert "web would die with far" in leaving.ended_by(cib, lambda target: lifecycle.stop(target, "vm"))
+
+
+def test_only_the_edit_that_removes_a_connection_says_that_it_stays() -> None:
+    cib = serving(REMOTE)
+    removed = without_connection(cib)
+    found = plan.of(cib, removed)
+    assert found is not None
+    assert found.warnings == (
+        f"far stays connected: it was removed, but it is needed to stop web later, and {UNMANAGED}",
+    )
+    assert planned(removed, "primitive other ocf:vigil:Dummy").warnings == ()
+
+
+def test_crm_why_names_the_service_that_keeps_a_removed_connection() -> None:
+    assert answer(without_connection(serving(REMOTE)), NOW, "far").lines() == [
+        f"far stays on a: it was removed, but it is needed to stop web later, and {UNMANAGED}",
+        "far ends after:  crm resource manage web",
+    ]
+
+
+def test_crm_why_proposes_nothing_for_a_removed_resource_that_is_about_to_stop() -> None:
+    found = answer(without_connection(serving(REMOTE, setting="is-managed=true")), NOW, "far")
+    assert (found.ways, found.hints) == ((), ())
+    assert found.lines()[-1].endswith("stops on a.")
