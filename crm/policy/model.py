@@ -340,6 +340,7 @@ class Primitive(Resource):
     reconnect_interval_ms: int = 0
     allow_migrate: bool = False
     start_pending: bool = False
+    promoted_on: tuple[Node, ...] = ()  # `role` is the highest role on any node
     demotion_failed: bool = False  # and no later result says that the instance has left the promoted role
     not_migratable: bool = False  # set by a half-done migration (spec: Success of migrate_to)
     pending_operation: str | None = None  # first pending operation, and where (spec: Pending operation)

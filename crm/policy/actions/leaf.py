@@ -109,6 +109,8 @@ def _may_keep_running(plan: Plan, rsc: Primitive, node: Node | None) -> bool:
     """Return whether a resource runs on this node and need not stop there. Otherwise it needs a real start."""
     if node is None or node not in rsc.active_nodes or rsc in plan.known_restarts or rsc in plan.redefined:
         return False
+    if plan.role[rsc.index] is plan.next_role[rsc.index] is Role.PROMOTED and node not in rsc.promoted_on:
+        return False  # Only a restart promotes an instance that counts as promoted already.
     return all(stop.flags & OPTIONAL for stop in plan.find_exact(rsc, "stop", node, 0))
 
 

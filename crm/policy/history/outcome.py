@@ -129,6 +129,8 @@ def _take_entries(reader: Reader, rsc: Primitive, history: LrmResource, active: 
     role = target_role(reader.state, rsc)
     if role is not Role.UNKNOWN and (rsc.next_role is Role.UNKNOWN or rsc.next_role > role):
         rsc.next_role = role
+    if rsc.role is Role.PROMOTED:
+        rsc.promoted_on += (node,)
     rsc.role = max(role_before, rsc.role)
 
 

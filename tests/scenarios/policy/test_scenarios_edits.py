@@ -269,6 +269,21 @@ def test_stop_unexpected_keeps_no_service_running_above_one_that_restarts(layout
     assert ("stop web on n1" in plan.real) == ("start web on n1" in plan.real) == (below == "restarts")
 
 
+@pytest.mark.parametrize("there", ["start", "promote"])
+@pytest.mark.parametrize("here", ["start", "promote"])
+@pytest.mark.parametrize("grouped", [False, True], ids=["primitive", "group"])
+def test_stop_unexpected_leaves_the_instance_promoted_on_its_own_node(grouped: bool, here: str, there: str) -> None:
+    db = dummy("db", agent="Stateful", meta={"multiple-active": "stop_unexpected"})
+    meta = {"promotable": "true", "globally-unique": "true", "clone-max": "1"}
+    ms = clone("ms", group("g", db) if grouped else db, meta)
+    score = {"master-db:0": "10"}
+    states = [state(history("db:0", entry(last), agent="Stateful"), transient=score) for last in (here, there)]
+    plan = Planned(text([ms], states, constraints=location("ms", "n1", 1000)), for_dc=True)
+    assert "stop db:0 on n2" in plan.real
+    assert ("promote db:0 on n1" in plan.real) == (here == "start")
+    assert here == "promote" or plan.before("stop db:0 on n2", "promote db:0 on n1")
+
+
 def test_stop_unexpected_restarts_a_service_with_new_parameters() -> None:
     running = state(history("web", entry("start", like=REDEFINED)))
     web = dummy("web", "monitor 10s", meta={"multiple-active": "stop_unexpected"})
