@@ -24,6 +24,8 @@ SEEDS = {
     "a container reports only a monitor of the role Stopped": 3007027317,
     "a notification arrives after another member has taken the connection over": 3007024758,
     "a container gets another agent in maintenance, and a refresh follows": 3007021857,
+    "the stopped instances of a clone need the capacity of two groups": 3007027023,
+    "a blocked service uses the capacity that an instance needs": 3006100299,
 }
 
 

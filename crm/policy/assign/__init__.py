@@ -4,8 +4,8 @@ Theory of operation. `assign` computes the scores of all nodes for each resource
 that follow from the structure of resources (`implicit`). Then it assigns the top-level resources one after the other.
 To assign one, others may have to be assigned first. Each module handles one kind of resource (`primitive`, `group`,
 `clone`, `bundle`) or one task (`colocate`: the effect of a colocation on its dependent; `gather`: the preferences of
-dependents; `choice`: the choice of a node; `instances`, `promotion`: the nodes and roles of instances; `utilization`:
-capacity). They share their data in a `Run`.
+dependents; `choice`: the choice of a node; `instances`, `promotion`: the nodes and roles of instances; `utilization`,
+`incumbents`: capacity). They share their data in a `Run`.
 """
 
 from __future__ import annotations
@@ -13,7 +13,10 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
+from functools import partial
+from itertools import groupby
 
+from crm.policy.assign import incumbents
 from crm.policy.assign.bundle import assign_bundle
 from crm.policy.assign.clone import assign_clone
 from crm.policy.assign.criteria import apply_criteria
@@ -47,25 +50,37 @@ def assign(
     show_utilization: bool = False,
 ) -> Assignment:
     """Assign every resource to a node. Explanations, score lines and utilization lines are created only on request."""
+    begin = partial(
+        Run,
+        state,
+        locations,
+        list(colocations),
+        _PROCEDURES,
+        for_dc=for_dc,
+        explain=explain,
+        show_scores=show_scores,
+        show_utilization=show_utilization,
+    )
     with _deep_recursion(len(state.all_resources)):
-        run = Run(
-            state,
-            locations,
-            colocations,
-            _PROCEDURES,
-            for_dc=for_dc,
-            explain=explain,
-            show_scores=show_scores,
-            show_utilization=show_utilization,
-        )
-        apply_criteria(run)
-        add_implicit_constraints(run)
-        if run.strategy != "default":
-            run.result.resource_order = sort_resources(run)
-        _remember_candidates(run)
-        run.quiet = Quiet(run)
-        _assign_all(run)
+        run = _completed(begin(), reserving=False)
+        if for_dc and run.crowded and (stopped := incumbents.stopped(run)):
+            again = _completed(begin(), reserving=True)
+            return again.result if incumbents.stopped(again) < stopped else run.result
     return run.result
+
+
+def _completed(run: Run, *, reserving: bool) -> Run:
+    """Carry out all steps of an assignment. `reserving`: running services keep their capacity (`incumbents`)."""
+    apply_criteria(run)
+    add_implicit_constraints(run)
+    if run.strategy != "default":
+        run.result.resource_order = sort_resources(run)
+        if run.for_dc:
+            incumbents.reserve_unmanaged(run)
+    _remember_candidates(run)
+    run.quiet = Quiet(run)
+    _assign_all(run, reserving)
+    return run
 
 
 def _remember_candidates(run: Run) -> None:
@@ -80,7 +95,7 @@ def _remember_candidates(run: Run) -> None:
                 run.result.candidates[rsc] = frozenset(run.tables[rsc.index])
 
 
-def _assign_all(run: Run) -> None:
+def _assign_all(run: Run, reserving: bool) -> None:
     lines = run.result.utilization_lines
     shown = [node for node in run.nodes if node.kind is not NodeKind.BUNDLE] if run.show_utilization else []
     lines += capacity_lines("Original", shown, run.capacity)
@@ -88,8 +103,11 @@ def _assign_all(run: Run) -> None:
         for rsc in run.result.resource_order:
             if isinstance(rsc, Primitive) and rsc.is_connection:
                 run.assign(rsc, rsc.partial_migration_target)
-    for rsc in run.result.resource_order:
-        if not (isinstance(rsc, Primitive) and rsc.is_connection):
+    for _, equals in groupby(run.result.resource_order, key=lambda rsc: rsc.priority):
+        tops = [rsc for rsc in equals if not (isinstance(rsc, Primitive) and rsc.is_connection)]
+        if reserving:
+            incumbents.reserve(run, tops)
+        for rsc in tops:
             run.assign(rsc)
     lines += capacity_lines("Remaining", shown, run.capacity)
 

@@ -27,6 +27,7 @@ def assign_to(run: Run, rsc: Primitive, node: Node | None, final: bool, *, force
         if not usable:
             node = None
     unassign(run, rsc)
+    utilization.release(run, rsc)
     run.settled[index] = True
     if isinstance(rsc.parent, Clone) and isinstance(rsc.parent.parent, Bundle):
         run.effective.forget(rsc)

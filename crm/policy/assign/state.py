@@ -120,6 +120,8 @@ class Run:
         self.unpaired: dict[Resource, Colocation] = {}  # instances for which an interleaved primary has no partner
         self.assigned_count = [0] * len(state.nodes)  # leaves put on a node so far
         self.capacity: list[dict[str, int]] = [dict(node.utilization) for node in state.nodes]
+        self.reserved: dict[Primitive, Node] = {}  # already taken from `capacity`; see `incumbents`
+        self.crowded = False  # a running leaf was banned from a node for lack of capacity
         self.available = [result.available(node) for node in state.nodes]
         self.all_available = all(self.available)
 

@@ -46,6 +46,19 @@ def take(run: Run, rsc: Primitive, node: Node, sign: int = 1) -> None:
         capacity[name] = capacity.get(name, 0) - sign * amount
 
 
+def reserve(run: Run, rsc: Primitive, node: Node) -> None:
+    """Keep the capacity that a resource needs on a node from all others, until `release` is called."""
+    run.reserved[rsc] = node
+    take(run, rsc, node)
+
+
+def release(run: Run, rsc: Resource) -> None:
+    """Return the capacity that is reserved for the primitives of a resource."""
+    for leaf in rsc.leaves() if run.reserved else ():
+        if (node := run.reserved.pop(leaf, None)) is not None:
+            take(run, leaf, node, -1)
+
+
 def fits(run: Run, node: Node, needs: Needs) -> bool:
     capacity = run.capacity[node.index]
     return all(amount <= capacity.get(name, 0) for name, amount in needs.items())
@@ -59,6 +72,7 @@ def limit(run: Run, rsc: Primitive, prefer: Node | None) -> Node | None:
     """
     table = run.tables[rsc.index]
     usable = [node for node in run.in_table_order(table) if table[node] >= 0 and run.available[node.index]]
+    release(run, rsc)
     together = _needs_together(run, rsc)
     if any(fits(run, node, together) for node in usable):
         too_small = [node for node in usable if not fits(run, node, together)]
@@ -69,6 +83,7 @@ def limit(run: Run, rsc: Primitive, prefer: Node | None) -> Node | None:
                 most = node
         too_small = [node for node in usable if not fits(run, node, rsc.utilization)]
         prefer = prefer or most
+    run.crowded = run.crowded or bool(too_small and rsc.active_nodes)
     for node in too_small:
         lacking = _lacking(run, node, rsc, together) if run.explaining else ""
         run.ban(rsc, [node], Cause("utilization", rsc.id, lacking))
@@ -86,7 +101,7 @@ def _lacking(run: Run, node: Node, rsc: Primitive, together: Needs) -> str:
 
 
 def _needs_together(run: Run, rsc: Primitive) -> Needs:
-    """Return the capacity that `rsc` and everything that must be with it still need."""
+    """Return the capacity that `rsc` and everything that must be with it still need, and end their reservations."""
     if not (run.effective.of_dependent(rsc) or run.effective.of_primary(rsc)):
         return rsc.utilization
     found: dict[Resource, None] = {}
@@ -94,6 +109,7 @@ def _needs_together(run: Run, rsc: Primitive) -> Needs:
     needs: Needs = {}
     for member in found:
         if not run.settled[member.index]:
+            release(run, member)  # Otherwise its needs would count twice.
             _add_needs(run, member, found, needs)
     return needs
 
