@@ -62,19 +62,20 @@ def _tie(run: Run, name: str, dependent: Resource, primary: Resource, score: int
 
 
 def _leaf(run: Run, rsc: Primitive, homes: list[Node]) -> None:
-    if not run.managed[rsc.index]:
+    managed, launcher, node = run.managed[rsc.index], rsc.launcher, rsc.remote_node
+    kept = rsc.removed and node in run.state.spared_remotes  # see `history.removed_remotes`
+    if launcher is not None and node is not None and node.kind is NodeKind.GUEST and (managed or kept):
+        _bar(run, launcher, homes, Cause("remote", launcher.id, "a guest cannot run on a Pacemaker Remote node"))
+    if not managed:
         return
-    launcher = rsc.launcher
     if launcher is not None:
-        _with_launcher(run, rsc, launcher, homes)
+        _with_launcher(run, rsc, launcher)
     if homes and (rsc.is_connection or rsc.standard.lower() == "stonith"):
         _bar(run, rsc, homes, Cause("remote", rsc.id, "cannot run on a Pacemaker Remote node"))
 
 
-def _with_launcher(run: Run, rsc: Primitive, launcher: Resource, homes: list[Node]) -> None:
+def _with_launcher(run: Run, rsc: Primitive, launcher: Resource) -> None:
     node = rsc.remote_node
-    if node is not None and node.kind is NodeKind.GUEST:
-        _bar(run, launcher, homes, Cause("remote", launcher.id, "a guest cannot run on a Pacemaker Remote node"))
     pinned = None if rsc.is_connection else _connection_of(launcher)
     if pinned is not None:
         others = [other for other in run.tables[rsc.index] if other is not pinned.remote_node]

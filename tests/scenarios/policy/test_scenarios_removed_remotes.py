@@ -70,6 +70,21 @@ def test_the_connection_does_not_hold_its_container(cause: str) -> None:
     assert plan.before("stop r1 on n1", "stop vm on n1")
 
 
+def test_the_container_does_not_move_to_a_remote_node_while_it_has_a_guest() -> None:
+    connections = (
+        history("r1", entry("start", container="vm"), agent="remote"),
+        history("r2", entry("start"), agent="remote"),
+    )
+    states = [
+        state(history("vm", entry("start")), *connections),
+        state(history("A", entry("start")), remote="r1", in_ccm="true"),
+        state(remote="r2", in_ccm="true"),
+    ]
+    resources = [dummy("A", meta=UNMANAGED), dummy("vm"), dummy("r2", agent="remote"), DEVICE]
+    plan = Planned(text(resources, states, options=FENCING, constraints=location("vm", "r2", 100)), for_dc=True)
+    assert endings(plan) == []
+
+
 @KINDS
 def test_a_node_in_maintenance_is_let_go_with_its_services(guest: bool) -> None:
     assert "stop r1 on n1" in endings(planned(UNMANAGED, guest=guest, remote={"maintenance": "true"}))
