@@ -100,7 +100,7 @@ class DigestStore:
         self.masked = masked
         # An unmasked CIB is the cluster's own, so our executor has written its histories.
         self._left_out = _NOT_PARAMETERS if masked else _NOT_PARAMETERS | _TRACING
-        self._known: dict[tuple[Node | None, str, str, int], Digests] = {}
+        self._known: dict[tuple[Node | None, str, str, int, Node | None], Digests] = {}
         self._digest_of: dict[tuple[tuple[str, str], ...], str] = {}
 
     def of(
@@ -116,7 +116,7 @@ class DigestStore:
 
         `host`: the node whose name replaces `#uname` in a bundle connection's address.
         """
-        key = (node, rsc.id, operation, interval_ms)
+        key = (node, rsc.id, operation, interval_ms, host)  # A DC that assigns again may choose another host.
         known = self._known.get(key)
         if known is None:
             known = self._known[key] = self._compute(rsc, node, operation, interval_ms, entry, host)

@@ -36,7 +36,7 @@ from crm.policy.constraints.order import declare_constraints
 from crm.policy.constraints.read import Constraints, read_constraints
 from crm.policy.graph import GraphWriter
 from crm.policy.history.fencing import container_of
-from crm.policy.model import Assignment, ClusterState, Primitive, ReportItem, Resource
+from crm.policy.model import Assignment, ClusterState, Node, Primitive, ReportItem, Resource
 from crm.policy.ordering.apply import apply_orderings, order_probes
 from crm.policy.ordering.internal import declare_internal
 from crm.policy.ordering.migrations import delay_migrations, finish_despite_aborts
@@ -44,7 +44,7 @@ from crm.policy.ordering.pointless import pointless_restarts
 from crm.policy.ordering.promoted import left_unpromoted
 from crm.policy.ordering.propagate import Propagation
 from crm.policy.ordering.unexpected import kept_despite_restart
-from crm.policy.ordering.unpaired import with_unpaired_banned
+from crm.policy.ordering.unpaired import Unpaired, has_needless_ban, with_unpaired_banned
 from crm.policy.ordering.unprobed import await_colocated_probes
 from crm.policy.ordering.validate import drop_invalid
 from crm.policy.reasons.causes import Reason, reasons_of
@@ -182,14 +182,19 @@ def _with_partners(
     constraints = read_constraints(state)
     constraints = replace(constraints, locations=with_namesakes_banned(state, constraints.locations))
     problems = list(state.problems)
-    while True:  # Each round bans a clone from another node. So the loop ends.
-        assignment = place(state, constraints.locations, constraints.colocations)
-        transition = plan_transition(state, constraints, assignment, for_dc=True)
-        locations = with_unpaired_banned(transition.plan, constraints.locations)
-        if locations is None:
-            return transition
-        constraints = replace(constraints, locations=locations)
+
+    def planned(unpaired: Unpaired) -> Transition:
         state.problems[:] = problems
+        locations = with_unpaired_banned(constraints.locations, unpaired) if unpaired else constraints.locations
+        assignment = place(state, locations, constraints.colocations)
+        return plan_transition(state, replace(constraints, locations=locations), assignment, for_dc=True)
+
+    banned: dict[tuple[Resource, Node], Resource] = {}
+    transition = planned(banned)
+    while new := {where: first for where, first in transition.plan.unpaired.items() if where not in banned}:
+        banned |= new  # Each round bans a clone from another node. So the loop ends.
+        transition = planned(banned)
+    return planned({}) if has_needless_ban(transition.plan, banned) else transition
 
 
 def _unreachable_remotes(transition: Transition) -> set[str]:

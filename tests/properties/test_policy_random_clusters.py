@@ -23,6 +23,11 @@ from crm.policy.simulate import execute
 
 EVENTS = 6
 RESTLESS: frozenset[int] = frozenset()  # built-in seeds whose placement never settles
+ONCE_RESTLESS = {
+    "a location rule matches the nodes inside containers": 424,
+    "a ban of an interleaved clone moves its partner": 1230,
+    "the second assignment chooses another host for a container": 1422,
+}
 STEPS = 12  # maximum number of transitions until the cluster is idle
 
 
@@ -51,6 +56,15 @@ def is_idle(transition: Transition) -> bool:
 
 @pytest.mark.parametrize("seed", seeds())
 def test_a_cluster_becomes_idle_after_every_event_and_breaks_no_rule(seed: int) -> None:
+    live_through_events(seed, for_dc=False)
+
+
+@pytest.mark.parametrize("seed", seeds() if "VIGIL_POLICY_SEEDS" in os.environ else ONCE_RESTLESS.values())
+def test_so_does_a_cluster_with_the_rules_of_a_running_dc(seed: int) -> None:
+    live_through_events(seed, for_dc=True)
+
+
+def live_through_events(seed: int, *, for_dc: bool) -> None:
     cluster = RandomCluster(seed)
     world = World(cluster.fencing, cluster.nodes)
     now = 1_700_000_000
@@ -61,7 +75,7 @@ def test_a_cluster_becomes_idle_after_every_event_and_breaks_no_rule(seed: int) 
         for _ in range(STEPS):
             now += 10
             world.observe_nodes(cluster.cib)
-            transition = schedule(cluster.cib, now)
+            transition = schedule(cluster.cib, now, for_dc=for_dc)
             unexplained = _unexplained(transition)
             assert not unexplained, f"{where}: no reason for {unexplained}"
             execution = execute(cluster.cib, transition, now, realistic=True)

@@ -46,7 +46,11 @@ def _group(run: Run, group: Group, homes: list[Node]) -> None:
 
 
 def _bundle(run: Run, bundle: Bundle, homes: list[Node]) -> None:
+    containers = [node for node in homes if node.kind is NodeKind.BUNDLE] if run.for_dc else []
     for replica in bundle.replicas:
+        for part in filter(None, (replica.container, replica.ip)) if containers else ():
+            # A location rule such as `#uname ne n1` gives the nodes inside containers a score, too.
+            _bar(run, part, containers, Cause("remote", part.id, "a container cannot run inside a container"))
         _leaf(run, replica.container, homes)
         if replica.ip is not None:
             _leaf(run, replica.ip, homes)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 from history_cib import dummy, state, text
+from planned import Planned
 from policy_cib import NOW, clone, colocation, group, location, pairs, parsed
 
 from crm.policy.model import Bundle, ClusterState, Role
@@ -108,3 +109,15 @@ def test_a_ban_of_the_promoted_role_of_a_bundle_finds_its_machine(name: str) -> 
 def test_a_role_that_needs_a_ticket_is_not_taken_without_it(kind: str, name: str, policy: str, role: str) -> None:
     ticket = f'<rsc_ticket id="t" rsc="{name}" rsc-role="{role}" ticket="site" loss-policy="{policy}"/>'
     assert machines(settled([PROMOTABLE[kind]], ticket), "D", promoted=role == "Promoted") == set()
+
+
+@pytest.mark.parametrize("network", ['control-port="3121"', 'ip-range-start="10.0.0.5"'])
+@pytest.mark.parametrize(
+    "test", ['attribute="#uname" operation="ne" value="n1"', 'attribute="site" operation="not_defined"']
+)
+def test_a_location_rule_puts_no_container_into_a_container(test: str, network: str) -> None:
+    bundles = [bundle(name, dummy(f"in-{name}")).replace('control-port="3121"', network) for name in ("A", "B")]
+    rule = f'<rsc_location id="l" rsc="B"><rule id="r" score="100"><expression id="e" {test}/></rule></rsc_location>'
+    plan = Planned(text(bundles, [state(), state()], constraints=rule), for_dc=True)
+    hosts = {name.split()[-1] for name in plan.real if name.startswith(("start B-podman", "start B-ip"))}
+    assert hosts == {"n1", "n2"}
