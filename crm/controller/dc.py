@@ -236,6 +236,9 @@ class Coordinator:
             elif matched and any(isinstance(update, EraseNode) for update in effective):
                 # The transition has left unmanaged and blocked resources of that node alone. They can start now.
                 self._later(changes.reason, changes.causes)
+            elif changes.results and effective and not matched:
+                # Only the transition that ordered it has expected this, such as an unfencing of a former DC.
+                self._later(changes.reason, changes.causes)
         elif surprises.connected_as_planned(self.transition, changes, effective):
             self._later(changes.reason, changes.causes)
         else:

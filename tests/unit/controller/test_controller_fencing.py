@@ -9,6 +9,7 @@ from controller_world import NOTHING, World, crm_event, fence_then_start, graph,
 from lxml import etree
 
 from crm.controller import status
+from crm.controller.messages import Changes, Result
 from crm.controller.types import OperationReport, Settings
 
 
@@ -195,6 +196,30 @@ def test_a_node_is_unfenced_once_and_its_devices_are_recorded() -> None:
     assert [order.action.key for order in world.nodes[2].orders] == ["web_start_0"]
     world.perform(world.nodes[1], world.nodes[1].controller.on_configuration_changed("batch-limit", world.now_ms))
     assert len(world.nodes[1].fences) == 1
+
+
+@pytest.mark.parametrize(
+    "update",
+    [
+        status.Attributes("2", "n2", {"#digests-all": "outdated"}),
+        status.NodeState("3", "n3", False, "offline", "down", "down"),
+    ],
+    ids=["unfenced", "fenced"],
+)
+def test_the_late_result_of_a_former_dc_causes_a_decision(update: status.Update) -> None:
+    decided: list[etree._Element] = []
+
+    def policy(document: etree._Element) -> str:
+        decided.append(document)
+        return NOTHING
+
+    world = two(policy)
+    before = len(decided)
+    late = Changes((update,), (Result("1:1:0:former", True),), "a device has acted", expected=True)
+    for _ in range(2):  # The second time, nothing changes.
+        world.perform(world.nodes[2], world.nodes[2].controller.publish(late))
+        world.pass_time(1000)
+        assert len(decided) == before + 1
 
 
 def test_unfencing_under_way_is_no_answer_to_a_request_to_fence() -> None:
