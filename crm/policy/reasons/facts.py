@@ -184,7 +184,9 @@ def _attribute_fact(state: ClusterState, condition: _Element, node: Node) -> str
     source = f" ({by})" if by else ""
     operation, wanted = condition.get("operation", ""), condition.get("value", "")
     if operation == "ne" and condition.get("value-source", "literal") == "literal":
-        return f"{name} is {actual or 'not set'} on {node.name} and should be {wanted}{source}"
+        avoids = any(rule.get("score", "").startswith("-") for rule in condition.iterancestors("rule"))
+        other = f" and should be {wanted}" if avoids else f", which is not {wanted}"
+        return f"{name} is {actual or 'not set'} on {node.name}{other}{source}"
     if actual is None:
         return f"{name} is not set on {node.name}{source}"
     if operation in _COMPARED and actual != wanted:

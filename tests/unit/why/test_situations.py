@@ -232,3 +232,13 @@ def test_a_frozen_service_waits_for_its_ticket() -> None:
     cib = cluster(text, lambda cib: inject.ticket(cib, "site", "granted", "true"), settle)
     inject.ticket(cib, "site", "granted", "false")
     assert "it stays as it is until the ticket is back" in text_of(why(cib))
+
+
+@pytest.mark.parametrize(
+    ("score", "node", "said"),
+    [("-inf", "b", "site is west on b and should be east"), ("50", None, "site is west on b, which is not east")],
+)
+def test_a_value_is_called_wrong_only_if_its_rule_avoids_the_node(score: str, node: str | None, said: str) -> None:
+    sites = "node 1: a attributes site=east\nnode 2: b attributes site=west\n"
+    cib = cluster(f"{WEB}{sites}location l web rule {score}: site ne east\n")
+    assert said in " ".join(answer(cib, NOW, "web", node).lines())
