@@ -27,6 +27,7 @@ ONCE_RESTLESS = {
     "a location rule matches the nodes inside containers": 424,
     "a ban of an interleaved clone moves its partner": 1230,
     "the second assignment chooses another host for a container": 1422,
+    "a cloned group has an unmanaged member that does not run": 4392,
 }
 STEPS = 12  # maximum number of transitions until the cluster is idle
 

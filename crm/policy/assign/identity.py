@@ -29,7 +29,7 @@ def _keep(clone: Clone, assignment: Assignment) -> None:
     instances = assignment.children[clone.index]
     for instance in instances:
         leaves = instance.leaves()
-        if not all(assignment.managed[leaf.index] for leaf in leaves):
+        if any(leaf.active_nodes and not assignment.managed[leaf.index] for leaf in leaves):
             _keep_free(instances, leaves, assignment)
             continue
         first = leaves[0]
