@@ -28,6 +28,7 @@ ONCE_RESTLESS = {
     "a ban of an interleaved clone moves its partner": 1230,
     "the second assignment chooses another host for a container": 1422,
     "a cloned group has an unmanaged member that does not run": 4392,
+    "a member of a cloned group is blocked on another node": 8264,
 }
 STEPS = 12  # maximum number of transitions until the cluster is idle
 

@@ -29,10 +29,11 @@ def _keep(clone: Clone, assignment: Assignment) -> None:
     instances = assignment.children[clone.index]
     for instance in instances:
         leaves = instance.leaves()
-        if any(leaf.active_nodes and not assignment.managed[leaf.index] for leaf in leaves):
+        if any(_is_bound(leaf, assignment) for leaf in leaves):
             _keep_free(instances, leaves, assignment)
-            continue
         first = leaves[0]
+        if _is_bound(first, assignment):
+            continue
         node = assignment.node[first.index]
         if node is not None and node not in first.active_nodes:
             coming.setdefault(node, leaves)
@@ -45,6 +46,8 @@ def _keep(clone: Clone, assignment: Assignment) -> None:
             continue
         place = assignment.node[leaves[0].index]
         for leaf, other in zip(leaves, others, strict=True):
+            if _is_bound(leaf, assignment) or _is_bound(other, assignment):
+                break  # The later members need this one, so they stay with it.
             _swap(assignment.node, leaf, other)
             _swap(assignment.next_role, leaf, other)
             _swap(assignment.assigned_score, leaf, other)
@@ -52,6 +55,11 @@ def _keep(clone: Clone, assignment: Assignment) -> None:
                 assignment.nowhere ^= {leaf.index, other.index}
         if place is not None and coming.get(place) is leaves:
             coming[place] = others
+
+
+def _is_bound(leaf: Primitive, assignment: Assignment) -> bool:
+    """Return whether a primitive has to stay on its node, because it is active and unmanaged."""
+    return bool(leaf.active_nodes) and not assignment.managed[leaf.index]
 
 
 def _keep_free(instances: list[Resource], unmanaged: list[Primitive], assignment: Assignment) -> None:
