@@ -108,6 +108,15 @@ def test_a_refresh_of_everything_starts_nothing_that_runs_in_a_guest() -> None:
     assert (outcome.failure, outcome.refused) == ("", [])
 
 
-def test_a_migration_target_may_be_probed_again_while_its_source_is_lost(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.undo()  # This seed was found with the rare options and the edits.
-    assert run(2981005112).failure == ""
+FOUND_WITH_EDITS = {
+    "a migration target is probed again while its source is lost": 2981005112,
+    "the unfencing of a former DC ends after that of the present one": 2981018576,
+    "a maintenance ends while a node with running resources is away": 2981019640,
+    "a maintenance ends after the order to leave, which a restarted crm has got": 2981019737,
+}
+
+
+@pytest.mark.parametrize("seed", FOUND_WITH_EDITS.values(), ids=FOUND_WITH_EDITS)
+def test_regression_seeds_with_rare_options_and_edits_pass(seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.undo()
+    assert run(seed).failure == ""

@@ -217,8 +217,8 @@ def _account(world: ClusterWorld, box: Box, node: Node, life: int) -> None:
 
     def sending(orders: Orders) -> list[Effect]:
         world.watch.sent(box, node, orders)
-        if any(order.action.task == "do_shutdown" for order in orders.orders):
-            world.note_release(box)
+        if leaving := {order.action.node for order in orders.orders if order.action.task == "do_shutdown"}:
+            world.note_release(box, leaving)
         world.moment(Moment.ORDERED, box)
         return send(orders)
 

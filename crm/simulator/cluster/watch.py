@@ -91,7 +91,8 @@ class Watch:
 
     def __init__(self, world: ClusterWorld, fail: Callable[[str], None]) -> None:
         self.fenced_as_configured = False
-        """Whether `on-fail=fence` has answered a failure that an edit caused. Pacemaker fences then, too."""
+        """Whether a node was fenced without a fault, as by Pacemaker: `on-fail=fence` has answered a failure that an
+        edit caused, or a maintenance has ended while a node with running resources was away."""
         self.counts = Counts()
         self.promises: list[Promise] = []
         self.attributes: list[AttributePromise] = []
@@ -229,6 +230,10 @@ class Watch:
         """
         return box.boots, self._left.get(box.node_id, 0)
 
+    def _is_away_with_resources(self, name: str) -> bool:
+        """Return whether a member has left resources running on purpose, and its daemons have not started again."""
+        return any(box.name == name and box.node is None and box.left_running for box in self._world.boxes.values())
+
     def event(self, box: Box, record: dict[str, Any]) -> None:
         """Check a line of a node's event log."""
         name = str(record["event"])
@@ -251,6 +256,8 @@ class Watch:
                 self._decisions[node.crm_id, int(record["number"])] = self._changes.get(node.crm_id, 0)
                 if self._deciders.setdefault(view_id, box.node_id) != box.node_id:
                     self._fail(f"two DCs in view {view_id}: n{self._deciders[view_id]} and {box.name} decide")
+            case "fence_requested" if self._is_away_with_resources(str(record["target"])):
+                self.fenced_as_configured = True
             case "action_lost":
                 self.counts.lost_actions += 1
                 self._check_lost(box, node, record)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from functools import partial
 from pathlib import Path
 from typing import Any
@@ -293,10 +293,10 @@ class ClusterWorld(World):
         box.left = True
         self.leave(box.node_id)
 
-    def note_release(self, dc: Box) -> None:
+    def note_release(self, dc: Box, leaving: Collection[str | None]) -> None:
         """Note what the leaving nodes may leave running, according to the DC that sends the order to leave."""
         for box in self.boxes.values():
-            if dc.node is not None and box.node is not None and box.node.controller.shutting_down:
+            if dc.node is not None and box.name in leaving:
                 box.let_go = (box.let_go or set()) | _left_alone(box, dc.node.cib.document)
 
     def _check_release(self, box: Box) -> None:
@@ -306,7 +306,7 @@ class ClusterWorld(World):
             # returns and leaves again before it has joined, only these may run.
             joined = box.node.controller.has_joined
             document = box.node.cib.document
-            may_run = _left_alone(box, document) | (box.let_go or set()) if joined else box.left_running
+            may_run = (box.let_go or set()) | (_left_alone(box, document) if joined else box.left_running)
             if managed := set(box.running) - may_run:
                 self.fail(f"{box.name} has left while it runs {', '.join(sorted(managed))}")
         if box.link is not None and box.link.open:
@@ -329,7 +329,7 @@ class ClusterWorld(World):
         if not node_id:
             return
         box = self.boxes[node_id]
-        if box.node is None or not box.node.controller.shutting_down:
+        if box.let_go is not None and not _is_leaving(box):
             box.let_go = None
         match kind:
             case Kind.VOUCH:
@@ -459,6 +459,12 @@ class ClusterWorld(World):
                 await node.controlling.promise(Changes(reason=reason, words=(word,)))
 
         self.loop.start(process, call)
+
+
+def _is_leaving(box: Box) -> bool:
+    """Return whether a node shuts down. The request may be that of its former crm."""
+    controller = box.node.controller if box.node is not None else None
+    return controller is not None and (controller.shutting_down or "shutdown" in controller.own_attributes())
 
 
 def _left_alone(box: Box, document: etree._Element) -> set[str]:
