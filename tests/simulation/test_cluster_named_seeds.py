@@ -113,6 +113,7 @@ FOUND_WITH_EDITS = {
     "the unfencing of a former DC ends after that of the present one": 2981018576,
     "a maintenance ends while a node with running resources is away": 2981019640,
     "a maintenance ends after the order to leave, which a restarted crm has got": 2981019737,
+    "a stopped member is between a blocked one and the first of their group": 2981020882,
 }
 
 

@@ -130,7 +130,7 @@ def _group(plan: Plan, group: Group) -> None:
         elif previous is not None:
             _after_previous(plan, member, previous, promotable)
             if member.active_nodes and not previous.active_nodes and last_active is not None:
-                declare(member, "stop", last_active, "stop", ORD)
+                declare(member, "stop", last_active, "stop", ORD | RESTART if plan.for_dc else ORD)
         if member.active_nodes:
             last_active = member
         previous = member

@@ -52,6 +52,7 @@ from crm.policy.constraints.model import Colocation
 from crm.policy.model import INFINITY, Assignment, Bundle, Group, Kind, Node, Resource, Role
 from crm.policy.ordering.changes import Changes
 from crm.policy.ordering.effects import EFFECTS
+from crm.policy.ordering.held import hold_below_blocked
 from crm.policy.ordering.interleave import instances_of, interleaves, partner
 from crm.policy.ordering.summaries import Summaries
 
@@ -106,6 +107,9 @@ class Propagation:
         """
         while self._sweep() and self.plan.for_dc and self.budget >= 0:
             pass
+        if self.plan.for_dc and hold_below_blocked(self.plan, self.changes):
+            while self._sweep() and self.budget >= 0:
+                pass
         self._settle()
 
     def _sweep(self) -> bool:
