@@ -63,11 +63,15 @@ def _is_bound(leaf: Primitive, assignment: Assignment) -> bool:
 
 
 def _keep_free(instances: list[Resource], unmanaged: list[Primitive], assignment: Assignment) -> None:
-    """Start no other instance on a node where an unmanaged one runs. It would run there twice."""
+    """Start no other instance on a node where an unmanaged one runs. It would run there twice.
+
+    The members before a blocked one cannot stop either.
+    """
+    blocked = [place for place, leaf in enumerate(unmanaged) if assignment.blocked[leaf.index] and leaf.active_nodes]
     taken = {
         (leaf.config_id, leaf.active_nodes[0])
-        for leaf in unmanaged
-        if not assignment.managed[leaf.index] and len(leaf.active_nodes) == 1
+        for place, leaf in enumerate(unmanaged)
+        if len(leaf.active_nodes) == 1 and (not assignment.managed[leaf.index] or place < max(blocked, default=0))
     }
     for other in (leaf for instance in instances for leaf in instance.leaves() if leaf not in unmanaged):
         node = assignment.node[other.index]

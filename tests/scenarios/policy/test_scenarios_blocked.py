@@ -7,6 +7,7 @@ from history_cib import dummy, entry, history, state, text
 from planned import Planned
 from policy_cib import clone, colocation, group, location
 
+from crm.policy.assign.identity import keep_running_instances
 from crm.policy.explain import explain_text
 
 DISK, MIDDLE = dummy("disk"), dummy("middle")
@@ -96,3 +97,15 @@ def test_what_it_does_not_need_or_needs_on_another_node_moves() -> None:
     )
     assert {"stop other on n1", "stop disk on n2"} <= set(plan.real)
     assert "stop middle on n1" not in plan.real
+
+
+def test_no_instance_moves_to_the_node_where_another_one_cannot_stop() -> None:
+    resources = [clone("webs", group("g", DISK, WEB), {"clone-max": "2"})]
+    disk, web = (history(name, entry("start")) for name in ("disk", "web"))
+    transition = Planned(text(resources, [state(disk, FAILED), state(disk, web), state()]), for_dc=True).transition
+    cluster, nodes = transition.state, transition.assignment.node
+    held, other = cluster.by_id["disk:0"].index, cluster.by_id["disk:1"].index
+    # Capacity or colocations can lead to such an assignment.
+    nodes[held], nodes[other] = cluster.nodes_by_name["n3"], cluster.nodes_by_name["n1"]
+    keep_running_instances(cluster, transition.assignment)
+    assert nodes[other] is not cluster.nodes_by_name["n1"]
