@@ -26,6 +26,7 @@ SEEDS = {
     "a container gets another agent in maintenance, and a refresh follows": 3007021857,
     "the stopped instances of a clone need the capacity of two groups": 3007027023,
     "a blocked service uses the capacity that an instance needs": 3006100299,
+    "a promoted instance may migrate live, and has to move": 3007033403,
 }
 
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from crm.policy.actions.model import MIGBLOCK, MIGRATABLE, ORD, PSEUDO, REAL, Action
 from crm.policy.actions.plan import Plan
-from crm.policy.model import Node, Primitive
+from crm.policy.model import Node, Primitive, Role
 
 
 def allowed(plan: Plan, rsc: Primitive, current: Node | None, assigned: Node | None) -> bool:
@@ -17,6 +17,8 @@ def allowed(plan: Plan, rsc: Primitive, current: Node | None, assigned: Node | N
         and rsc not in plan.not_live
         # The new parameters may mean another service, and the target's history would say that they are in use.
         and not (plan.for_dc and rsc in plan.redefined and not rsc.is_connection)
+        # Its demotion would run on the source while the service leaves it.
+        and not (plan.for_dc and plan.role[rsc.index] is Role.PROMOTED)
         and plan.managed[rsc.index]
         and not plan.failed[rsc.index]
         and rsc not in plan.start_pending

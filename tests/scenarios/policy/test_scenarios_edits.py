@@ -292,6 +292,22 @@ def test_stop_unexpected_restarts_a_service_with_new_parameters() -> None:
     assert "start web on n1" in plan.real
 
 
+@pytest.mark.parametrize("score", ["10", "-1"], ids=["is promoted there", "is not"])
+@pytest.mark.parametrize("unique", ["true", "false"])
+@pytest.mark.parametrize("last", ["start", "promote"])
+def test_only_an_unpromoted_instance_migrates_live(last: str, unique: str, score: str) -> None:
+    db = dummy("db", agent="Stateful", meta={"allow-migrate": "true"})
+    ms = clone("ms", db, {"promotable": "true", "clone-max": "1", "globally-unique": unique})
+    name = "db:0" if unique == "true" else "db"
+    states = [
+        state(history(name, entry(last), agent="Stateful"), transient={"standby": "on"}),
+        state(history(name, entry("monitor", 7), agent="Stateful"), transient={f"master-{name}": score}),
+    ]
+    plan = Planned(text([ms], states), for_dc=True)
+    assert ("migrate_to db:0 on n1" in plan.real) == (last == "start")
+    assert last == "start" or plan.before("demote db:0 on n1", "stop db:0 on n1")
+
+
 def test_a_live_migration_waits_for_the_end_of_the_monitor_that_expects_nothing_on_its_target() -> None:
     web = dummy("web", "monitor 7s role=Stopped", meta={"allow-migrate": "true"})
     watched = history("web", entry("monitor", 7), entry("monitor", 7, every=7, expected=7))
