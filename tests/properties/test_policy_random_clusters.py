@@ -23,7 +23,7 @@ from crm.policy.simulate import execute
 
 EVENTS = 6
 RESTLESS: frozenset[int] = frozenset()  # built-in seeds whose placement never settles
-ONCE_RESTLESS = {
+ONCE_FAILED = {
     "a location rule matches the nodes inside containers": 424,
     "a ban of an interleaved clone moves its partner": 1230,
     "the second assignment chooses another host for a container": 1422,
@@ -61,7 +61,7 @@ def test_a_cluster_becomes_idle_after_every_event_and_breaks_no_rule(seed: int) 
     live_through_events(seed, for_dc=False)
 
 
-@pytest.mark.parametrize("seed", seeds() if "VIGIL_POLICY_SEEDS" in os.environ else ONCE_RESTLESS.values())
+@pytest.mark.parametrize("seed", seeds() if "VIGIL_POLICY_SEEDS" in os.environ else ONCE_FAILED.values())
 def test_so_does_a_cluster_with_the_rules_of_a_running_dc(seed: int) -> None:
     live_through_events(seed, for_dc=True)
 

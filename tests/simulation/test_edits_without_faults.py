@@ -27,6 +27,7 @@ SEEDS = {
     "the stopped instances of a clone need the capacity of two groups": 3007027023,
     "a blocked service uses the capacity that an instance needs": 3006100299,
     "a promoted instance may migrate live, and has to move": 3007033403,
+    "a group becomes a clone while a part of it runs on a node in maintenance": 3007035242,
 }
 
 

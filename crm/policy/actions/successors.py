@@ -8,18 +8,20 @@ A resource is new while it has no history. So its probes wait, too, and it stays
 the cluster already knows do not wait.
 
 A removed resource may stay active, for example on a node in maintenance. That can last long. So only a resource with
-the same name waits then: the same clone, after it became unique or anonymous.
+the same name waits then: the same clone, after it became unique or anonymous. So does a stopped member of a cloned
+group, if a surplus instance that cannot be stopped uses up `clone-max`.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from dataclasses import replace
 
 from crm.policy.actions.model import OPTIONAL, ORD, RUNNABLE
 from crm.policy.actions.plan import Plan
 from crm.policy.constraints.model import Location, Locations
 from crm.policy.history.fencing import container_of
-from crm.policy.model import INFINITY, Cause, ClusterState, Primitive
+from crm.policy.model import INFINITY, Cause, Clone, ClusterState, Primitive
 from crm.policy.values import base_name
 
 
@@ -51,12 +53,24 @@ def with_namesakes_banned(state: ClusterState, locations: Locations) -> Location
     """Return the locations with bans for the inactive namesakes of removed resources that stay active."""
     services = _services(state)
     staying = {base_name(rsc.id): rsc for rsc in services if _is_leaving(rsc) and (rsc.spared_on or not rsc.managed)}
+    staying |= _surplus_in_full_clones(services)
     bans = [
         Location(rsc, dict.fromkeys(state.nodes, -INFINITY), Cause("namesake", staying[rsc.config_id].id))
         for rsc in services
         if rsc.config_id in staying and not rsc.removed and not rsc.active_nodes
     ]
     return replace(locations, records=[*locations.records, *bans]) if bans else locations
+
+
+def _surplus_in_full_clones(services: list[Primitive]) -> dict[str, Primitive]:
+    """Return the surplus instances of anonymous clones that stay active, if `clone-max` of their name run already."""
+    surplus = [rsc for rsc in services if rsc.removed and rsc.active_nodes and not rsc.managed]
+    active = Counter(rsc.config_id for rsc in services if rsc.active_nodes) if surplus else Counter()
+    return {
+        rsc.config_id: rsc
+        for rsc in surplus
+        if isinstance(rsc.top, Clone) and not rsc.top.unique and active[rsc.config_id] >= rsc.top.clone_max
+    }
 
 
 def _services(state: ClusterState) -> list[Primitive]:

@@ -75,6 +75,18 @@ def test_nothing_starts_beside_a_former_instance_that_runs_on_a_node_in_maintena
     assert "db" in starts("false")
 
 
+@pytest.mark.parametrize("whole", [0, 1, 2], ids="{} further instances".format)
+@pytest.mark.parametrize("maintenance", ["true", "false"])
+def test_a_surplus_instance_that_stays_counts_towards_clone_max(maintenance: str, whole: int) -> None:
+    webs = clone("c", group("g", dummy("ip"), dummy("web")), {"clone-max": str(whole + 1)})
+    ip, web = history("ip", RUNS), history("web", RUNS)
+    last = state(web, transient={"maintenance": maintenance})
+    options = {"enable-startup-probes": "false"}
+    plan = Planned(text([webs], [state(ip), *[state(ip, web)] * whole, last], options=options), for_dc=True)
+    assert ("start web:0 on n1" in plan.real) == (maintenance == "false")
+    assert not [name for name in plan.real if name.startswith("stop") and not name.endswith(f"n{whole + 2}")]
+
+
 @pytest.mark.parametrize("policy", ["block", "stop_only", "stop_start", "stop_unexpected"])
 @pytest.mark.parametrize("now", [dummy("new"), UNIQUE], ids=["deleted", "unique"])
 def test_the_instances_of_a_removed_clone_stop_under_each_default_of_multiple_active(policy: str, now: str) -> None:
