@@ -5,7 +5,7 @@ that follows its own directly. It misses the rest of a chain, and orderings with
 the resource could stop and move. A running DC follows the mandatory orderings to their end, and blocks each stop and
 demotion on the way.
 
-Without quorum nothing is added, because the other side may start what still runs here.
+Without quorum or without a ticket nothing is added, because the other side or site may start what still runs here.
 """
 
 from __future__ import annotations
@@ -27,7 +27,8 @@ def hold_below_blocked(plan: Plan, changes: Changes) -> bool:
 
     Return whether an action has changed.
     """
-    if not plan.state.quorate or not any(plan.blocked):
+    lacks_ticket = any(ticket.standby or not ticket.granted for ticket in plan.state.tickets.values())
+    if not plan.state.quorate or lacks_ticket or not any(plan.blocked):
         return False
     before = plan.clock
     seen: set[tuple[Action, Node]] = set()

@@ -64,6 +64,16 @@ def test_without_quorum_the_storage_stops() -> None:
     assert "stop disk" in on("n1", planned("below a group", quorate=False))
 
 
+@pytest.mark.parametrize("ticket", ['granted="false"', 'granted="true" standby="true"'])
+def test_the_storage_stops_when_another_site_may_start_it(ticket: str) -> None:
+    resources, constraints = SHAPES["below a group"]
+    constraints += '<rsc_ticket id="t" rsc="disk" ticket="site" loss-policy="stop"/>'
+    here = state(history("disk", entry("start")), history("middle", entry("start")), FAILED)
+    tickets = f'<tickets><ticket_state id="site" {ticket}/></tickets></status>'
+    cib = text(resources, [here], constraints=constraints).replace("</status>", tickets)
+    assert "stop disk" in on("n1", Planned(cib, for_dc=True))
+
+
 def test_the_explanation_names_the_stop_that_has_failed() -> None:
     plan = planned("chain")
     said = explain_text(plan.cib, "disk", None, plan.now)
