@@ -97,6 +97,8 @@ class MessagingClient:
         self.vouch_interval_ms: int = welcome["vouch_interval_ms"]
         self.weighs: bool = bool(welcome.get("weighs"))
         """True if the tie-breaker needs to know what this node runs (`weight.set`)."""
+        self.has_watchdog: bool = bool(welcome.get("has_watchdog"))
+        """True if messaging feeds a watchdog on this node."""
         self.looks: bool = bool(welcome.get("looks"))
         """True if messaging needs the addresses of the resources (`addresses.set`)."""
         self.lost_reason = ""

@@ -103,6 +103,7 @@ class Daemon:
             "cluster": config.cluster,
             "vouch_interval_ms": config.timers.vouch_ms,
             "weighs": config.quorum.tie_breaker.prefer == Prefer.RESOURCES,
+            "has_watchdog": bool(config.watchdog.device),
             "looks": config.quorum.tie_breaker.kind is not TieBreakerType.PING,
         }
         self._local = LocalServer(config.socket_path, welcome, self._handle, self._answer, log.warning)

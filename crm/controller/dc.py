@@ -10,7 +10,9 @@ While the crm of a member restarts, the member keeps its state (`crm.controller.
 DC decides nothing in this time, because the missing vote may be that of this member.
 
 If something changes while the policy engine decides, the decision is dropped and made again. After `MAX_OVERTAKEN`
-times it is carried out, and the change then aborts it. So a stream of changes cannot stop the cluster.
+times it is carried out, and the change then aborts it. So a stream of changes cannot stop the cluster. But a node
+cannot take back that it has left. So it leaves with running resources only after a decision that knew the present
+configuration: their maintenance may have ended meanwhile.
 
 After a transition with a stop or a demotion, the DC decides once more (`surprises.second_decision`).
 
@@ -31,7 +33,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from crm.cib import xml
-from crm.controller import failures, membership, properties, remote, status, surprises
+from crm.controller import clearing, failures, membership, properties, remote, status, surprises
 from crm.controller.dispatch import FENCING_PATIENCE_MS, FENCING_RETRY_MS, Dispatch, Hands
 from crm.controller.effects import AddNodes, CibPort, Decide, Disable, Effect, Record, Resign, UseFeatures
 from crm.controller.election import Facts, common_features
@@ -99,6 +101,8 @@ class Coordinator:
     _deciding: int | None = None
     _deciding_causes: Causes = ()
     _overtaken: int = 0
+    _reconfigured: bool = False
+    """Whether the configuration has changed since the DC asked for the latest decision."""
     _expected: ExpectedMembers = field(default_factory=ExpectedMembers)
     _not_before_ms: int = 0
     _gathering_ms: int | None = None
@@ -320,6 +324,7 @@ class Coordinator:
         """
         self.memory.pace.forget()
         self.memory.fencing_failures.clear()
+        self._reconfigured = True
         self.need(reason, (cause,))
         effects = self._add_strangers()
         if never_met:  # The decision follows when these changes are delivered.
@@ -366,10 +371,7 @@ class Coordinator:
             return [Record("transition_held", fields, causal.name_of(causes)), *self.pump(now_ms)]
         limits = self._limits(graph)
         absent = frozenset(self._expected.restarting_names(self.cib.document))
-        staying = status.migration_targets(self.cib.document)
-        own = (status.transient_attributes(self.cib.document, str(member)) for member in self.view.group)
-        if absent and all(SHUTDOWN in attributes for attributes in own):
-            staying |= {self.facts[self.me].name}  # nobody else would know who has left cleanly
+        staying = self._staying(absent)
         failing = frozenset(self.memory.pace.failing)
         self.transition = Transition(
             graph, number, self.memory.uuid, limits, causes, absent, self._node_limits(), staying, failing
@@ -388,6 +390,17 @@ class Coordinator:
             self._begin_ms = now_ms
             return effects
         return effects + self.pump(now_ms)
+
+    def _staying(self, absent: frozenset[str]) -> frozenset[str]:
+        """Return the nodes that may not leave in the next transition. `absent`: members whose crm restarts."""
+        document = self.cib.document
+        staying = status.migration_targets(document)
+        own = (status.transient_attributes(document, str(member)) for member in self.view.group)
+        if absent and all(SHUTDOWN in attributes for attributes in own):
+            staying |= {self.facts[self.me].name}  # nobody else would know who has left cleanly
+        if self._reconfigured:
+            staying |= {each.name for each in self.view.members if clearing.may_run_on(document, str(each.node_id))}
+        return staying
 
     def _resign(self, now_ms: int) -> list[Effect]:
         """Leave the role to another member if the policy engine keeps failing. The cause may be on this machine."""
@@ -570,7 +583,7 @@ class Coordinator:
             self._not_before_ms, self._gathering_ms = 0, None
             self.memory.transitions += 1
             self._deciding = self.memory.transitions
-            self._connecting_since_ms = 0
+            self._connecting_since_ms, self._reconfigured = 0, False
             self._asked_ms = now_ms
             self._decides_again = self._need == surprises.SECOND_DECISION
             panics = self.memory.had_quorum and not self.view.quorate

@@ -343,7 +343,7 @@ class Node:
             case Decide() if self.cib.reader.is_slow:
                 self._tasks.start(self._decide_later(effect))
             case Decide():
-                self.deciding.ask(effect, xml.to_bytes(self.cib.document), self.fencing.refused)
+                self._decide(effect, xml.to_bytes(self.cib.document))
             case AddNodes(nodes):
                 for node_id, name in nodes:
                     self._tasks.start(automatic_changes.add_node(self.cib, node_id, name))
@@ -366,7 +366,11 @@ class Node:
                 self.group.leave(released)
 
     async def _decide_later(self, wanted: Decide) -> None:
-        self.deciding.ask(wanted, await self.cib.reader.read(xml.to_bytes), self.fencing.refused)
+        self._decide(wanted, await self.cib.reader.read(xml.to_bytes))
+
+    def _decide(self, wanted: Decide, text: bytes) -> None:
+        client = self.group.client
+        self.deciding.ask(wanted, text, self.fencing.refused, has_watchdog=client is not None and client.has_watchdog)
 
     def _on_synchronised(self) -> None:
         self.cib.synchronised()

@@ -123,7 +123,7 @@ def read_options(config: Configuration, quorate: bool) -> ClusterOptions:
         fencing_enabled=fencing,
         fencing_action=properties.choice("fencing-action", "reboot", frozenset(("reboot", "off")), exact=True),
         fencing_timeout=properties.interval_text("fencing-timeout", "60s"),
-        have_watchdog=properties.boolean("have-watchdog", False),
+        have_watchdog=properties.boolean("have-watchdog", False) or config.cib.get("dc-has-watchdog") == "1",
         concurrent_fencing=properties.boolean("concurrent-fencing", True),
         startup_fencing=fencing and properties.boolean("startup-fencing", True),
         priority_fencing_delay_ms=properties.interval("priority-fencing-delay"),

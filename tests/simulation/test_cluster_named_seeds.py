@@ -114,6 +114,8 @@ FOUND_WITH_EDITS = {
     "a maintenance ends while a node with running resources is away": 2981019640,
     "a maintenance ends after the order to leave, which a restarted crm has got": 2981019737,
     "a stopped member is between a blocked one and the first of their group": 2981020882,
+    "a DC without quorum leaves after a client has deleted have-watchdog": 2981027649,
+    "a maintenance ends while the DC decides to let the node leave": 2981027221,
 }
 
 

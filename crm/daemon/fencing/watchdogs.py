@@ -10,8 +10,8 @@ If a target is heard again before its time has passed, its watchdog may be fed a
 policy engine makes a new decision about a present node. A target that has agreed to stop feeding its watchdog cannot
 resume: the order is stored there.
 
-The DC writes `have-watchdog`, so that the policy engine knows that nodes can be fenced without any device. It
-does so again when a client has replaced the configuration.
+The DC writes `have-watchdog`, so that commands and status know that nodes can be fenced without any device. It does so
+again when a client has replaced the configuration. Its own decisions do not wait for that (`crm.daemon.deciding`).
 """
 
 from __future__ import annotations

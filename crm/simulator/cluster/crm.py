@@ -59,6 +59,7 @@ class SimulatedSurroundings(Surroundings):
             "name": box.name,
             "cluster": self.settings.cluster,
             "vouch_interval_ms": world.swarm.timers.vouch_ms,
+            "has_watchdog": world.watchdogs.exist,
         }
         return link.client(welcome)
 

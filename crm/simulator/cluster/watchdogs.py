@@ -47,11 +47,15 @@ class Watchdogs:
         self._presumed_ms = presumed_ms(config)
         self._dogs = {node_id: Dog() for node_id in world.machines}
 
+    @property
+    def exist(self) -> bool:
+        return bool(self._rules.device)
+
     # --- the daemon's part
 
     def begin(self, box: Box) -> None:
         """Open the device after messaging has started, unless it counts for an earlier daemon of a committed node."""
-        if not self._rules.device:
+        if not self.exist:
             return
         dog = self._dogs[box.node_id]
         dog.core = WatchdogCore(self._rules, dog.mark is not None, dog.mark or "")

@@ -40,6 +40,11 @@ def test_a_watchdog_counts_as_a_fence_device() -> None:
     assert plan.real == ["start A on n2", "stonith on n1"]
 
 
+def test_the_watchdog_of_the_dc_counts_while_the_option_is_missing() -> None:
+    text = cib(primitive("A"), active={"n1": ("A",)}, state=LOST, options=FENCING)
+    assert planned(text.replace("<cib ", '<cib dc-has-watchdog="1" ', 1)).real == ["start A on n2", "stonith on n1"]
+
+
 def test_no_node_is_fenced_if_everything_is_unmanaged() -> None:
     unmanaged = DEVICE.replace(
         "/>", '><meta_attributes id="m"><nvpair id="m1" name="is-managed" value="false"/></meta_attributes></primitive>'

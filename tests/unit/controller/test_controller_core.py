@@ -11,7 +11,7 @@ from lxml import etree
 
 from crm.cib import xml
 from crm.controller import status
-from crm.controller.dc import RECHECK_LEAST_MS, RECHECK_MARGIN_MS, SLOW_STOP_MS
+from crm.controller.dc import MAX_OVERTAKEN, RECHECK_LEAST_MS, RECHECK_MARGIN_MS, SLOW_STOP_MS
 from crm.controller.effects import Decide, Forget, KeepAttributes, Record
 from crm.controller.graph import ResourceDefinition, parse
 from crm.controller.messages import Changes, CibCopy
@@ -571,6 +571,24 @@ def shutdown_policy(document: etree._Element) -> str:
         if "shutdown" in attributes and state.get("expected") == "member":
             return graph((crm_event(9, "do_shutdown", int(state.get("id", "0")), op_no_wait="true"), ()))
     return NOTHING
+
+
+@pytest.mark.parametrize("runs", [False, True])
+def test_a_decision_on_a_former_configuration_lets_only_an_empty_node_leave(runs: bool) -> None:
+    world = two(start_web_on(2 if runs else 1))
+    dc, leaver = world.dc(), world.nodes[2]
+    host = leaver if runs else dc
+    for key in ("web_start_0", "web_monitor_10000"):
+        world.finish(host, host.run(key))
+    world.policy, world.deciding = shutdown_policy, False
+    world.perform(leaver, leaver.controller.request_shutdown(world.epoch_s, world.now_ms))
+    for _ in range(MAX_OVERTAKEN + 1):
+        assert not leaver.controller.leaving
+        world.perform(dc, dc.controller.on_configuration_changed("maintenance has ended", world.now_ms))
+        world.answer(dc)
+    assert leaver.controller.leaving is not runs
+    world.answer(dc)
+    assert leaver.controller.leaving
 
 
 def _ordered_to_leave_unconfirmed(leaver: int) -> World:
