@@ -116,6 +116,7 @@ FOUND_WITH_EDITS = {
     "a stopped member is between a blocked one and the first of their group": 2981020882,
     "a DC without quorum leaves after a client has deleted have-watchdog": 2981027649,
     "a maintenance ends while the DC decides to let the node leave": 2981027221,
+    "a failed probe expires on a node that has left in maintenance": 2981030181,
 }
 
 

@@ -57,7 +57,7 @@ def in_bundle(rsc: Resource) -> bool:
 class Interpreter:
     """The history of one resource on one node, as far as it has been read."""
 
-    __slots__ = ("last_failure", "node", "reaction", "reader", "recorded", "rsc", "state")
+    __slots__ = ("ends_with_expired", "last_failure", "node", "reaction", "reader", "recorded", "rsc", "state")
 
     def __init__(self, reader: Reader, rsc: Primitive, node: Node) -> None:
         self.reader = reader
@@ -67,6 +67,8 @@ class Interpreter:
         self.reaction = OnFail.IGNORE
         self.last_failure: HistoryEntry | None = None
         self.recorded: set[str] = set()
+        self.ends_with_expired = False
+        """Whether the latest entry is a failure that has expired. It says nothing about the state."""
 
     def take(self, entry: HistoryEntry) -> None:
         if not is_admitted(entry):
@@ -81,16 +83,16 @@ class Interpreter:
         elif maskable and (status != DONE or rc != 7):
             status, rc = DONE, 7
         status = self._remap(entry, rc, status, expired)
+        self.ends_with_expired = expired and not maskable and rc != entry.expected_rc and entry.interval_ms == 0
         if expired and maskable and entry.rc != entry.expected_rc:
             if rsc.role <= Role.STOPPED:
                 rsc.role = Role.UNKNOWN
             return
-        if expired and rc != entry.expected_rc:
-            if entry.interval_ms == 0:
-                return
-            if self.node.online and not self.node.unclean:
-                self.state.expired_recurring.add(entry)
-                return
+        if self.ends_with_expired:
+            return
+        if expired and rc != entry.expected_rc and self.node.online and not self.node.unclean:
+            self.state.expired_recurring.add(entry)
+            return
         if maskable:
             self._record(entry)
             self._ban(entry, "probe")

@@ -6,7 +6,8 @@ no other node.
 
 A history may also say nothing about the state: a refresh has emptied it, its only monitor has no result yet, or its
 only result is a failure that has expired. The resource may run there unseen, and `crm.policy.actions.probes` keeps it
-from starting elsewhere.
+from starting elsewhere. An absent member cannot be probed, and may have left in maintenance. So after an expired
+failure, the resource still counts as active there.
 
 Theory of operation. `read_resources` interprets the entries. Then it decides which recurring operations are running,
 whether the node must be fenced because the resource may be active there, what the reaction to a failure requires, and
@@ -120,7 +121,7 @@ def _take_entries(reader: Reader, rsc: Primitive, history: LrmResource, active: 
     interpreter = Interpreter(reader, rsc, node)
     for entry in entries:
         interpreter.take(entry)
-    if active:
+    if active or (interpreter.ends_with_expired and not node.online and not node.is_remote):
         rsc.role = max(rsc.role, Role.STARTED)
     if entries and rsc.role is Role.UNKNOWN and not any(map(_is_awaited, entries)):
         _note_unseen(reader.state, node, rsc.config_id)
