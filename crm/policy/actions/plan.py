@@ -112,6 +112,13 @@ class Plan(ActionStore):
 
     # --- what is where ------------------------------------------------------------------------------------------------
 
+    def is_blocked_stop(self, action: Action, flags: int) -> bool:
+        """Return whether an action with these flags is a stop that cannot run because its resource is blocked."""
+        rsc = action.rsc
+        if action.task != "stop" or rsc is None or flags & RUNNABLE:
+            return False
+        return self.blocked[rsc.index] and not self.managed[rsc.index]
+
     def needs_fencing(self, rsc: Resource) -> bool:
         return rsc.needs is Needs.FENCING or rsc.needs is Needs.UNFENCING
 

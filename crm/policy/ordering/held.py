@@ -32,7 +32,7 @@ def hold_below_blocked(plan: Plan, changes: Changes) -> bool:
         return False
     before = plan.clock
     seen: set[tuple[Action, Node]] = set()
-    for origin in [action for action in plan.actions if _is_blocked_stop(plan, action)]:
+    for origin in [action for action in plan.actions if _is_origin(plan, action)]:
         node, waiting = origin.node, [origin]
         if node is None or node.is_guest:  # A guest is restarted instead.
             continue
@@ -58,11 +58,8 @@ def _hold(plan: Plan, changes: Changes, action: Action, origin: Action) -> None:
             changes.touch(each)
 
 
-def _is_blocked_stop(plan: Plan, action: Action) -> bool:
-    rsc = action.rsc
-    if action.task != "stop" or action.flags & RUNNABLE or not isinstance(rsc, Primitive):
-        return False
-    return plan.blocked[rsc.index] and not plan.managed[rsc.index]
+def _is_origin(plan: Plan, action: Action) -> bool:
+    return isinstance(action.rsc, Primitive) and plan.is_blocked_stop(action, action.flags)
 
 
 def _next(plan: Plan, action: Action) -> Iterator[Action]:

@@ -349,7 +349,7 @@ class Propagation:
             then.flags |= ALWAYS
         if bits & FGRAPH and not then_flags & OPTIONAL:
             first.flags |= ALWAYS
-        if bits & (THENREQ | FIRSTREQ | RESTART) and then.flags & RUNNABLE and self._is_blocked_stop(first, flags):
+        if bits & (THENREQ | FIRSTREQ | RESTART) and then.flags & RUNNABLE and self.plan.is_blocked_stop(first, flags):
             then.flags &= ~RUNNABLE  # this gives no reason
             self.changes.touch(then)
             result |= _THEN
@@ -386,16 +386,6 @@ class Propagation:
             self.changes.touch(then)
             return _THEN
         return 0
-
-    def _is_blocked_stop(self, first: Action, flags: int) -> bool:
-        rsc = first.rsc
-        return (
-            first.task == "stop"
-            and rsc is not None
-            and not flags & RUNNABLE
-            and not self.plan.managed[rsc.index]
-            and self.plan.blocked[rsc.index]
-        )
 
     def _count_runnable(self, first: Action, then: Action, node: Node | None, flags: int) -> int:
         if then.rsc is not None:
