@@ -55,8 +55,7 @@ def consequences(command: Command, cib: _Element, live: Target | None = None) ->
     found = plan.of(cib, copy)
     warnings = tuple(filter(None, (*_lost_by_fencing(command, cib, live), *losses.warnings(cib, copy))))
     if found is None:
-        lost = data_loss.lost_by(cib, lambda target: try_on_paper(command, target))
-        return Consequences(None, lost=lost, warnings=warnings)
+        return Consequences(None, warnings=warnings)
     fenced = {line.removeprefix("  * ") for line in found.lines if line.startswith("  * Fence ")}  # a step says it
     others = tuple(each for each in found.others(command.arguments) if each not in fenced)
     warnings += tuple(f"No node can run {each} then: it stops." for each in found.lost(command.arguments))

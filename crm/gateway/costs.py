@@ -36,9 +36,7 @@ def refuse(live: Target, trial: Callable[[DocumentTarget], object], named: Colle
     lost = losses.of_edit(cib, wanted)
     costs = [each.text for each in lost if each.now]
     found = plan.of(cib, wanted)
-    if found is None:
-        costs.append(data_loss.lost_by(cib, trial))
-    else:
+    if found is not None:
         costs += [f"{each} would stop or move." for each in found.others(named)]
         costs.append(data_loss.of(cib, found.steps))
     raise_for(costs)

@@ -57,11 +57,16 @@ def careful(
     return verb(target)
 
 
+def is_possible(cib: _Element) -> bool:
+    """Return whether a standby lacks data of its running primary."""
+    if cib.find(".//master") is None and cib.find(".//nvpair[@name='promotable']") is None:
+        return False  # Only promotable clones have standbys. Most clusters need no policy engine to know this.
+    return any(each.endangers for each in replication.read(state_in(cib)))
+
+
 def lost_by(cib: _Element, verb: Callable[[DocumentTarget], object]) -> str:
     """Return a sentence for each standby that lacks data and would replace its primary, else an empty text."""
-    if cib.find(".//master") is None and cib.find(".//nvpair[@name='promotable']") is None:
-        return ""  # Only promotable clones have standbys. Most clusters need no policy engine to know this.
-    if not any(each.endangers for each in replication.read(state_in(cib))):
+    if not is_possible(cib):
         return ""
     changed = deepcopy(cib)
     verb(DocumentTarget(changed, check=False))

@@ -24,11 +24,13 @@ from crm.editing.review.following import following
 from crm.policy.model import Clone, Primitive, Role
 from crm.policy.render.summary import Change
 from crm.policy.schedule import Transition, schedule
+from crm.verbs import data_loss
 
 MAX_RESOURCES: Final = 1000
 """Maximum number of resources.
 
-In larger clusters the decision takes too long for every edit. `crm --preview` shows it in any case.
+In larger clusters the decision takes too long for every edit. `crm --preview` shows it in any case. The limit does not
+apply while an edit can cost data.
 """
 _DISTURBING: Final = frozenset({"Stop", "Move", "Restart", "Migrate", "Demote", "Recover"})
 _LEAVING: Final = frozenset({"Move", "Migrate"})
@@ -102,7 +104,7 @@ class Plan:
 
 def of(base: etree._Element, root: etree._Element, *, limit: int | None = MAX_RESOURCES) -> Plan | None:
     """Return what the edit would start, stop or fence. None if the cluster is too large for a quick decision."""
-    if limit is not None and sum(1 for _ in root.iter("primitive")) > limit:
+    if limit is not None and sum(1 for _ in root.iter("primitive")) > limit and not data_loss.is_possible(base):
         return None
     now_s = int(time.time())
     first = schedule(root, now_s, masked=False, for_dc=True)

@@ -273,9 +273,10 @@ def rollback(
 
 def _cost(current: etree._Element, earlier: etree._Element, wanted: etree._Element) -> str:
     """Return sentences about what the cluster loses by a return to an earlier version. `wanted`: the CIB after it."""
-    found = plan.of(current, wanted)
     texts = [former_nodes(current, earlier), *(each.text for each in losses.of_edit(current, wanted))]
-    return " ".join(filter(None, (*texts, data_loss.of(current, found.steps if found else ()))))
+    if found := plan.of(current, wanted, limit=None):
+        texts += [*found.warnings, data_loss.of(current, found.steps)]
+    return " ".join(filter(None, texts))
 
 
 @app.command()

@@ -3,14 +3,21 @@
 from __future__ import annotations
 
 from copy import deepcopy
+from types import SimpleNamespace
 
 import pytest
 from lxml import etree
 from test_fence_reach import EACH_ITS_OWN, REMOTE, WEB, edited, site
 from test_rehearsal import NOW
 
+from crm.console.commands import understand
+from crm.console.consequences import consequences
 from crm.editing.review import leaving, plan
+from crm.gateway import costs
+from crm.shell.commandline.tree import run as crm
+from crm.shell.commands import cib as cib_commands
 from crm.verbs import lifecycle
+from crm.verbs.documents import DocumentTarget
 from crm.why.answer import answer
 
 GUEST = "primitive vm ocf:vigil:Dummy meta remote-node=far"
@@ -75,6 +82,22 @@ def test_the_questions_before_a_standby_and_before_a_tool_name_the_service() -> 
     assert "web would die with far" in leaving.lost_services(cib, ["a"], standby=True)
     assert leaving.lost_services(cib, ["b"], standby=True) == ""
     assert "web would die with far" in leaving.ended_by(cib, lambda target: lifecycle.stop(target, "vm"))
+
+
+def test_the_console_and_the_network_api_name_the_service() -> None:
+    cib = serving(GUEST)
+    warning = f"web would die with far, and start nowhere else: {UNMANAGED}"
+    assert warning in consequences(understand("crm resource stop vm"), cib).warnings
+    told = costs.refuse(DocumentTarget(cib), lambda target: lifecycle.stop(target, "vm"), ["vm", "far"])
+    assert [each.message for each in told] == [warning]
+
+
+def test_a_rollback_names_the_service(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
+    cib = serving(GUEST)
+    monkeypatch.setattr(cib_commands, "LiveSession", lambda _: SimpleNamespace(query_cib=lambda: cib, close=tuple))
+    monkeypatch.setattr(cib_commands.versions, "named", lambda *_: edited(cib, f"{GUEST} target-role=Stopped"))
+    assert crm(["cib", "rollback", "3"]) == 1
+    assert "web would die with far" in capsys.readouterr().err
 
 
 def test_only_the_edit_that_removes_a_connection_says_that_it_stays() -> None:

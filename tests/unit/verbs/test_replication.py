@@ -145,6 +145,14 @@ def test_a_switch_to_a_disconnected_node_would_lose_data(how: str) -> None:
         assert ("datas: n2 is not connected" in text and "If it replaces n1" in text) is loses, text
 
 
+@pytest.mark.parametrize(("score", "lacks"), [("1000", True), ("10000", False)])
+def test_a_large_cluster_gets_its_plan_while_a_standby_lacks_data(score: str, lacks: bool) -> None:
+    before = cib("ocf:linbit:drbd", {"master-data": "10000"}, {"master-data": score})
+    after = etree.fromstring(etree.tostring(before))
+    standby(DocumentTarget(after, check=False), "n1")
+    assert (plan.of(before, after, limit=0) is not None) is lacks
+
+
 class Live:
     """A document that looks like a running cluster to its clients."""
 
