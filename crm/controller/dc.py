@@ -230,9 +230,7 @@ class Coordinator:
         if changes.expected:
             # Decisions may begin once the membership of this view is in the status section.
             if sender == self.me and any(isinstance(update, Quorum) for update in changes.updates):
-                if self._begun and effective:  # It was written twice, and a decision may have used the first one.
-                    self.need(changes.reason, (self._cause,))
-                self._begun = True
+                effects += self._on_membership(changes.reason, changed=bool(effective))
             if any(
                 isinstance(update, Attributes) and failures.cleared_resources(update.values) for update in effective
             ):
@@ -255,6 +253,13 @@ class Coordinator:
                 # its resources alone nevertheless, if it had no connection to it.
                 self._later(changes.reason, changes.causes)
         return effects + self.pump(now_ms)
+
+    def _on_membership(self, reason: str, *, changed: bool) -> list[Effect]:
+        """Allow decisions, because the membership has been written. Write it again if it is outdated already."""
+        if self._begun and changed:  # It was written twice, and a decision may have used the first one.
+            self.need(reason, (self._cause,))
+        self._begun = not membership.any_pending(self.cib.document, self.view, self._expected.ids)
+        return [] if self._begun else self._write_membership("a member without a crm was fenced")
 
     def _later(self, reason: str, causes: Causes) -> None:
         """Ask for a new decision after the current transition. Do not abort it."""

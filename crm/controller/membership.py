@@ -98,6 +98,15 @@ def _without_crm(document: etree._Element, node_id: str, name: str) -> NodeState
     return NodeState(node_id, name, True, "offline", "down", "member" if _is_unheard(document, node_id) else None)
 
 
+def any_pending(document: etree._Element, view: View, patience: Collection[int]) -> bool:
+    """Return whether the status section has a pending member for which nobody waits.
+
+    This happens if the result of its fencing overtakes the updates of a view in which the node is back without a crm.
+    """
+    states = (node_state(document, str(each)) for each in view.member_ids - view.group - set(patience))
+    return any(each is not None and (each.get("in_ccm"), each.get("expected")) == ("true", "down") for each in states)
+
+
 def _is_unheard(document: etree._Element, node_id: str) -> bool:
     """Return whether a configured node has to be fenced unless its crm reports, because nobody knows what it runs."""
     state = node_state(document, node_id)

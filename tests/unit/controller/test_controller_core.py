@@ -296,6 +296,32 @@ def test_half_of_two_nodes_accepts_changes_only_when_the_other_half_is_known_to_
     assert world.nodes[1].synced
 
 
+@pytest.mark.parametrize("delivered", range(5))
+def test_a_fenced_member_without_a_crm_is_never_pending(delivered: int) -> None:
+    """The result of the fencing comes after `delivered` messages of the view in which the node is back."""
+    world = trio()
+    seen: list[tuple[str | None, str | None]] = []
+    world.policy = lambda document: fence_without_crm(document, seen)
+    world.install(1, 2, 3, group=[1, 3])
+    world.pass_time(CRM_RESTART_GRACE_MS + 1)
+    world.install(1, 2, 3, group=[1, 3], deliver=False)
+    world.deliver(delivered)
+    while world.nodes[1].fences:
+        world.fenced(world.nodes[1])
+    state = status_of(world.nodes[1], "n2")
+    assert (state["in_ccm"], state["expected"]) == ("false", "down")
+    assert ("true", "down") not in seen
+
+
+def fence_without_crm(document: etree._Element, seen: list[tuple[str | None, str | None]]) -> str:
+    """Return a graph that fences n2 if its crm is missing. Append the state of n2 to `seen`."""
+    state = status.node_state_by_name(document, "n2")
+    assert state is not None
+    seen.append((state.get("in_ccm"), state.get("expected")))
+    lost = (state.get("crmd"), state.get("expected")) == ("offline", "member")
+    return graph((crm_event(1, "stonith", 2, stonith_action="reboot"), ())) if lost else NOTHING
+
+
 def test_the_configuration_can_be_changed_when_fencing_fails() -> None:
     world = pair(fence_then_start)
     world.install(1)
