@@ -60,6 +60,8 @@ def draw(made: Configuration, rng: random.Random, fencing: bool, remotes: int) -
     settings = {**_OPTIONS, **_DEFAULTS, **_OPERATIONS}
     for name in rng.sample(sorted(settings), AT_A_TIME):
         value = rng.choice([each for each in settings[name] if fencing or each != "fence"])
+        if value == "block" and not fencing:
+            continue  # A node that is cut off would not stop a blocked resource.
         if name in _OPTIONS:
             made.options[name] = value
         elif name in _DEFAULTS:
