@@ -201,7 +201,17 @@ def _is_needed(plan: Plan, probe: Action) -> bool:
 
     An ordinary probe does not if only an ordering makes it impossible, as when its connection cannot start.
     """
-    return not probe.flags & RUNNABLE or _is_unseen(plan, probe.rsc, probe.node)
+    return not probe.flags & RUNNABLE or _is_unseen(plan, probe.rsc, probe.node) or _is_being_reached(plan, probe.node)
+
+
+def _is_being_reached(plan: Plan, node: Node | None) -> bool:
+    """Return whether a member connects to a machine that may have run on since before the cluster started.
+
+    This attempt spares the machine its fencing. So its probes are needed, even if the connection is unmanaged by now.
+    """
+    if not plan.for_dc or node is None or node.kind is not NodeKind.REMOTE or node.connection is None:
+        return False
+    return node.unclean and not node.seen and bool(node.connection.active_nodes)
 
 
 def _is_discovered(plan: Plan, rsc: Primitive, node: Node) -> bool:
