@@ -119,6 +119,7 @@ FOUND_WITH_EDITS = {
     "a failed probe expires on a node that has left in maintenance": 2981030181,
     "the first connection to a machine that runs on is unmanaged while it starts": 2981034475,
     "the result of a fencing overtakes a view in which the node has no crm": 2981035150,
+    "a stopped resource without its ticket is declared failed": 2981035803,
 }
 
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
@@ -18,6 +17,7 @@ from crm.controller.failures import base
 from crm.controller.graph import ResourceDefinition
 from crm.controller.messages import Changes
 from crm.controller.status import Attributes, Operation, Update
+from crm.daemon.clock import epoch_s
 from crm.daemon.methods.base import NodeMethods
 
 _COLLECTIVES: Final = ("group", "clone", "master", "bundle")
@@ -57,7 +57,11 @@ class ResourceMethods(NodeMethods):
         return {"cleared": len(cleared), "histories": cleared}
 
     async def fail(self, call: Call) -> dict[str, Any]:
-        """Declare a resource failed, as if a monitor had just found this. The cluster recovers it as configured."""
+        """Declare a resource failed, as if a monitor had just found this. The cluster recovers it as configured.
+
+        On a node where the resource has stopped, the failure is only counted. An entry in the history would make it
+        active there, and the cluster would restart it everywhere or even fence that node.
+        """
         call.only("resource", "node")
         resource, node_name = call.need_text("resource"), call.text("node")
         await self.synchronised()
@@ -69,6 +73,7 @@ class ResourceMethods(NodeMethods):
             for history in state.iterfind("lrm/lrm_resources/lrm_resource")
             if history.get("id") == resource and _ran(history)
         ]
+        found = [each for each in found if not status.found_inactive(each[1])] or found
         where = f" on {node_name}" if node_name else ""
         if not found:
             raise ApiError(errors.NOT_FOUND, f"nothing is known of a primitive {resource} having run{where}")
@@ -78,7 +83,7 @@ class ResourceMethods(NodeMethods):
         state, history = found[0]
         self.visitor(call).need_write(history)
         identity, name = state.get("id", ""), state.get("uname", "")
-        now = int(time.time())
+        now = epoch_s()
         entry = _failure(history, name, now, self.node.crm_id)
         definition = ResourceDefinition(
             resource, None, history.get("class", ""), history.get("provider"), history.get("type", "")
@@ -91,7 +96,8 @@ class ResourceMethods(NodeMethods):
             start_is_fatal=False,
             epoch_s=now,
         )
-        updates = (Operation(identity, name, definition, entry), Attributes(identity, name, counts))
+        recorded = () if status.found_inactive(history) else (Operation(identity, name, definition, entry),)
+        updates = (*recorded, Attributes(identity, name, counts))
         await self.publish(Changes(updates, (), f"{resource} on {name} was declared failed"))
         return {"resource": resource, "node": name}
 

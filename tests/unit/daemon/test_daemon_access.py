@@ -17,6 +17,7 @@ from crm.api.peer_credentials import identified, with_named_user
 from crm.api.server import Call, Peer
 from crm.cib import xml
 from crm.controller.messages import Changes
+from crm.controller.status import Attributes
 from crm.daemon import access
 from crm.daemon.access import Visitor
 from crm.daemon.methods.attributes import AttributeMethods
@@ -157,6 +158,21 @@ def test_a_declared_failure_is_newer_than_all_other_operations() -> None:
     for resource, where in (("nothing", "n1"), ("web", "n9")):
         with pytest.raises(ApiError, match="nothing is known"):
             asyncio.run(_resources(node).fail(_call("resource.fail", resource=resource, node=where)))
+
+
+@pytest.mark.parametrize("last", ['operation="stop" rc-code="0"', 'operation="monitor" rc-code="5"'])
+def test_a_declared_failure_makes_no_stopped_resource_active(last: str) -> None:
+    document = _document(enabled=False)
+    history = (
+        f'<lrm_resource id="db" type="x" class="lsb"><lrm_rsc_op id="db_last_0" {last} call-id="9"/></lrm_resource>'
+    )
+    state = f'<node_state id="2" uname="n2"><lrm id="2"><lrm_resources>{history}</lrm_resources></lrm></node_state>'
+    document[-1].append(etree.fromstring(state))
+    node = _Node(document)
+    assert asyncio.run(_resources(node).fail(_call("resource.fail", resource="db")))["node"] == "n1"
+    asyncio.run(_resources(node).fail(_call("resource.fail", resource="db", node="n2")))
+    (counts,) = node.published[1].updates
+    assert isinstance(counts, Attributes) and counts.values["fail-count-db#asyncmon_0"] == "1"
 
 
 def test_a_group_is_known_by_name_or_number() -> None:
