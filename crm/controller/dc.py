@@ -14,7 +14,7 @@ times it is carried out, and the change then aborts it. So a stream of changes c
 cannot take back that it has left. So it leaves with running resources only after a decision that knew the present
 configuration: their maintenance may have ended meanwhile.
 
-After a transition with a stop or a demotion, the DC decides once more (`surprises.second_decision`).
+After some transitions, such as those with a stop, the DC decides once more (`surprises.second_decision`).
 
 A plan that has failed several times is tried again after a pause (`crm.controller.pace`). If the interlock of a node
 refuses an order, the status section is wrong about the place of a resource. If later results do not correct it, the DC

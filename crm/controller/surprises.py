@@ -111,11 +111,14 @@ def second_decision(document: etree._Element, graph: Graph) -> str | None:
 
     The policy engine can find more to do in the state that its own plan has left. A stop may end a ban, make a
     blocked start possible, or leave the history of a removed resource. A demotion postpones a reload. With a limited
-    capacity, a start may change the order of placing. Without this decision, such work would wait for the next recheck.
+    capacity, a start may change the order of placing. A promotion score on a node that was not probed counts only after
+    the start. Without this decision, such work would wait for the next recheck.
     """
     limited = properties.option(document, "placement-strategy") not in (None, "default")
     tasks = ("start", "stop", "demote") if limited else ("stop", "demote")
-    return SECOND_DECISION if any(each.action.task in tasks for each in graph.synapses) else None
+    actions = (each.action for each in graph.synapses)
+    due = any(each.task in tasks or (each.task == "start" and each.meta("promoted_max")) for each in actions)
+    return SECOND_DECISION if due else None
 
 
 def to_find_out(document: etree._Element, view: View, refusal: Refusal, graph: Graph | None) -> list[Update]:

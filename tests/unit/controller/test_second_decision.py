@@ -13,13 +13,13 @@ LIMITED = (
 )
 
 
-def decisions_after_a_change(world: World, task: str) -> int:
+def decisions_after_a_change(world: World, task: str, **meta: str) -> int:
     """Return how often the DC decides if its policy engine always wants this task."""
     asked = []
 
     def policy(document: etree._Element) -> str:
         asked.append(document)
-        return graph((rsc_op(1, task, "web", 1), ()))
+        return graph((rsc_op(1, task, "web", 1, **meta), ()))
 
     world.policy = policy
     dc = world.nodes[1]
@@ -40,6 +40,11 @@ def test_each_event_gets_one_second_decision_at_most(task: str, limited: bool, e
     for node in world.nodes.values() if limited else ():
         xml.ensure_section(node.replica.document, "crm_config").append(etree.fromstring(LIMITED))
     assert [decisions_after_a_change(world, task) for _ in range(2)] == [expected, expected]
+
+
+def test_the_start_of_a_promotable_instance_is_followed_by_a_decision() -> None:
+    """Its node may have the promotion score already. Then the agent changes nothing that causes a decision."""
+    assert decisions_after_a_change(two(), "start", promoted_max="1") == 2
 
 
 def test_the_end_of_a_shutdown_lock_is_followed_by_a_decision() -> None:
