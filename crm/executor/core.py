@@ -275,7 +275,7 @@ class Executor:
                 resource.definition, resource.proven = saved.former, saved.proven
             if saved.in_flight or (saved.active and not saved.entries and not saved.left):
                 # The state is unknown, so the resource counts as active until a probe finds otherwise.
-                resource.active = True
+                resource.active, resource.definition = True, resource.definition or saved.definition
                 effects += self._probe(resource, saved.definition, now_ms, epoch_s)
                 continue
             # A postponed operation is ordered again, with the rest of its delay.

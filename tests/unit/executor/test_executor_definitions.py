@@ -252,3 +252,16 @@ def test_a_crash_during_an_action_of_the_new_definition_loses_no_service(new: di
     assert world.executor.active()
     world.order("stop", **new)
     assert at_work(world) == FORMER
+
+
+@pytest.mark.parametrize("interrupted", ["start", "stop", "promote"])
+@pytest.mark.parametrize("event", ["refresh", "leave"])
+def test_the_definition_outlives_two_restarts_of_the_executor(interrupted: str, event: str) -> None:
+    """The second restart comes while the first executor's successor still probes the resource."""
+    world = World() if interrupted == "start" else started()
+    world.order(interrupted, ip="10.0.0.1")
+    world = world.restarted()
+    world.take(world.executor.forget("web") if event == "refresh" else world.executor.left_running())
+    world = world.restarted()
+    world.take(world.executor.find_removed((), world.now, 0))
+    assert at_work(world) == FORMER
