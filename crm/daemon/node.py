@@ -83,6 +83,8 @@ class Node:
         self._tasks = Tasks(self.broken)
         self._saved = SavedState(settings.run_dir)
         self._tiebreak = TiebreakFacts()
+        self._restored = asyncio.Event()
+        """Set when the executor knows what the previous crm has left running."""
         self.group = Group(self.surroundings, self.journal, self._tasks, self)
         self.peers = Peers(partial(self.group.send, Topic.PEER))
         self.remotes = Remotes(self)
@@ -149,6 +151,7 @@ class Node:
         """Run until the node has left. Return the exit status: 0 when it left on purpose."""
         began = now_ms()
         await self.executing.begin()
+        self._restored.set()
         self.executing.on_configuration(self.cib.inventory)
         # Another member may ask for fencing before this one has joined.
         self.fencing.on_configuration(self.cib.document, self.cib.inventory)
@@ -300,7 +303,14 @@ class Node:
 
     def on_stop_signal(self) -> None:
         """Ask the cluster to let this node leave, after SIGTERM."""
-        self.perform(self.controller.request_shutdown(epoch_s(), now_ms()))
+        if self._restored.is_set():
+            self.perform(self.controller.request_shutdown(epoch_s(), now_ms()))
+        else:  # The node would take itself for empty, and leave at once.
+            self._tasks.start(self._stop_when_restored())
+
+    async def _stop_when_restored(self) -> None:
+        await self._restored.wait()
+        self.on_stop_signal()
 
     def relist(self, settings: DaemonSettings) -> None:
         """Use new settings after nodes were added, removed or renamed."""
