@@ -261,7 +261,7 @@ class Controller:
             self._cib.apply_status(off)
         effects += self._last_member.keep(self._cib.document, view)
         if self.me.node_id not in view.group:
-            self._joining.join = None
+            self._joining.drop_out()
             self._memory.ordered.clear()  # Other members receive the results meanwhile.
             self.dc = None
             return effects
@@ -360,7 +360,7 @@ class Controller:
         self.view = None
         self.dc = None
         self.coordinator = None
-        self._joining.join = None
+        self._joining.drop_out()
         self._outbox.forget_all()
         self._memory.ordered.clear()  # Other members receive the results meanwhile.
         self.open = False

@@ -36,7 +36,7 @@ class Facts:
     synchronised. `history_current`: its copy of the status section has everything that its executor knows. `leaving`:
     it is shutting down. `cold`: it has not been in a synchronised view since its start. `cib_lost`: every copy of the
     CIB on its disk is damaged, and it has no new one yet. `same_boot`: it has been a member since the machine started,
-    perhaps as an earlier process.
+    perhaps as an earlier process. `was_away`: it has been outside the group, and in no synchronised view since.
     """
 
     node_id: int
@@ -61,6 +61,7 @@ class Facts:
     places: Mapping[str, Mapping[str, Sequence[str] | None] | None] | None = None
     """By node: the resources that may be active there, for the interlock (`crm.interlock`). This includes nodes outside
     the group. None if the member's version has no interlock."""
+    was_away: bool = False
 
     @property
     def cold(self) -> bool:
@@ -84,6 +85,13 @@ def best_cib(candidates: Collection[Facts]) -> int | None:
     best = max((facts.standing, not facts.cold, facts.version) for facts in whole)
     pool = [facts for facts in whole if (facts.standing, not facts.cold, facts.version) == best]
     return min(pool, key=lambda facts: (facts.node_id != dc, facts.node_id)).node_id
+
+
+def may_be_outdated(candidates: Collection[Facts]) -> bool:
+    """Return whether only members that were away have the chosen CIB. It may lack what the others did meanwhile."""
+    source = best_cib(candidates) if any(facts.was_away for facts in candidates) else None
+    digest = next((facts.digest for facts in candidates if facts.node_id == source), None)
+    return digest is not None and all(facts.was_away for facts in candidates if facts.digest == digest)
 
 
 def too_old(candidates: Collection[Facts]) -> frozenset[int]:

@@ -38,6 +38,7 @@ class Joining:
         """Whether this member's CIB was replaced since the last synchronised view."""
         self.refused: dict[int, str] = {}
         """By node id: why a node with a too old version was refused when it last tried to join."""
+        self._was_away = False
         self._me = me
         self._cib = cib
         self._executor = executor
@@ -69,6 +70,10 @@ class Joining:
         """Remember the view that ends, if this member was synchronised in it."""
         if self.synced and view is not None:
             self.last_synced = view
+
+    def drop_out(self) -> None:
+        """Leave the group. Its members may go on without this one."""
+        self.join, self._was_away = None, True
 
     def begin(self, view: View, *, was_dc: bool, leaving: bool, has_attributes: bool) -> Effect:
         """Announce this member's facts to a new view."""
@@ -103,6 +108,7 @@ class Joining:
             same_boot=before is not None or settings.resumes,
             cib_feature_set=self._cib.document.get(xml.FEATURES, ""),
             places=self._guard.facts(view, self._executor.active_resources()),
+            was_away=self._was_away,
         )
 
     def send_cib(self, agreement: Agreement) -> list[Effect]:
@@ -158,7 +164,7 @@ class Joining:
         if join is None or view is None or not self.synced or self.last_synced is view:
             return None
         self.last_synced = view
-        self._cib_lost = False
+        self._cib_lost = self._was_away = False
         for node_id in view.group:
             self.refused.pop(node_id, None)
         self.seniority += 1

@@ -18,13 +18,14 @@ from lxml import etree
 
 from crm.cib import xml
 from crm.controller import properties, remote
-from crm.controller.election import Facts
+from crm.controller.election import Facts, may_be_outdated
 from crm.controller.status import (
     Attributes,
     History,
     NodeState,
     Quorum,
     Update,
+    node_name,
     node_state,
     node_state_by_name,
     transient_attributes,
@@ -35,7 +36,10 @@ from messaging.types import View
 def updates_for(
     document: etree._Element, view: View, facts: Mapping[int, Facts], dc: int, patience: Collection[int]
 ) -> list[Update]:
-    """Return all changes of the status section that this view causes. Nodes in `patience` keep their present state."""
+    """Return all changes of the status section that this view causes.
+
+    Nodes in `patience` keep their present state, unless it may be outdated.
+    """
     updates: list[Update] = [Quorum(view.quorate, str(dc))]
     present = {str(member.node_id) for member in view.members}
     rivals = _may_have_rivals(document, view, facts)
@@ -61,6 +65,21 @@ def updates_for(
             updates += _no_longer_leaving(document, identity)
             if state.get("in_ccm") == "true" and not properties.fencing_enabled(document):
                 updates += _unblocked(document, state)
+    return updates + _doubted(document, facts, patience)
+
+
+def _doubted(document: etree._Element, facts: Mapping[int, Facts], patience: Collection[int]) -> list[Update]:
+    """Return the updates that mark the awaited nodes as lost, if nobody here knows what they have done last.
+
+    They may have started resources that their history does not show. The DC still waits for them before it fences them.
+    Without fencing, their history stays: the resources of a lost node would start elsewhere at once.
+    """
+    if not patience or not properties.fencing_enabled(document) or not may_be_outdated(facts.values()):
+        return []
+    updates: list[Update] = []
+    for identity in (str(each) for each in sorted(patience) if _was_at_work(document, str(each))):
+        updates.append(NodeState(identity, node_name(document, identity), False, "offline", "down"))
+        updates += _no_longer_leaving(document, identity)
     return updates
 
 

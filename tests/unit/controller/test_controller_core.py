@@ -313,6 +313,21 @@ def test_a_fenced_member_without_a_crm_is_never_pending(delivered: int) -> None:
     assert ("true", "down") not in seen
 
 
+@pytest.mark.parametrize("how", ["withdrawn", "disconnected"])
+@pytest.mark.parametrize("witness", [False, True], ids=["alone", "with a member that stayed"])
+def test_a_crm_that_was_away_trusts_no_history_of_a_restarting_one(how: str, witness: bool) -> None:
+    world = trio()
+    away = world.nodes[1]
+    view = world.install(1, 2, 3, group=[2, 3])
+    told = away.controller.on_view if how == "withdrawn" else lambda _, now: away.controller.on_disconnected(now)
+    world.effects(away, told(view, world.now_ms))
+    world.install(1, 2, 3, group=[1, 2] if witness else [1])
+    assert status_of(away, "n3")["in_ccm"] == ("true" if witness else "false")
+    assert world.dc().controller.state == "S_INTEGRATION", "the crm of n3 still has time to return"
+    world.install(1, 2, 3)
+    assert status_of(away, "n3")["in_ccm"] == "true"
+
+
 def fence_without_crm(document: etree._Element, seen: list[tuple[str | None, str | None]]) -> str:
     """Return a graph that fences n2 if its crm is missing. Append the state of n2 to `seen`."""
     state = status.node_state_by_name(document, "n2")
