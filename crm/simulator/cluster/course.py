@@ -320,6 +320,8 @@ class Course:
             at_work = [order.key for _, order, _ in node.executing.core.in_flight() if not order.interval_ms]
             if at_work:
                 return f"n{n} is at work: {', '.join(at_work)}"
+            if self.clients.waiting() and node.fencing.core.pending():
+                return f"n{n} fences for a client"
         return self._wanted(dcs[0])
 
     def _crms(self) -> str:
