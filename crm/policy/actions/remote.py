@@ -120,10 +120,11 @@ def _happens(action: Action) -> bool:
 
 
 def _may_run_on(plan: Plan, node: Node) -> bool:
-    """Return whether a node keeps a resource in this transition, or has yet to be probed for one."""
+    """Return whether a node keeps a resource in this transition, receives one live, or has yet to be probed for one."""
     here = [action for action in plan.actions if action.node is node and _happens(action)]
     stopped = {action.rsc for action in here if action.task == "stop"}
-    return not stopped.issuperset(node.running) or any(action.is_probe for action in here)
+    may_gain = any(action.is_probe or action.task == "migrate_from" for action in here)
+    return may_gain or not stopped.issuperset(node.running)
 
 
 def _start_then(plan: Plan, rsc: Resource, action: Action, extra: int = 0) -> None:

@@ -92,6 +92,18 @@ def test_a_guest_that_migrates_live_does_not_count_as_gone_while_its_connection_
     assert plan.action("stop r1").get_meta("reconnects") == "true"
 
 
+def test_an_empty_guest_does_not_count_as_gone_after_a_service_has_migrated_into_it() -> None:
+    running = history("vm", entry("start")), history("r1", entry("start"), agent="remote"), history("A", entry("start"))
+    live = {"allow-migrate": "true"}
+    resources = [dummy("vm", meta={"remote-node": "r1", **live}), dummy("A", meta=live)]
+    states = [state(*running), state(), state(remote="r1", in_ccm="true")]
+    constraints = location("vm", "n2", 1000) + location("A", "r1", 1000)
+    cib = text(resources, states, constraints=constraints, options={"enable-startup-probes": "false"})
+    plan = Planned(cib, for_dc=True)
+    assert plan.before("migrate_from A", "stop r1")
+    assert plan.action("stop r1").get_meta("reconnects") == "true"
+
+
 def test_a_deleted_connection_with_a_failed_start_gets_its_node_fenced() -> None:
     pair = '<nvpair id="expiry" name="failure-timeout" value="600s"/>'
     defaults = f'<rsc_defaults><meta_attributes id="defaults">{pair}</meta_attributes></rsc_defaults>'
