@@ -21,6 +21,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final
 
+from lxml import etree
+
 from crm.cib import xml
 from crm.cib.live_migrations import SOURCE
 from crm.cib.replica import configuration_bytes
@@ -33,6 +35,7 @@ from crm.daemon.node import Node
 from crm.daemon.worker import OK, decide
 from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
+from crm.policy.state import unpack
 from crm.simulator.clock import Violation
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.box import Box
@@ -405,6 +408,8 @@ class Course:
             for box in self.world.places:
                 for name in box.running:
                     if name.partition(":")[0] == primitive.get("id") and box.started_by.get(name, wanted) != wanted:
+                        if _is_blocked(node.cib.document, name):  # for example by `multiple-active=block`
+                            continue
                         raise Violation(f"{name} runs on {box.name} as {box.started_by[name]}, not as {wanted}")
 
     def _audit_promises(self, node: Node) -> None:
@@ -450,6 +455,11 @@ def _abandoned(box: Box, node: Node) -> frozenset[str]:
     node is back, as with Pacemaker.
     """
     return box.left_running - {element.get("id", "") for element in node.cib.document.iter("primitive")}
+
+
+def _is_blocked(document: etree._Element, name: str) -> bool:
+    rsc = unpack(document, daemon_clock.epoch_s()).by_id.get(name)
+    return rsc is not None and rsc.blocked
 
 
 def _decided_after(document: bytes, epoch_s: int) -> bytes:
