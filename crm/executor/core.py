@@ -434,8 +434,8 @@ class Executor:
         # The latest traits are used, because the agent's description may have arrived during the run.
         described = replace(order, traits=self._traits.get(order.agent, order.traits))
         entry, failure = history.entries(described, result, call_id, self._node, epoch_s, promoted=promoted)
-        if entry is None and history.pending(resource.entries.get(order.key, {})):
-            self._drop_postponed(resource, order)
+        if entry is None and history.is_superseded(resource.entries.get(order.key), order):
+            self._drop_entry(resource, order)
         for kept in (entry, failure):
             if kept is not None:
                 resource.entries[kept["id"]] = kept
@@ -487,7 +487,7 @@ class Executor:
         return [self._persist(resource), SetTimer(_timer(order), now_ms + order.start_delay_ms), report]
 
     @staticmethod
-    def _drop_postponed(resource: Resource, order: Order) -> None:
+    def _drop_entry(resource: Resource, order: Order) -> None:
         resource.entries.pop(order.key, None)
         resource.over.add(order.key)
 
@@ -505,7 +505,7 @@ class Executor:
             resource.running.over = True
         effects: list[Effect] = [CancelTimer(_timer(repeat.order))]
         if repeat.postponed:
-            self._drop_postponed(resource, repeat.order)
+            self._drop_entry(resource, repeat.order)
         elif repeat.last is None:
             effects += self._cancelled(repeat.order)
         return effects

@@ -129,6 +129,14 @@ def pending(entry: Entry) -> bool:
     return entry.get("op-status") == str(int(ExecStatus.PENDING))
 
 
+def is_superseded(entry: Entry | None, order: Order) -> bool:
+    """Return whether the entry of a recurring operation has no result of this order.
+
+    The entry of a former order may have other parameters. The cluster would then order the operation again and again.
+    """
+    return entry is not None and (pending(entry) or entry.get("transition-key") != order.transition_key)
+
+
 def digests(order: Order) -> dict[str, str]:
     """Return the digest attributes of an entry."""
     params = digested_parameters(order.parameters, order.interval_ms)

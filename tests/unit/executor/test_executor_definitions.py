@@ -265,3 +265,15 @@ def test_the_definition_outlives_two_restarts_of_the_executor(interrupted: str, 
     world = world.restarted()
     world.take(world.executor.find_removed((), world.now, 0))
     assert at_work(world) == FORMER
+
+
+def test_a_monitor_that_fails_with_new_parameters_replaces_the_former_one() -> None:
+    """Otherwise the cluster keeps ordering it for an unmanaged resource, and counts a failure each time."""
+    world = started()
+    world.order("monitor", interval_ms=1000, ip="10.0.0.1")
+    world.done()
+    world.order("monitor", interval_ms=1000, ip="10.0.0.2")
+    world.done(STOPPED)
+    world.done(OK)
+    assert "web_monitor_1000" in world.reports[-1].forget
+    assert set(world.entries()) == {"web_last_0", "web_last_failure_0"}
