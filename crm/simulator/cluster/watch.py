@@ -35,7 +35,7 @@ from crm.controller.messages import Orders
 from crm.executor.core import Executor
 from crm.simulator.cluster.box import PROMOTED, STARTED, Box
 from fencing.cluster.configuration import read_configuration
-from messaging.types import View, ViewId
+from messaging.types import Member, View, ViewId
 
 if TYPE_CHECKING:
     from crm.daemon.node import Node
@@ -104,8 +104,9 @@ class Watch:
         self._fail = fail
         self._owners: dict[str, dict[int, int]] = {}
         """Resource -> node id -> boot in which it was active there and has not been seen to be stopped."""
-        self._dcs: dict[ViewId, int] = {}
-        self._deciders: dict[ViewId, int] = {}
+        self._dcs: dict[tuple[ViewId, tuple[Member, ...]], int] = {}
+        """By the id and the members of a view. A leader that could not store an id may use it again after a restart."""
+        self._deciders: dict[tuple[ViewId, tuple[Member, ...]], int] = {}
         self._ordered: dict[tuple[int, str], int] = {}
         self._operations: dict[str, str] = {}
         self._reported: dict[tuple[int, str], tuple[int, int]] = {}
@@ -244,18 +245,19 @@ class Watch:
         if node is None or node.controller.view is None:
             return
         view_id, controller = node.controller.view.view_id, node.controller
+        view = view_id, node.controller.view.members
         match name:
             case "dc":
                 self._synced_ms[box.node_id] = self._world.now
                 self.came_back(box)
                 named = controller.dc or 0
-                if self._dcs.setdefault(view_id, named) != named:
-                    self._fail(f"two DCs in view {view_id}: n{self._dcs[view_id]} and, says {box.name}, n{named}")
+                if self._dcs.setdefault(view, named) != named:
+                    self._fail(f"two DCs in view {view_id}: n{self._dcs[view]} and, says {box.name}, n{named}")
             case "decide":
                 self.counts.decisions += 1
                 self._decisions[node.crm_id, int(record["number"])] = self._changes.get(node.crm_id, 0)
-                if self._deciders.setdefault(view_id, box.node_id) != box.node_id:
-                    self._fail(f"two DCs in view {view_id}: n{self._deciders[view_id]} and {box.name} decide")
+                if self._deciders.setdefault(view, box.node_id) != box.node_id:
+                    self._fail(f"two DCs in view {view_id}: n{self._deciders[view]} and {box.name} decide")
             case "fence_requested" if self._is_away_with_resources(str(record["target"])):
                 self.fenced_as_configured = True
             case "action_lost":
