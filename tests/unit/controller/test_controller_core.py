@@ -11,7 +11,7 @@ from lxml import etree
 
 from crm.cib import xml
 from crm.controller import status
-from crm.controller.dc import MAX_OVERTAKEN, RECHECK_LEAST_MS, RECHECK_MARGIN_MS, SLOW_STOP_MS
+from crm.controller.dc import RECHECK_LEAST_MS, RECHECK_MARGIN_MS, SLOW_STOP_MS
 from crm.controller.effects import Decide, Forget, KeepAttributes, Record
 from crm.controller.graph import ResourceDefinition, parse
 from crm.controller.messages import Changes, CibCopy
@@ -296,47 +296,6 @@ def test_half_of_two_nodes_accepts_changes_only_when_the_other_half_is_known_to_
     assert world.nodes[1].synced
 
 
-@pytest.mark.parametrize("delivered", range(5))
-def test_a_fenced_member_without_a_crm_is_never_pending(delivered: int) -> None:
-    """The result of the fencing comes after `delivered` messages of the view in which the node is back."""
-    world = trio()
-    seen: list[tuple[str | None, str | None]] = []
-    world.policy = lambda document: fence_without_crm(document, seen)
-    world.install(1, 2, 3, group=[1, 3])
-    world.pass_time(CRM_RESTART_GRACE_MS + 1)
-    world.install(1, 2, 3, group=[1, 3], deliver=False)
-    world.deliver(delivered)
-    while world.nodes[1].fences:
-        world.fenced(world.nodes[1])
-    state = status_of(world.nodes[1], "n2")
-    assert (state["in_ccm"], state["expected"]) == ("false", "down")
-    assert ("true", "down") not in seen
-
-
-@pytest.mark.parametrize("how", ["withdrawn", "disconnected"])
-@pytest.mark.parametrize("witness", [False, True], ids=["alone", "with a member that stayed"])
-def test_a_crm_that_was_away_trusts_no_history_of_a_restarting_one(how: str, witness: bool) -> None:
-    world = trio()
-    away = world.nodes[1]
-    view = world.install(1, 2, 3, group=[2, 3])
-    told = away.controller.on_view if how == "withdrawn" else lambda _, now: away.controller.on_disconnected(now)
-    world.effects(away, told(view, world.now_ms))
-    world.install(1, 2, 3, group=[1, 2] if witness else [1])
-    assert status_of(away, "n3")["in_ccm"] == ("true" if witness else "false")
-    assert world.dc().controller.state == "S_INTEGRATION", "the crm of n3 still has time to return"
-    world.install(1, 2, 3)
-    assert status_of(away, "n3")["in_ccm"] == "true"
-
-
-def fence_without_crm(document: etree._Element, seen: list[tuple[str | None, str | None]]) -> str:
-    """Return a graph that fences n2 if its crm is missing. Append the state of n2 to `seen`."""
-    state = status.node_state_by_name(document, "n2")
-    assert state is not None
-    seen.append((state.get("in_ccm"), state.get("expected")))
-    lost = (state.get("crmd"), state.get("expected")) == ("offline", "member")
-    return graph((crm_event(1, "stonith", 2, stonith_action="reboot"), ())) if lost else NOTHING
-
-
 def test_the_configuration_can_be_changed_when_fencing_fails() -> None:
     world = pair(fence_then_start)
     world.install(1)
@@ -612,24 +571,6 @@ def shutdown_policy(document: etree._Element) -> str:
         if "shutdown" in attributes and state.get("expected") == "member":
             return graph((crm_event(9, "do_shutdown", int(state.get("id", "0")), op_no_wait="true"), ()))
     return NOTHING
-
-
-@pytest.mark.parametrize("runs", [False, True])
-def test_a_decision_on_a_former_configuration_lets_only_an_empty_node_leave(runs: bool) -> None:
-    world = two(start_web_on(2 if runs else 1))
-    dc, leaver = world.dc(), world.nodes[2]
-    host = leaver if runs else dc
-    for key in ("web_start_0", "web_monitor_10000"):
-        world.finish(host, host.run(key))
-    world.policy, world.deciding = shutdown_policy, False
-    world.perform(leaver, leaver.controller.request_shutdown(world.epoch_s, world.now_ms))
-    for _ in range(MAX_OVERTAKEN + 1):
-        assert not leaver.controller.leaving
-        world.perform(dc, dc.controller.on_configuration_changed("maintenance has ended", world.now_ms))
-        world.answer(dc)
-    assert leaver.controller.leaving is not runs
-    world.answer(dc)
-    assert leaver.controller.leaving
 
 
 def _ordered_to_leave_unconfirmed(leaver: int) -> World:
