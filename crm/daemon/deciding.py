@@ -30,7 +30,8 @@ WATCHDOG: Final = "dc-has-watchdog"
 """Attribute that tells the policy engine that the DC has a watchdog. It is not part of the replicated document.
 
 The option `have-watchdog` is not enough, because a client can delete it. Without any way to fence, the policy engine
-stops nothing. A node would then shut down while its services run.
+stops nothing. A node would then shut down while its services run. The attribute is added only while the option is
+missing, because Pacemaker's tools refuse a stored input that has it.
 """
 
 
@@ -52,11 +53,11 @@ class Deciding:
         self._policy = policy
         self._journal = journal
 
-    def ask(self, wanted: Decide, text: bytes, spared: Iterable[str], *, has_watchdog: bool) -> None:
+    def ask(self, wanted: Decide, text: bytes, spared: Iterable[str], *, unstated_watchdog: bool) -> None:
         """Send the CIB to the policy worker. `spared`: the nodes that the fencing budget protects."""
         if wanted.panics:
             text = _with_attribute(text, PANIC, "1")
-        if has_watchdog:
+        if unstated_watchdog:
             text = _with_attribute(text, WATCHDOG, "1")
         if names := " ".join(spared):
             text = _with_attribute(text, REFUSED, names)

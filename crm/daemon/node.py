@@ -380,7 +380,8 @@ class Node:
 
     def _decide(self, wanted: Decide, text: bytes) -> None:
         client = self.group.client
-        self.deciding.ask(wanted, text, self.fencing.refused, has_watchdog=client is not None and client.has_watchdog)
+        unstated = client is not None and client.has_watchdog and not self.fencing.watchdogs.is_stated
+        self.deciding.ask(wanted, text, self.fencing.refused, unstated_watchdog=unstated)
 
     def _on_synchronised(self) -> None:
         self.cib.synchronised()

@@ -396,6 +396,6 @@ def forget_status(document: etree._Element) -> None:
     if section is not None:
         for child in list(section):
             section.remove(child)
-    for name in ("have-quorum", "dc-uuid", "no-quorum-panic"):
+    for name in ("have-quorum", "dc-uuid", "no-quorum-panic", "fencing-refused", "dc-has-watchdog"):
         if name in document.attrib:
             del document.attrib[name]

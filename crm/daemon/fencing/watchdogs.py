@@ -127,9 +127,14 @@ class SelfFencing:
     def _allowed_ms(self) -> int:
         return 0 if self.document is None else properties.watchdog_timeout_ms(self.document)
 
+    @property
+    def is_stated(self) -> bool:
+        """Whether the configuration has `have-watchdog=true`."""
+        return self.document is not None and properties.option(self.document, "have-watchdog") == "true"
+
     async def tell_policy(self) -> None:
         """Write `have-watchdog` to the configuration if this node, the DC, has a watchdog."""
-        if self._needless or self.document is None or properties.option(self.document, "have-watchdog") == "true":
+        if self._needless or self.document is None or self.is_stated:
             return
         self._needless = True
         try:
