@@ -6,12 +6,12 @@ at their first request.
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import importlib
 import json
 import logging
 import shlex
-import time
 from collections.abc import Awaitable, Callable, Mapping
 from pathlib import Path
 from typing import Final
@@ -51,8 +51,8 @@ ENDED: Final = {
 }
 """Messages on the login page after the end of a session, by the method of the refused request."""
 
-WAYS_OUT_S: Final = 200.0
-"""Age in seconds at which a page gets new links to the other nodes. The old ones are valid a little longer."""
+WAYS_OUT_S: Final = 5.0
+"""Time in seconds after which a page gets new links to the other nodes. A node may have come back meanwhile."""
 
 FAULT: Final = """<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
@@ -237,23 +237,24 @@ class Pages:
         await answer.prepare(request)
         viewer = Viewer(visitor.session, page)
         stream = self._console.watches.stream(visitor.name, viewer, request.query.get("state", ""))
-        due = 0.0
-        async with contextlib.aclosing(stream):
-            async for text in stream:
-                if request.transport is None or request.transport.is_closing():
-                    break
-                with contextlib.suppress(ConnectionError):
-                    await answer.write(text)
-                    if time.monotonic() >= due:
-                        await answer.write(await self._ways_out(visitor))
-                        due = time.monotonic() + WAYS_OUT_S
+        links = asyncio.create_task(self._send_ways_out(answer, visitor))
+        try:
+            async with contextlib.aclosing(stream):
+                async for text in stream:
+                    if request.transport is None or request.transport.is_closing():
+                        break
+                    with contextlib.suppress(ConnectionError):
+                        await answer.write(text)
+        finally:
+            links.cancel()
         return answer
 
-    async def _ways_out(self, visitor: Visitor) -> bytes:
-        try:
-            return event("elsewhere", json.dumps(await self._console.ways_out(visitor)))
-        except ApiError:  # the page says already that this node's daemon is away
-            return b""
+    async def _send_ways_out(self, answer: web.StreamResponse, visitor: Visitor) -> None:
+        """Keep the page's links to other nodes current. This runs beside the updates, so a silent node delays none."""
+        while True:
+            with contextlib.suppress(ApiError, ConnectionError):  # The page shows these problems already.
+                await answer.write(event("elsewhere", json.dumps(await self._console.ways_out(visitor))))
+            await asyncio.sleep(WAYS_OUT_S)
 
     def _page(self, path: str, query: Mapping[str, str], visitor: Visitor) -> tuple[Page, str]:
         """Return the page at a path, and its title. Raise ApiError if there is no such page.

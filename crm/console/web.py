@@ -66,7 +66,7 @@ class Visitor:
 class Console:
     """The data and functions that all pages use.
 
-    `elsewhere`: the consoles of the other nodes, which browsers use after this node has died.
+    `elsewhere`: all consoles of other nodes that this one has seen. Browsers may ask them after this node has died.
     """
 
     daemon: Daemon
@@ -83,7 +83,6 @@ class Console:
     """Name of the cluster in the last status. Pages show it."""
     patience_s: float = 15.0
     """Time in seconds that a form waits for a daemon that restarts."""
-    _looked: bool = False
     watches: Watches = field(init=False)
     jobs: Jobs = field(init=False)
 
@@ -103,14 +102,11 @@ class Console:
         """Return links that open the consoles of the other nodes as this user."""
         links = await self.daemon.verb(visitor.session, login_links)
         found = [link for link in links if link.partition("/login#")[0] != self.url]
-        self.elsewhere = tuple(link.partition("/login#")[0] for link in found)
-        self._looked = True
+        self.elsewhere = tuple(sorted({*self.elsewhere, *(link.partition("/login#")[0] for link in found)}))
         return found
 
     async def show(self, request: web.Request, visitor: Visitor, page: Page, title: str) -> web.StreamResponse:
         """Return a page with live updates."""
-        if not self._looked:
-            await self.ways_out(visitor)  # the answer's headers have to permit requests to the other nodes
         snapshot = await self.snapshot(visitor)
         self.name = snapshot.status.name
         parts = await self.daemon.verb(visitor.session, lambda target: page.parts(snapshot, target))

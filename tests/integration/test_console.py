@@ -12,8 +12,9 @@ from pathlib import Path
 
 import pytest
 from conftest import LabCluster, make_labs, web_service
-from playwright.sync_api import Browser, Page, expect, sync_playwright
+from playwright.sync_api import Browser, Page, Route, expect, sync_playwright
 
+from crm.console.web import headers
 from crm.daemon.sessions import Kind, Sessions
 from crm.lab import cluster, isolation
 from crm.lab.layout import Isolation, LabError
@@ -157,10 +158,17 @@ def test_the_page_shows_how_a_failed_node_is_replaced(lab: LabCluster, page: Pag
 
 
 def test_the_page_switches_to_another_node_when_its_own_dies(lab: LabCluster, page: Page) -> None:
+    """The page was loaded before its console knew the other ones, so its own security policy permits none of them."""
     lab.wait_formed()
-    with page.expect_response(lambda answer: "/live/" in answer.url):
-        page.reload()
-    page.wait_for_function("elsewhere.length > 0")
+
+    def permit_no_other_console(route: Route) -> None:
+        answer = route.fetch()
+        policy = headers("/", ())["Content-Security-Policy"]
+        route.fulfill(response=answer, headers={**answer.headers, "content-security-policy": policy})
+
+    page.route(f"{lab.lab.console_url('n1')}/", permit_no_other_console, times=1)
+    page.reload()
+    page.wait_for_function("() => elsewhere.length === 2")
     lab.ask("crash", node="n1")
     expect(page).to_have_url(re.compile(f"^({lab.lab.console_url('n2')}|{lab.lab.console_url('n3')})/$"))
     expect(page.locator("#headline")).to_contain_text("n1 is offline")

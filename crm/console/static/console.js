@@ -89,7 +89,7 @@ function say(text) {
 }
 
 const SILENCE_MS = 8000; // a node sends a sign of life every 3 s
-let elsewhere = []; // links that open this page at other nodes; they work once and only for minutes
+const elsewhere = []; // the consoles of other nodes; the token in `hash` works once and only for minutes
 const LONGEST_PAUSE_MS = 10000; // between attempts while no node answers
 let silence, source, pause = 1000;
 
@@ -108,10 +108,9 @@ async function moveOn() {
   const status = await accepted();
   if (status === 401) { location.reload(); return; } // the session is over: to the login
   if (status === 200) { follow(); return; }
-  for (const address of elsewhere) {
-    const url = new URL(address);
-    if (await answers(url.origin)) {
-      location.replace(`${url.origin}/login?next=${encodeURIComponent(location.pathname + location.search)}${url.hash}`);
+  for (const other of elsewhere) {
+    if (await answers(other)) {
+      location.replace(`${other.origin}/login?next=${encodeURIComponent(location.pathname + location.search)}${other.hash}`);
       return;
     }
   }
@@ -128,13 +127,19 @@ async function accepted() {
   }
 }
 
-async function answers(origin) {
-  try {
-    await fetch(`${origin}/alive`, { mode: "no-cors", cache: "no-store", signal: AbortSignal.timeout(1500) });
-    return true;
-  } catch {
-    return false;
-  }
+function answers({ origin, probe }) {
+  const channel = new MessageChannel();
+  probe.postMessage(origin, [channel.port2]);
+  return new Promise((resolve) => { channel.port1.onmessage = (event) => resolve(event.data); });
+}
+
+// Keep the newest link to each console. A console that is missing stays, because this node may be the one that is cut off.
+function learn(address) {
+  const { origin, hash } = new URL(address);
+  const known = () => elsewhere.find((each) => each.origin === origin);
+  if (known()) { known().hash = hash; return; }
+  const probe = new Worker(`/static/probe.js?for=${encodeURIComponent(origin)}`);
+  probe.onmessage = () => (known() ? probe.terminate() : elsewhere.push({ origin, hash, probe }));
 }
 
 function follow() {
@@ -164,7 +169,7 @@ function follow() {
   });
   source.addEventListener("same", () => heard(""));
   source.addEventListener("alive", () => heard(link.textContent));
-  source.addEventListener("elsewhere", (event) => { elsewhere = JSON.parse(event.data); });
+  source.addEventListener("elsewhere", (event) => JSON.parse(event.data).forEach(learn));
   source.addEventListener("problem", (event) => say(`This page may be out of date: ${event.data}`));
   source.addEventListener("ended", () => { source.close(); location.reload(); });
   source.onerror = () => { setTimeout(moveOn, 200); };
