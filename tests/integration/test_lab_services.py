@@ -101,7 +101,7 @@ primitive cacheip ocf:heartbeat:IPaddr2 params ip={cache} cidr_netmask=24 op mon
 colocation cacheip-with-primary inf: cacheip caches:Promoted
 order cache-first inf: caches:promote cacheip:start
 primitive db ocf:heartbeat:pgsql params pgctl={bin}/pg_ctl pgdata={data} config={data}/postgresql.conf psql=/usr/bin/psql \
-  rep_mode=sync node_list="n1 n2" master_ip={database} socketdir=/var/run/postgresql restart_on_promote=false \
+  rep_mode=sync node_list="n1 n2" master_ip={database} socketdir=/var/run/postgresql restart_on_promote=false xlog_check_count=1 \
   op monitor interval=3s role=Promoted op monitor interval=4s role=Unpromoted
 clone dbs db meta promotable=true notify=true
 primitive dbip ocf:heartbeat:IPaddr2 params ip={database} cidr_netmask=24 op monitor interval=10s
@@ -215,6 +215,8 @@ def test_written_data_survives_a_standby_and_power_cuts(site: Site) -> None:
     site.wait(lambda: site.where("front") == other and site.pages() == everything, "the site did not move", limit_s)
     site.on(other, f"{BIN}/crm node online {first}")
     site.wait(site.replicated, "the data are not replicated again", limit_s)
+    # The start of a redis follower waits for its primary. If that dies meanwhile, the start lasts until its timeout.
+    site.wait_idle(other)
 
     # A power cut of the primary in the middle of its work; it is back within seconds.
     written = 0
