@@ -186,10 +186,20 @@ def _keeper_pid(folder: Path) -> int | None:
     """Return the keeper's process id if that process is still this lab's keeper."""
     try:
         pid = int((folder / "keeper.pid").read_text(encoding="ascii"))
-        words = Path(f"/proc/{pid}/cmdline").read_bytes().split(b"\0")
     except (OSError, ValueError):
         return None
-    return pid if str(folder).encode() in words else None
+    return pid if str(folder).encode() in _words(pid).split(b"\0") else None
+
+
+def _words(pid: int) -> bytes:
+    """Return the command line of a process. It is empty as soon as the process has ended (proc_pid_cmdline(5)).
+
+    Its folder in /proc stays until process 1 collects it. That can take seconds, and in some containers for ever.
+    """
+    try:
+        return Path(f"/proc/{pid}/cmdline").read_bytes()
+    except OSError:
+        return b""
 
 
 def _end(pid: int) -> None:
@@ -202,14 +212,10 @@ def _end(pid: int) -> None:
                 return
         deadline = time.monotonic() + limit_s
         while time.monotonic() < deadline:
-            if _gone(pid):
+            if not _words(pid):
                 return
             time.sleep(POLL_S)
     raise LabError(f"the keeper (pid {pid}) did not end")
-
-
-def _gone(pid: int) -> bool:
-    return not Path(f"/proc/{pid}").exists()
 
 
 def enter(lab: Lab, node: str) -> tuple[list[str], dict[str, str]]:

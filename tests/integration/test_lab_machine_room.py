@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import signal
 import socket
 import subprocess
 from collections.abc import Callable
@@ -160,6 +161,22 @@ def test_down_leaves_nothing(lab: Lab) -> None:
     cluster.down("t")
     assert not lab.folder.exists()
     assert not [pid for pid in pids if Path(f"/proc/{pid}").exists()]
+
+
+def test_down_does_not_wait_until_the_parent_of_the_keeper_collects_it(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("VIGIL_LAB_HOME", str(tmp_path / "labs"))
+    folder = tmp_path / "labs" / "t"
+    folder.mkdir(parents=True)
+    with subprocess.Popen(
+        ["sh", "-c", "echo; read line", folder], stdin=subprocess.PIPE, stdout=subprocess.PIPE
+    ) as keeper:
+        assert keeper.stdout is not None and keeper.stdout.readline()
+        (folder / "keeper.pid").write_text(f"{keeper.pid}\n", encoding="ascii")
+        cluster.down("t")
+        assert keeper.wait(LIMIT_S) == -signal.SIGTERM
+    assert not folder.exists()
 
 
 def test_problems_are_reported_in_one_sentence(lab: Lab) -> None:
