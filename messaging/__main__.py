@@ -12,9 +12,11 @@ from pathlib import Path
 
 from agents.dataclass_cache import kept
 from messaging import logs, realtime
-from messaging.config import MessagingConfig, TieBreakerType, load_resolved
 from messaging.config_option import RESOLVED, config_option
 from messaging.errors import SetupError
+
+with kept("messaging-settings"):
+    from messaging.config import MessagingConfig, TieBreakerType, load_resolved
 
 EX_CONFIG = 78
 

@@ -100,7 +100,7 @@ clone caches cache meta promotable=true notify=true
 primitive cacheip ocf:heartbeat:IPaddr2 params ip={cache} cidr_netmask=24 op monitor interval=10s
 colocation cacheip-with-primary inf: cacheip caches:Promoted
 order cache-first inf: caches:promote cacheip:start
-primitive db ocf:heartbeat:pgsql params pgctl={bin}/pg_ctl pgdata={data} config={data}/postgresql.conf psql=/usr/bin/psql \
+primitive db ocf:heartbeat:pgsql params pgctl={bin}/pg_ctl pgdata={data} config={data}/postgresql.conf psql={bin}/psql \
   rep_mode=sync node_list="n1 n2" master_ip={database} socketdir=/var/run/postgresql restart_on_promote=false xlog_check_count=1 \
   op monitor interval=3s role=Promoted op monitor interval=4s role=Unpromoted
 clone dbs db meta promotable=true notify=true
@@ -127,7 +127,7 @@ class Site(LabCluster):
         return ""
 
     def sql(self, statement: str) -> str:
-        client = f"timeout 20 psql -h {DATABASE} -U postgres -qtAc"
+        client = f"timeout 20 {POSTGRESQL[-1]}/psql -h {DATABASE} -U postgres -qtAc"
         return self.anywhere(f'{client} "{statement}"').strip()
 
     def redis(self, words: str) -> str:
