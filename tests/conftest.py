@@ -35,7 +35,6 @@ SLOW = frozenset(
         "test_bad_input",
         "test_crm_host",
         "test_crmsh_habits",
-        "test_director",
         "test_documentation",
         "test_fence_members",
         "test_foreign_terminals",
@@ -50,7 +49,6 @@ SLOW = frozenset(
         "test_real_security",
         "test_sdk",
         "test_serial_line",
-        "test_shell_live",
         "test_tools_like_pacemaker",
         "test_workbench",
     ]

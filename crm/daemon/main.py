@@ -8,6 +8,7 @@ internal error, 78 (EX_CONFIG) when the configuration or a folder cannot be used
 from __future__ import annotations
 
 import contextlib
+import gc
 import logging
 import os
 import sys
@@ -33,6 +34,7 @@ _BURSTS = frozenset(("cib_changed", "cib_taken", "transition_end"))
 
 def main(argv: list[str] | None = None) -> int:
     config = config_option(argv, "python -m crm.daemon", "crm daemon of one Vigil node", RESOLVED)
+    gc.set_threshold(_GC_THRESHOLD, 20, 20)
     etree.fromstring(b"<cib/>")  # libxml2 creates its tables on first use; both processes share them
     pid, channel = worker.fork()
 
@@ -48,7 +50,6 @@ def main(argv: list[str] | None = None) -> int:
         return EX_CONFIG
 
     import asyncio
-    import gc
     import signal
 
     with kept("crm"):
@@ -76,7 +77,6 @@ def main(argv: list[str] | None = None) -> int:
         gc.collect()
         gc.freeze()
         release_free_memory()
-        gc.set_threshold(_GC_THRESHOLD, 20, 20)
         try:
             return await node.run()
         finally:

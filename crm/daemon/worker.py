@@ -77,6 +77,7 @@ def run(channel: socket.socket) -> NoReturn:
     libc = ctypes.CDLL(None)
     libc.prctl(_PR_SET_NAME, b"vigil-policy", 0, 0, 0)
     libc.prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
+    gc.disable()  # Garbage is collected after each answer.
     try:
         with kept("policy"):
             from crm.daemon.documents import Documents
@@ -84,7 +85,8 @@ def run(channel: socket.socket) -> NoReturn:
 
             warm_up()
         documents, standing = Documents(), SmallChanges()
-        gc.disable()
+        gc.collect()
+        gc.freeze()  # The loaded modules stay, so no later collection needs to examine them.
         release_free_memory()
         while True:
             head = _read(channel, QUESTION.size)

@@ -1,6 +1,6 @@
 """The Director's assumptions about nftables and conntrack, checked in a separate network namespace.
 
-Sources: nft(8), Documentation/networking/nf_conntrack-sysctl.rst. tests/unit/agents/test_director.py sends connections
+Sources: nft(8), Documentation/networking/nf_conntrack-sysctl.rst. tests/integration/test_director.py sends connections
 through whole tables.
 """
 

@@ -44,7 +44,7 @@ LONGEST = (
     *("test_lab_agents", "test_fence_poison_pill", "test_clients_crmsh_pcs", "test_bundles", "test_daemon_vigild"),
     *("test_ipvs", "test_corosync", "test_quorum_live", "test_booth", "test_two_sites", "test_remote_nodes"),
     *("test_lab_tiebreakers", "test_nodes_change_live", "test_operators_live", "test_systemd_node"),
-    *("test_gateway_live", "test_guests", "test_watchdog_device"),
+    *("test_shell_live", "test_director", "test_gateway_live", "test_guests", "test_watchdog_device"),
 )
 """The files that take long, the longest first. They run in this order, so that all workers end at the same time."""
 

@@ -93,7 +93,7 @@ class Network:
             "OCF_RESOURCE_INSTANCE": step.get("instance", "lb"),
             "VIGIL_PYTHON": sys.executable,
         }
-        agents = Path(__file__).resolve().parents[3] / "agents" / "ocf"
+        agents = Path(__file__).resolve().parents[2] / "agents" / "ocf"
         words = ["ip", "netns", "exec", step["on"], str(agents / step["agent"]), step["action"]]
         done = subprocess.run(words, capture_output=True, text=True, env={**os.environ, **own}, check=False)
         return {"code": done.returncode, "out": done.stdout, "said": done.stderr}
