@@ -14,6 +14,8 @@ from crm.cib.operations import Kind, Operation
 
 OF_THE_CLUSTER: Final = ("have-quorum", "dc-uuid")
 """Attributes of `<cib>` that the DC writes."""
+OF_A_DECISION: Final = ("execution-date", "no-quorum-panic", "fencing-refused", "dc-has-watchdog")
+"""Attributes of `<cib>` that the DC adds to the input of one decision. They hold for no other decision."""
 
 
 def without_status(operation: Operation) -> Operation:
@@ -28,6 +30,6 @@ def without_status(operation: Operation) -> Operation:
         return operation  # it is refused later, with the place of the error
     for status in root.findall(xml.STATUS):
         root.remove(status)
-    for name in OF_THE_CLUSTER:
+    for name in (*OF_THE_CLUSTER, *OF_A_DECISION):
         root.attrib.pop(name, "")
     return replace(operation, xml=xml.to_text(root, pretty=False))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -9,6 +10,7 @@ from typing import Final
 
 from lxml import etree
 
+from crm.cib.saved_copy import OF_A_DECISION
 from crm.controller import properties
 from crm.controller.effects import Decide, Effect, Record
 from crm.controller.graph import Graph
@@ -33,6 +35,7 @@ The option `have-watchdog` is not enough, because a client can delete it. Withou
 stops nothing. A node would then shut down while its services run. The attribute is added only while the option is
 missing, because Pacemaker's tools refuse a stored input that has it.
 """
+_OF_A_DECISION: Final = re.compile(f' (?:{"|".join(OF_A_DECISION)})="[^"]*"'.encode())
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +58,7 @@ class Deciding:
 
     def ask(self, wanted: Decide, text: bytes, spared: Iterable[str], *, unstated_watchdog: bool) -> None:
         """Send the CIB to the policy worker. `spared`: the nodes that the fencing budget protects."""
+        text = _without_earlier_decisions(text)
         if wanted.panics:
             text = _with_attribute(text, PANIC, "1")
         if unstated_watchdog:
@@ -79,6 +83,13 @@ class Deciding:
         limit = properties.input_series_max(document, series)
         name = self.inputs.offer(self.last.document, self.last.epoch_s, series, limit)
         return effects if name is None else [_naming_input(effect, name) for effect in effects]
+
+
+def _without_earlier_decisions(document: bytes) -> bytes:
+    """Remove the attributes that only the DC may add. A client may have copied them from a stored input."""
+    end = document.index(b">", document.index(b"<cib"))
+    head, found = _OF_A_DECISION.subn(b"", document[:end])
+    return head + document[end:] if found else document
 
 
 def _with_attribute(document: bytes, name: str, value: str) -> bytes:

@@ -43,6 +43,7 @@ from crm.cib.replica import (
     Withdraw,
 )
 from crm.cib.report import ReportItem
+from crm.cib.saved_copy import OF_A_DECISION, OF_THE_CLUSTER
 from crm.cib.store import CibStore
 from crm.cib.verify import check_changes
 from crm.cib.xml import Version
@@ -396,6 +397,6 @@ def forget_status(document: etree._Element) -> None:
     if section is not None:
         for child in list(section):
             section.remove(child)
-    for name in ("have-quorum", "dc-uuid", "no-quorum-panic", "fencing-refused", "dc-has-watchdog"):
+    for name in (*OF_THE_CLUSTER, *OF_A_DECISION):
         if name in document.attrib:
             del document.attrib[name]

@@ -25,6 +25,13 @@ def test_only_the_configuration_comes_from_the_file(operation: Operation) -> Non
     assert after.xpath("//primitive/@id | //node_state/@id | @have-quorum | @dc-uuid") == ["0", "0", "r1", "0"]
 
 
+def test_a_stored_policy_input_leaves_behind_what_held_for_its_decision() -> None:
+    stored = SAVED.xml.replace("<cib ", '<cib execution-date="5" fencing-refused="n2" no-quorum-panic="1" ')
+    after = operations.trial(xml.parse(CIB.format(0)), without_status(Operation(Kind.REPLACE, stored)))
+    assert after is not None
+    assert after.xpath("//primitive/@id | @execution-date | @fencing-refused | @no-quorum-panic") == ["r1"]
+
+
 @pytest.mark.parametrize("text", ['<status><node_state id="1"/></status>', "<cib><status>", "<cib_options/>"])
 def test_other_replacements_stay_as_they_are(text: str) -> None:
     assert without_status(Operation(Kind.REPLACE, text)).xml == text
