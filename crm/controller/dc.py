@@ -212,8 +212,8 @@ class Coordinator:
                 if self.transition is None:
                     continue
                 action = self.transition.action(number)
-                if surprises.went_elsewhere(action, result, changes):
-                    self.transition.not_sent(number, "an earlier migration has gone to another node")
+                if why := surprises.misfit(action, result, changes):
+                    self.transition.not_sent(number, why)
                     continue
                 matched.add(result.transition_key)
                 if action is not None:

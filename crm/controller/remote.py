@@ -24,6 +24,7 @@ from crm.controller import failures, properties, status
 from crm.controller.graph import Graph
 from crm.controller.messages import Changes, Result
 from crm.controller.status import Attributes, EraseNode, History, NodeState, Update
+from crm.controller.transition import expected_rc
 
 SHUT_DOWN: Final = "#shut-down"
 """Attribute of a remote node whose connection was ended because its machine shuts down. The node is in standby until a
@@ -125,7 +126,7 @@ def changes_when_up(
     counted: dict[str, str | None] = {HOLDER: holder, UNREACHABLE: None}
     for resource, entry in () if fresh else _unheard(document, name, lrm):
         key, task = entry.get("transition-key", ""), entry.get("operation", "")
-        rc, target = int(entry.get("rc-code", "0")), _target(key)
+        rc, target = int(entry.get("rc-code", "0")), expected_rc(key)
         op_status, interval_ms = int(entry.get("op-status", "0")), int(entry.get("interval", "0"))
         failed = failures.counts_as_failure(task, interval_ms, op_status, rc, target)
         if not entry.get("id", "").endswith("_last_failure_0"):
@@ -233,9 +234,3 @@ def _unheard(document: etree._Element, name: str, lrm: str | None) -> Iterator[t
 
 def _end(entry: etree._Element) -> tuple[str | None, ...]:
     return tuple(entry.get(each) for each in ("transition-magic", "call-id", "last-rc-change"))
-
-
-def _target(key: str) -> int:
-    """Return the expected result in a transition key: ACTION:TRANSITION:EXPECTED:UUID."""
-    parts = key.split(":")
-    return int(parts[2]) if len(parts) == 4 and parts[2].isdecimal() else 0

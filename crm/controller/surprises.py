@@ -19,7 +19,7 @@ from crm.controller.status import (
     Operation,
     Update,
 )
-from crm.controller.transition import Transition
+from crm.controller.transition import Transition, expected_rc
 from messaging.types import View
 
 SECOND_DECISION: Final = "resources have stopped or started, so others may start now"
@@ -49,13 +49,22 @@ def unforeseen(changes: Changes, effective: list[Update], matched: set[str]) -> 
     return None
 
 
-def went_elsewhere(action: Action | None, result: Result, changes: Changes) -> bool:
-    """Return whether an action has waited for a live migration that an earlier transition had sent to another node."""
-    if action is None or action.task != "migrate_to":
-        return False
+def misfit(action: Action | None, result: Result, changes: Changes) -> str:
+    """Return why the result of an earlier transition's order is no answer to the action that has waited for it.
+
+    Empty if it is an answer. A result is `ok` by the expectation of its order. So a probe that was to find a resource
+    active does not confirm a probe that is to find it stopped.
+    """
+    if action is None:
+        return ""
+    if result.ok and expected_rc(result.transition_key) != action.target_rc:
+        return f"{action.key} on {action.node} had another result than expected"
+    if action.task != "migrate_to":
+        return ""
     entries = (update.entry for update in changes.updates if isinstance(update, Operation))
     ended = (entry for entry in entries if entry.get("transition-key") == result.transition_key)
-    return any(entry.get("migrate_target") != action.meta("migrate_target") for entry in ended)
+    elsewhere = any(entry.get("migrate_target") != action.meta("migrate_target") for entry in ended)
+    return "an earlier migration has gone to another node" if elsewhere else ""
 
 
 def connected_as_planned(transition: Transition | None, changes: Changes, effective: list[Update]) -> bool:

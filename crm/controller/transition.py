@@ -328,3 +328,9 @@ class Transition:
         self._counts[self._state[index]] -= 1
         self._counts[state] += 1
         self._state[index] = state
+
+
+def expected_rc(key: str) -> int:
+    """Return the expected result in a transition key: ACTION:TRANSITION:EXPECTED:UUID."""
+    parts = key.split(":")
+    return int(parts[2]) if len(parts) == 4 and parts[2].isdecimal() else 0

@@ -120,6 +120,7 @@ FOUND_WITH_EDITS = {
     "the first connection to a machine that runs on is unmanaged while it starts": 2981034475,
     "the result of a fencing overtakes a view in which the node has no crm": 2981035150,
     "a stopped resource without its ticket is declared failed": 2981035803,
+    "a probe that is to find nothing takes the result of one that was to find the resource": 2981038088,
 }
 
 
