@@ -121,6 +121,7 @@ FOUND_WITH_EDITS = {
     "the result of a fencing overtakes a view in which the node has no crm": 2981035150,
     "a stopped resource without its ticket is declared failed": 2981035803,
     "a probe that is to find nothing takes the result of one that was to find the resource": 2981038088,
+    "a resource migrates on after it has arrived from a node that was then fenced": 2981038189,
 }
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from controller_world import NOTHING, Node, World, graph, on_remote, operation_entry, rsc_op, two
+from controller_world import NOTHING, Node, World, crm_event, graph, on_remote, operation_entry, rsc_op, two
 from lxml import etree
 
 from crm.cib import xml
@@ -239,6 +239,26 @@ def test_a_refresh_just_before_a_node_leaves_frees_no_place() -> None:
     world.install(2)
     order(world, rsc_op(1, "start", "db", 2))
     assert refusals(world.nodes[2]) == ["the interlock refuses it: db may be active on n1 already"]
+
+
+@pytest.mark.parametrize("fenced", [True, False])
+def test_a_resource_that_has_arrived_from_a_lost_node_migrates_on_after_the_fencing(fenced: bool) -> None:
+    world = World(Whims())
+    for number in (1, 2, 3):
+        world.add(number)
+    world.install(1, 2, 3)
+    order(world, rsc_op(1, "start", "db", 1))
+    world.finish(world.nodes[1], world.nodes[1].run("db_start_0"))
+    order(world, rsc_op(1, "migrate_to", "db", 1, migrate_source="n1", migrate_target="n2"))
+    world.install(2, 3)
+    order(world, rsc_op(1, "monitor", "db", 2))
+    world.finish(world.nodes[2], world.nodes[2].run("db_monitor_0"))
+    if fenced:
+        order(world, crm_event(1, "stonith", 1, stonith_action="reboot"))
+        world.fenced(world.dc())
+    order(world, rsc_op(1, "migrate_to", "db", 2, migrate_source="n2", migrate_target="n3"))
+    assert [each.action.key for each in world.nodes[2].orders] == (["db_migrate_to_0"] if fenced else [])
+    assert bool(refusals(world.nodes[2])) != fenced
 
 
 def test_a_probe_that_began_before_a_live_migration_does_not_deny_the_arrival() -> None:
