@@ -24,7 +24,7 @@ from crm.policy.actions.definitions import DefinitionCheck, clear_removed
 from crm.policy.actions.fencing import create_fencing
 from crm.policy.actions.model import Action
 from crm.policy.actions.plan import Plan
-from crm.policy.actions.probes import create_probes, hold_promotions
+from crm.policy.actions.probes import create_probes, hold_promotions, restarting_guests, spared_guests
 from crm.policy.actions.remote import mark_reconnects, order_remote
 from crm.policy.actions.requested import create_lock_deletions, create_requested
 from crm.policy.actions.successors import await_removed, with_namesakes_banned
@@ -237,22 +237,29 @@ def plan_transition(
     pointless: dict[tuple[str, str], None] = {}
     not_live: dict[Resource, Action] = {}
     restarts: frozenset[Resource] = frozenset()
+    guests: dict[Resource, bool] = {}  # by container: whether its restart replaces the probes in its guest
     plans_left = _REPLANS
     while True:
         plan = Plan(state, assignment)
         plan.for_dc, plan.not_live, plan.known_restarts = for_dc, dict(not_live), restarts
+        plan.restarting_guests = frozenset(container for container, replaces in guests.items() if replaces)
         propagation = _plan(plan, constraints, assignment, pointless, problems)
         summary = summarize(plan)
         writer = GraphWriter(plan, propagation)
         writer.collect()
-        # Each round leaves fewer live migrations, uses one of the plans left, or knows more restarts. So the loop ends.
+        # Each round leaves fewer live migrations, uses one of the plans left, or knows more restarts. A guest
+        # loses and regains its probes once at most. So the loop ends.
         if for_dc and (impossible := delay_migrations(plan, writer.synapses, writer.inputs)):
             not_live |= impossible
+        elif for_dc and (looping := restarting_guests(plan) - guests.keys()):
+            guests |= dict.fromkeys(looping, True)
         elif plans_left > 1 and (found := pointless_restarts(plan)):
             plans_left -= 1
             pointless.update(dict.fromkeys(found))
         elif for_dc and (overlooked := left_unpromoted(plan) | kept_despite_restart(plan)):
             restarts |= overlooked
+        elif spared := spared_guests(plan):
+            guests |= dict.fromkeys(spared, False)
         else:
             break
         problems = list(state.problems)

@@ -75,6 +75,7 @@ class Plan(ActionStore):
         self.for_dc = False  # see `crm.policy.schedule.schedule`
         self.redefined: set[Resource] = set()  # resources that must restart because their definition has changed
         self.reloads_first: set[Resource] = set()  # resources that reload before they migrate live
+        self.restarting_guests: frozenset[Resource] = frozenset()  # their containers; see `actions.probes`
         self.known_restarts: frozenset[Resource] = frozenset()  # see `ordering.promoted`, `ordering.unexpected`
         self.not_live: Mapping[Resource, Action] = {}  # see `ordering.migrations`
         self.reload: set[Resource] = set()

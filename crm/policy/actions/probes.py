@@ -266,6 +266,26 @@ def is_off(node: Node) -> bool:
     return node.kind is NodeKind.REMOTE and node.remote_fenced
 
 
+def restarting_guests(plan: Plan) -> set[Resource]:
+    """Return the containers whose restart has formed a loop with a probe in their guest.
+
+    Only the finished plan shows such a restart. The probe then waits for the next connection, although the restart may
+    wait for the probe. The next plan leaves the probe out, as for every guest that is about to stop.
+    """
+    probes = (entry.action for entry in plan.unreachable if entry.in_loop and entry.action.is_probe)
+    containers = {plan.container_of(probe.node) for probe in probes if probe.node is not None}
+    return {
+        container
+        for container in containers
+        if container is not None and any(not stop.flags & OPTIONAL for stop in plan.by_task(container, "stop"))
+    }
+
+
+def spared_guests(plan: Plan) -> set[Resource]:
+    """Return the containers that were to restart, but do not stop in this graph. Their guests need their probes."""
+    return {each for each in plan.restarting_guests if all(stop.synapse < 0 for stop in plan.by_task(each, "stop"))}
+
+
 def _guest_not_ready(plan: Plan, rsc: Primitive, node: Node, top: Resource) -> bool:
     """Return whether a guest cannot be probed yet, because its container is stopped or will stop.
 
@@ -289,6 +309,7 @@ def _guest_not_ready(plan: Plan, rsc: Primitive, node: Node, top: Resource) -> b
         plan.reset[node.index]
         or plan.unclean[node.index]
         or plan.failed[c]
+        or container in plan.restarting_guests
         or plan.next_role[c] is Role.STOPPED
         or (current is not None and assigned is not None and current is not assigned)
     ):

@@ -116,8 +116,9 @@ def test_a_deleted_connection_with_a_failed_start_gets_its_node_fenced() -> None
 REDEFINED = {"op-digest": "0" * 32}
 
 
+@pytest.mark.parametrize("probes", ["false", "true"])
 @pytest.mark.parametrize("cause", ["moves", "new parameters", "ordering", "migrates", "stays"])
-def test_a_service_migrates_only_into_a_guest_that_keeps_running(cause: str) -> None:
+def test_a_service_migrates_only_into_a_guest_that_keeps_running(cause: str, probes: str) -> None:
     guest = dummy("vm", meta={"remote-node": "r1", "allow-migrate": str(cause == "migrates")})
     resources = [guest, dummy("disk"), dummy("web", meta={"allow-migrate": "true"})]
     running = [
@@ -129,12 +130,13 @@ def test_a_service_migrates_only_into_a_guest_that_keeps_running(cause: str) -> 
     place = location("vm", "n2" if cause in ("moves", "migrates") else "n1", 1000) + location("disk", "n1", 1000)
     constraints = place + location("web", "r1", 1000) + '<rsc_order id="o" first="disk" then="vm"/>'
     states = [state(*running), state(), state(remote="r1", in_ccm="true")]
-    options = {"enable-startup-probes": "false"}
+    options = {"enable-startup-probes": probes}
     plan = Planned(text(resources, states, constraints=constraints, options=options), for_dc=True)
     if cause in ("migrates", "stays"):
         assert any(name.startswith("migrate_from web") for name in plan.real)
     else:
         assert not any(name.startswith("migrate_from web") for name in plan.real)
+        assert plan.before("stop r1", "stop vm") and plan.before("start vm", "start r1")
         assert plan.before("start vm", "start web on r1")
         assert "web cannot migrate live: the guest r1 restarts first." in explain_text(plan.cib, "web", None, plan.now)
 
@@ -326,3 +328,15 @@ def test_a_live_migration_waits_for_the_end_of_the_monitor_that_expects_nothing_
     states = [state(history("web", entry("start"))), state(watched)]
     plan = Planned(text([web], states, constraints=location("web", "n2", 100)), for_dc=True)
     assert plan.before("cancel=7000 web on n2", "migrate_to web on n1")
+
+
+def test_a_guest_keeps_its_probes_if_contradictory_orderings_prevent_its_restart() -> None:
+    resources = [dummy("disk"), dummy("vm", meta={"remote-node": "r1"}), dummy("new")]
+    running = [history("disk", entry("start")), history("vm", entry("start"))]
+    states = [state(*running, history("r1", entry("start"), agent="remote")), state(remote="r1", in_ccm="true")]
+    pairs = (("new", "disk"), ("disk", "vm"), ("vm", "new"))
+    orders = "".join(f'<rsc_order id="{first}-{then}" first="{first}" then="{then}"/>' for first, then in pairs)
+    places = location("new", "n1", 1000) + location("disk", "n1", 1000)
+    plan = Planned(text(resources, states, constraints=places + orders), for_dc=True)
+    assert "stop vm on n1" not in plan.real
+    assert "monitor new on r1" in plan.real
