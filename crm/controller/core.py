@@ -736,8 +736,12 @@ class Controller:
         return [record, *self.set_attributes(me, self.me.name, values, "a node asks to shut down", (cause,))]
 
     def _send_last_message(self, now_ms: int) -> list[Effect]:
-        """Ask every member to confirm this node's messages, because the node was ordered to leave."""
-        if self.leaving:
+        """Ask every member to confirm this node's messages, because the node was ordered to leave.
+
+        The node stays if it owes the result of a resource that the DC cannot know, such as one that was refreshed and
+        then renamed. That result leads to a new decision, which stops the resource and repeats the order.
+        """
+        if self.leaving or self._executor.owes_a_result():
             return []
         ticket, effects = self.promise(Changes(reason=f"{self.me.name} leaves", expected=True))
         self._shutdown.on_order(ticket, now_ms)

@@ -270,3 +270,7 @@ class ExecutorPort(Protocol):
     def active_resources(self) -> Sequence[str]:
         """Return the resources that run here, or may run here."""
         ...
+
+    def owes_a_result(self) -> bool:
+        """Return whether a resource may run here without any history, and an operation is about to report it."""
+        ...

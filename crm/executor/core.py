@@ -100,6 +100,11 @@ class Executor:
             if self._may_run(resource) and agent in (None, resource.agent)
         ]
 
+    def owes_a_result(self) -> bool:
+        """Return whether a resource may run here without any history, and an operation is about to report it."""
+        unknown = (each for each in self._resources.values() if each.active and not each.entries)
+        return any(not job.silent for resource in unknown for job in resource.jobs())
+
     def history(self) -> str | None:
         """Return the `<lrm>` element of this node, or None without any history."""
         known = ((each, [*each.entries.values(), *self._pending(each)]) for each in self._resources.values())

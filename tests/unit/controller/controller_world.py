@@ -85,6 +85,10 @@ class Replica:
 @dataclass
 class Executor:
     lrm: str | None = None
+    owes: bool = False
+
+    def owes_a_result(self) -> bool:
+        return self.owes
 
     def history(self) -> str | None:
         return self.lrm

@@ -69,3 +69,19 @@ def test_a_decision_on_a_former_configuration_lets_only_an_empty_node_leave(runs
     assert leaver.controller.leaving is not runs
     world.answer(dc)
     assert leaver.controller.leaving
+
+
+@pytest.mark.parametrize("number", [1, 2], ids=["the DC", "another member"])
+def test_a_node_that_owes_a_result_leaves_only_with_a_later_order(number: int) -> None:
+    leave = graph((crm_event(9, "do_shutdown", number, op_no_wait="true"), ()))
+    plans: list[str] = []
+    world = two(lambda _: plans.pop() if plans else NOTHING)
+    node, dc = world.nodes[number], world.dc()
+    node.executor.owes = True
+    plans.append(leave)
+    world.perform(node, node.controller.request_shutdown(world.epoch_s, world.now_ms))
+    assert not plans and not node.controller.leaving
+    node.executor.owes = False
+    plans.append(leave)
+    world.perform(dc, dc.controller.on_configuration_changed("the result has come", world.now_ms))
+    assert node.controller.leaving

@@ -481,6 +481,22 @@ def test_a_removed_and_forgotten_resource_is_probed_without_an_order(world: Worl
     assert world.entries()["web_last_0"]["rc-code"] == "0", "the cluster learns that the resource runs, and stops it"
 
 
+@pytest.mark.parametrize("work", ["reload-agent", "the executor's own probe"])
+def test_a_result_is_owed_while_a_forgotten_resource_runs_and_an_operation_will_report_it(
+    world: World, work: str
+) -> None:
+    world.order("start")
+    world.done()
+    if work == "reload-agent":
+        world.order(work)
+        assert not world.executor.owes_a_result(), "the cluster knows the resource from its start"
+    world.take(world.executor.forget("web"))
+    world.take(world.executor.find_removed((), world.now, 0))
+    assert world.executor.owes_a_result()
+    world.done()
+    assert not world.executor.owes_a_result()
+
+
 def test_a_changed_resource_is_checked_at_once_even_without_a_monitor(world: World) -> None:
     """Seed 1343: a connection to a remote node may break between its probe and its first monitor."""
     world.order("start")
