@@ -21,6 +21,7 @@ SEEDS = {
     "a bundle is deleted while one of its hosts is in maintenance": 3004100031,
     "all resources are refreshed while a virtual machine is in maintenance": 3004110175,
     "a service migrates into a guest that moves": 3005200194,
+    "a guest restarts while a later member of its group moves in": 3007039318,
     "a container reports only a monitor of the role Stopped": 3007027317,
     "a notification arrives after another member has taken the connection over": 3007024758,
     "a container gets another agent in maintenance, and a refresh follows": 3007021857,

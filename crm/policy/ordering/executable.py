@@ -5,9 +5,10 @@ These actions would wait for ever, and the transition would not finish. So the e
 linear time. If all actions run, nothing is changed. This is nearly always so.
 
 Otherwise, one ordering in each loop is dropped, if possible. These can be dropped: an optional or serializing ordering,
-one that keeps resources apart while they exchange nodes, one that waits for free capacity, and one that waits for the
-probe of another resource. The last choice is a mandatory ordering that only delays a stop or a demotion. Without that,
-a failed guest whose host must stop after something inside it would never be recovered.
+one that keeps resources apart while they exchange nodes, one that waits for free capacity, one that waits for the probe
+of another resource, and one that delays a stop until the next node of its resource is connected. The last choice is a
+mandatory ordering that only delays a stop or a demotion. Without that, a failed guest whose host must stop after
+something inside it would never be recovered.
 
 Orderings that protect data are never dropped: fencing before recovery, the stop of a resource before its own start, and
 mandatory orderings of starts and promotions. Orderings inside a group, clone or bundle are not dropped either, except
@@ -67,7 +68,7 @@ def make_executable(plan: Plan, inputs: Inputs) -> bool:
         if link is not None:
             first, then, bits = link
             inputs[then] = [entry for entry in inputs[then] if entry[0] is not first]
-            plan.dropped.append(Dropped(first, then, _KINDS[_rank(plan, first, then, bits)]))
+            plan.dropped.append(Dropped(first, then, _KINDS[_rank_in_loop(plan, first, then, bits)]))
         else:
             for position, action in enumerate(loop):
                 _leave_out(plan, action, loop[position - 1], inputs, in_loop=True)
@@ -196,7 +197,7 @@ def _weakest_link(plan: Plan, loop: list[Action], inputs: Inputs) -> tuple[Actio
     for position, then in enumerate(loop):
         first = loop[position - 1]
         bits = next(bits for other, bits in inputs[then] if other is first)
-        rank = _rank(plan, first, then, bits)
+        rank = _rank_in_loop(plan, first, then, bits)
         if rank is None:
             continue
         key = (rank, -then.id, -first.id)
@@ -206,6 +207,14 @@ def _weakest_link(plan: Plan, loop: list[Action], inputs: Inputs) -> tuple[Actio
 
 
 _KINDS = {0: "capacity", 1: "anti-colocation", 2: "serializing", 3: "optional", 4: "probe", 5: "mandatory", None: ""}
+
+
+def _rank_in_loop(plan: Plan, first: Action, then: Action, bits: int) -> int | None:
+    """Return the importance of an ordering in a loop. There, a stop need not wait for a connection."""
+    connects = isinstance(first.rsc, Primitive) and first.rsc.is_connection and first.task == "start"
+    if connects and bits == ORD and then.task == "stop":
+        return 3
+    return _rank(plan, first, then, bits)
 
 
 def _rank(plan: Plan, first: Action, then: Action, bits: int) -> int | None:

@@ -340,3 +340,24 @@ def test_a_guest_keeps_its_probes_if_contradictory_orderings_prevent_its_restart
     plan = Planned(text(resources, states, constraints=places + orders), for_dc=True)
     assert "stop vm on n1" not in plan.real
     assert "monitor new on r1" in plan.real
+
+
+@pytest.mark.parametrize("related", ["group", "ordering"])
+@pytest.mark.parametrize("cause", ["agent", "parameters", "ordering"])
+def test_a_guest_restarts_with_its_services_while_a_later_one_moves_in(cause: str, related: str) -> None:
+    """The stop of `web` waits for the guest's next connection. That waits for the stop of `db`, which follows `web`."""
+    services = [group("g", dummy("db"), dummy("web"))] if related == "group" else [dummy("db"), dummy("web")]
+    resources = [*services, dummy("disk"), dummy("vm", meta={"remote-node": "r1"})]
+    outdated = entry("start").replace(PLAIN, "0" * 32)
+    vm = history(
+        "vm", outdated if cause == "parameters" else entry("start"), agent="Old" if cause == "agent" else "Dummy"
+    )
+    disk = history("disk", outdated if cause == "ordering" else entry("start"))
+    host = state(vm, disk, history("r1", entry("start"), agent="remote"), history("web", entry("start")))
+    guest = state(history("db", entry("start")), history("web", entry("monitor", 7)), remote="r1", in_ccm="true")
+    orders = '<rsc_order id="a" first="disk" then="vm"/>'
+    orders += '<rsc_order id="b" first="db" then="web"/>' if related == "ordering" else ""
+    places = location("db", "r1", 1000) + location("web", "r1", 1000)
+    plan = Planned(text(resources, [host, guest], constraints=places + orders), for_dc=True)
+    steps = ["stop web on n1", "stop db on r1", "stop vm on n1", "start vm on n1", "start db on r1", "start web on r1"]
+    assert all(plan.before(*pair) for pair in pairwise(steps))
