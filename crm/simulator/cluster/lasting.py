@@ -7,7 +7,7 @@ settle. Only then is the fault repaired, and the whole cluster must settle again
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterable
+from collections.abc import Container, Iterable, Sequence
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
@@ -37,8 +37,10 @@ class Damage(StrEnum):
     FULL = "full"  # the disk of a member stays full
 
 
-def draw(dice: Dice, size: int, configuration: Configuration, fencing: bool, remotes: int) -> Damage | None:
-    """Return the lasting fault of a seed, or None."""
+def draw(
+    dice: Dice, size: int, votes: Sequence[int], configuration: Configuration, fencing: bool, remotes: int
+) -> Damage | None:
+    """Return the lasting fault of a seed, or None. `votes` is empty if all members have one vote."""
     rng = dice.of("lasting fault")
     if rng.random() >= SHARE:
         return None
@@ -46,9 +48,10 @@ def draw(dice: Dice, size: int, configuration: Configuration, fencing: bool, rem
     # If both sides of a split may fence, they may take turns at it for as long as the fault lasts.
     one_side = size > 2 and configuration.options["no-quorum-policy"] != "ignore"
     kinds += [Damage.UNPLUGGED, Damage.DEAF, Damage.APART] if one_side else []
-    # The other of two nodes may lose its quorum by fencing this one. If it is fenced for that, both begin again.
-    both_end = size == 2 and configuration.options["no-quorum-policy"] == "suicide"
-    kinds += [Damage.NO_CRM, Damage.FULL] if fencing and not both_end else []
+    # The others may lose their quorum by fencing this node. If they are fenced for that, all begin again.
+    one_is_needed = size == 2 or any(2 * each >= sum(votes) for each in votes)
+    all_end = one_is_needed and configuration.options["no-quorum-policy"] == "suicide"
+    kinds += [Damage.NO_CRM, Damage.FULL] if fencing and not all_end else []
     kinds += [Damage.REMOTE] * 3 if remotes > len(configuration.guests) else []
     return rng.choice(kinds)
 

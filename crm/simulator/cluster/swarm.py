@@ -175,7 +175,7 @@ def draw(dice: Dice) -> ClusterSwarm:
         parts=parts,
         sound=sound,
         edited=dice.of("edited").random() < editing.SHARE,
-        lasting=None if sound else draw_lasting(dice, messaging.size, configuration, fencing, remotes),
+        lasting=None if sound else draw_lasting(dice, messaging.size, messaging.votes, configuration, fencing, remotes),
         wild=wild,
         messaging=messaging,
         configuration=configuration,
