@@ -8,9 +8,9 @@ run at once. A connection that was removed from the configuration keeps its whol
 node. Nothing else makes that node known, so it would not be fenced. The same holds for a removed resource that contains
 this node: only its history shows that the guest is off.
 
-If the cluster saves probes (`enable-startup-probes=false`, `resource-discovery`), it still probes each resource whose
-history was deleted while it might run. `crm.controller.status` keeps an empty history for that. It always does so on a
-remote node. If the connection ends before the probe, the resource starts nowhere until the node is connected or off.
+A resource that may run keeps an empty history (`crm.controller.status`). So it is probed even if the cluster saves
+probes (`enable-startup-probes=false`, `resource-discovery`), and it is stopped if it is deleted before its probe. If
+the connection to its remote node ends first, the resource starts nowhere until the node is connected or off.
 
 An absent node cannot be probed. It may have left in maintenance, with running resources. Only their history keeps these
 resources from starting elsewhere. So the history stays, and only their fail counts are deleted. A failed operation

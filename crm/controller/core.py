@@ -738,8 +738,8 @@ class Controller:
     def _send_last_message(self, now_ms: int) -> list[Effect]:
         """Ask every member to confirm this node's messages, because the node was ordered to leave.
 
-        The node stays if it owes the result of a resource that the DC cannot know, such as one that was refreshed and
-        then renamed. That result leads to a new decision, which stops the resource and repeats the order.
+        The node stays if it owes the result of a resource that the DC cannot know, such as a refreshed instance of a
+        clone that has become anonymous. That result leads to a new decision, which repeats the order.
         """
         if self.leaving or self._executor.owes_a_result():
             return []

@@ -39,6 +39,7 @@ from dataclasses import replace
 from typing import Final
 
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
+from crm.cib.empty_histories import IF_ACTIVE
 from crm.cib.live_migrations import ORDERED
 from crm.executor import definitions, history, results, state
 from crm.executor.history import Entry
@@ -347,7 +348,7 @@ class Executor:
             probes_device = (
                 order.agent.standard == Standard.STONITH and order.action == "monitor" and not order.interval_ms
             )
-            if probes_device or _forgets_device(order):
+            if probes_device or _forgets_device(order) or _has_nothing_to_stop(resource, order):
                 resource.running = None
                 rc = OcfCode.OK if resource.active or order.action == "stop" else OcfCode.NOT_RUNNING
                 effects += self._ended(resource, self._numbered(job, now_ms), OperationResult(rc), now_ms, epoch_s)
@@ -627,6 +628,14 @@ def _forgets_device(order: Order) -> bool:
     No agent runs for that. So the stop cannot fail, and no healthy node is fenced because of it.
     """
     return order.agent.standard == Standard.STONITH and order.action == "stop"
+
+
+def _has_nothing_to_stop(resource: Resource, order: Order) -> bool:
+    """Return whether the order stops a deleted resource that had already ended.
+
+    Its agent would get no parameters. It might fail, and the node would be fenced.
+    """
+    return order.meta(IF_ACTIVE) is not None and not resource.active
 
 
 def _timer(order: Order) -> str:

@@ -27,7 +27,7 @@ from crm.policy.actions.plan import Plan
 from crm.policy.actions.probes import create_probes, hold_promotions, restarting_guests, spared_guests
 from crm.policy.actions.remote import mark_reconnects, order_remote
 from crm.policy.actions.requested import create_lock_deletions, create_requested
-from crm.policy.actions.successors import await_removed, with_namesakes_banned
+from crm.policy.actions.successors import await_removed, mark_unseen_stops, with_namesakes_banned
 from crm.policy.actions.unfinished import show_running_starts, unfinished_operations
 from crm.policy.assign import assign
 from crm.policy.assign.identity import keep_running_instances
@@ -299,6 +299,7 @@ def _plan(
         create_actions(plan, rsc)
     if for_dc:
         await_removed(plan)
+        mark_unseen_stops(plan)
     order_remote(plan)
     create_fencing(plan)
     apply_orderings(plan)

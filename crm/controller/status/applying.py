@@ -3,9 +3,9 @@
 `apply` never rejects an update. An update about an unknown node creates its `node_state`. Removing something that does
 not exist has no effect.
 
-A deleted history usually means that the cluster probes the resource. Without startup probes, or with a limit on
-`resource-discovery`, nothing might look at the resource again, and it could start a second time elsewhere. So `apply`
-then leaves the empty `lrm_resource` of a resource that may run. The policy engine probes such a resource.
+A resource that may run keeps an empty `lrm_resource` when its history is deleted. Otherwise the cluster could lose
+sight of it: probes may be switched off, a connection may end, or the resource may be renamed before its probe. The
+policy engine probes such a resource, or stops it if it is no longer configured.
 """
 
 from __future__ import annotations
@@ -16,7 +16,6 @@ from typing import Final, cast
 from lxml import etree
 
 from crm.cib import live_migrations
-from crm.controller import properties
 from crm.controller.status.elements import drop_entry, ensure_histories, ensure_state, set_attributes, set_values
 from crm.controller.status.histories import replace_history
 from crm.controller.status.migrations import follow_migration
@@ -59,8 +58,6 @@ class Applier:
         self._resources: dict[tuple[str, str], etree._Element] = {}
         self._read: set[str] = set()
         """Ids of nodes whose histories have all been read during the present call."""
-        self._probed: bool | None = None
-        """Whether the cluster probes all resources without a history. None: not yet read in the present call."""
         self._complete: dict[str, tuple[etree._Element, etree._Element | None]] = {}
         """By node id: its `<lrm_resources>` and the last history there, if all of its histories are in `_resources`."""
 
@@ -70,7 +67,6 @@ class Applier:
             self._resources.clear()
             self._complete.clear()
         self._read.clear()
-        self._probed = None
         return [update for update in updates if self._apply(document, update)]
 
     def forget_places(self) -> None:
@@ -86,9 +82,7 @@ class Applier:
 
     def _apply(self, document: etree._Element, update: Update) -> bool:
         if isinstance(update, ForgetResource):
-            if self._probed is None:
-                self._probed = properties.probes_at_startup(document)
-            return _forget(document, update, self._find, self._probed)
+            return _forget(document, update, self._find)
         if isinstance(update, History | EraseNode):
             # It replaces the resources of this node. Those of other nodes stay, because 200 remote nodes may connect.
             self._read.discard(update.node_id)
@@ -237,16 +231,9 @@ def _record(resource: etree._Element, update: Operation) -> bool:
 
 
 def _forget(
-    document: etree._Element,
-    update: ForgetResource,
-    find: Callable[[etree._Element, str], etree._Element | None],
-    probed: bool,
+    document: etree._Element, update: ForgetResource, find: Callable[[etree._Element, str], etree._Element | None]
 ) -> bool:
-    """Delete the history of a resource, and its shutdown lock.
-
-    An empty history stays if the resource may run unseen. `probed`: the cluster probes all resources without a history.
-    That is not enough on a remote node, whose connection may end before the probe.
-    """
+    """Delete the history of a resource, and its shutdown lock. An empty history stays if the resource may run."""
     changed = False
     for state in node_states(document):
         if update.node_id is not None and state.get("id") != update.node_id:
@@ -254,8 +241,7 @@ def _forget(
         known = find(state, update.resource_id)
         if known is None:
             continue
-        will_be_seen = probed and state.get("remote_node") != "true"
-        if known.get(live_migrations.SOURCE) is not None or not (will_be_seen or found_inactive(known)):
+        if known.get(live_migrations.SOURCE) is not None or not found_inactive(known):
             changed |= len(known) > 0 or LOCK in known.attrib
             del known[:]
             known.attrib.pop(LOCK, "")

@@ -17,6 +17,7 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import replace
 
+from crm.cib.empty_histories import IF_ACTIVE
 from crm.policy.actions.model import OPTIONAL, ORD, RUNNABLE
 from crm.policy.actions.plan import Plan
 from crm.policy.constraints.model import Location, Locations
@@ -47,6 +48,19 @@ def await_removed(plan: Plan) -> None:
         plan.relate(stop, stopped, ORD)
     for action in waiting:
         plan.relate(stopped, action, ORD)
+
+
+def mark_unseen_stops(plan: Plan) -> None:
+    """Tell the executor which stops of deleted resources rest on an empty history.
+
+    Such a resource may have ended before the refresh. The executor then has no parameters for the agent any more.
+    """
+    for node, names in plan.state.unseen.items():
+        for rsc in node.running:
+            if isinstance(rsc, Primitive) and rsc.is_deleted and base_name(rsc.id) in names:
+                for stop in plan.find(rsc, "stop"):
+                    if stop.node is node:
+                        stop.set_meta(IF_ACTIVE, "true")
 
 
 def with_namesakes_banned(state: ClusterState, locations: Locations) -> Locations:

@@ -55,6 +55,14 @@ def find_resource(reader: Reader, node: Node, name: str) -> Primitive | None:
     return rsc
 
 
+def is_deleted(reader: Reader, name: str) -> bool:
+    """Return whether no configured resource can own the history `name`."""
+    found, zeroth = reader.find(name), reader.state.by_id.get(f"{base_name(name)}:0")
+    if isinstance(found, Primitive) and not found.is_deleted:
+        return False
+    return not isinstance(zeroth, Primitive) or zeroth.unique
+
+
 def _choose_instance(reader: Reader, clone: Clone, node: Node, name: str) -> Primitive | None:
     """Return the instance of an anonymous clone to which a history on this node belongs (spec: Choosing an anonymous
     instance).

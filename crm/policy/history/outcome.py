@@ -7,7 +7,8 @@ no other node.
 A history may also say nothing about the state: a refresh has emptied it, its only monitor has no result yet, or its
 only result is a failure that has expired. The resource may run there unseen, and `crm.policy.actions.probes` keeps it
 from starting elsewhere. An absent member cannot be probed, and may have left in maintenance. So after an expired
-failure, the resource still counts as active there.
+failure, the resource still counts as active there. A deleted resource has no parameters for a probe. So it counts as
+active with an empty history, and is stopped.
 
 Theory of operation. `read_resources` interprets the entries. Then it decides which recurring operations are running,
 whether the node must be fenced because the resource may be active there, what the reaction to a failure requires, and
@@ -20,13 +21,14 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from crm.cib import connections
 from crm.cib.live_migrations import SOURCE
 from crm.policy.history.activity import add_active_node
 from crm.policy.history.bans import ban
 from crm.policy.history.entries import PENDING, active_window, is_plain_probe, pending_entries, sorted_entries
 from crm.policy.history.fencing import request_fencing
 from crm.policy.history.guests import await_connection
-from crm.policy.history.instances import add_removed, find_resource
+from crm.policy.history.instances import add_removed, find_resource, is_deleted
 from crm.policy.history.interpret import Interpreter, in_bundle
 from crm.policy.model import (
     Cause,
@@ -82,11 +84,12 @@ def _read_resource(reader: Reader, node: Node, element: _Element) -> None:
     empty = not arrived and not plain and element.find("lrm_rsc_op") is None
     if arrived or (empty and element.get("shutdown-lock") is None):
         _note_unseen(state, node, name)
-    if empty and not state.options.shutdown_lock:
+    lost = empty and element.get("shutdown-lock") is None and _is_stopped_unseen(reader, node, element)
+    if empty and not lost and not state.options.shutdown_lock:
         return
     rsc = find_resource(reader, node, name)
     if rsc is None:
-        if empty or (arrived and not node.online):
+        if (empty and not lost) or (arrived and not node.online):
             return
         rsc = add_removed(reader, element)
         if rsc is None:
@@ -100,7 +103,17 @@ def _read_resource(reader: Reader, node: Node, element: _Element) -> None:
         _take_plain_probe(reader, rsc, node)
     else:
         # Only configured resources are probed, and only on nodes that can be reached.
-        _take_entries(reader, rsc, history, active=arrived and (rsc.removed if node.online else node.is_remote))
+        unprobed = arrived and (rsc.removed if node.online else node.is_remote)
+        _take_entries(reader, rsc, history, active=unprobed or (lost and rsc.managed))
+
+
+def _is_stopped_unseen(reader: Reader, node: Node, element: _Element) -> bool:
+    """Return whether an empty history is that of a deleted service, which the cluster can stop on this node."""
+    options = reader.state.options
+    if not node.online or node.maintenance or options.maintenance_mode or not options.stop_removed_resources:
+        return False
+    is_service = element.get("class") not in (None, "stonith") and not connections.is_remote(element)
+    return is_service and is_deleted(reader, element.get("id", ""))
 
 
 def _note_unseen(state: ClusterState, node: Node, name: str) -> None:

@@ -14,7 +14,6 @@ from typing import Any, Final
 from lxml import etree
 
 from agents.types import ExecStatus, Operation
-from crm.controller import status
 from crm.policy.values import base_name
 from crm.simulator.cluster.box import PROMOTED, Box
 from crm.simulator.cluster.configuration import DEPENDENT
@@ -67,9 +66,6 @@ class FaultlessWatch(Watch):
         left = sorted(guest.running)
         if dc is not None and dc.node is not None:
             cib = dc.node.cib.document
-            known = status.histories_by_id(cib, guest.name)
-            # The cluster forgets a service that is removed during its refresh (docs/reliability.md).
-            left = [name for name in left if name not in known or len(known[name])]
             left = [name for name in left if not _LEFT_ALONE(cib, name=base_name(name))]
         if left:
             self._fail(f"the guest {guest.name} ends below {', '.join(left)}")

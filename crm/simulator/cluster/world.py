@@ -470,16 +470,14 @@ def _is_leaving(box: Box) -> bool:
 def _left_alone(box: Box, document: etree._Element) -> set[str]:
     """Return the resources that a node may leave running, because the cluster does not manage them there.
 
-    In maintenance, these are all that run, even if their history was deleted a moment ago. Others were deleted from the
-    configuration, and a refresh has deleted their history. So the cluster does not know them.
+    In maintenance, these are all that run, even if their history was deleted a moment ago.
     """
     state = unpack(document, daemon_clock.epoch_s())
     if state.options.maintenance_mode or any(each.maintenance for each in state.nodes if each.name == box.name):
         return set(box.running)
     leaves = [each for each in state.all_resources if isinstance(each, Primitive)]
-    unmanaged = {
+    return {
         leaf.config_id
         for leaf in leaves
         if not leaf.managed and box.name in {place.name for place in leaf.active_nodes}
     }
-    return unmanaged | (set(box.running) - {leaf.config_id for leaf in leaves})

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
-from history_cib import DEVICE, dummy, entry, history, pending, state, text
+from history_cib import DEVICE, OFFLINE, dummy, entry, history, pending, state, text
 from planned import Planned
 from policy_cib import clone, group
 
@@ -116,3 +118,39 @@ def test_a_deleted_clone_stays_everywhere_while_the_whole_cluster_is_in_maintena
 def test_why_names_the_former_instance() -> None:
     plan = plan_of([UNIQUE], state(), state(history("db", RUNS), transient={"maintenance": "true"}))
     assert "its former instance db is still active" in explain_text(plan.cib, "c", None, plan.now)
+
+
+@pytest.mark.parametrize("name", ["old", "old:1"], ids=["primitive", "instance"])
+def test_a_deleted_resource_with_an_empty_history_stops_first(name: str) -> None:
+    plan = plan_of([dummy("new")], state(), state(history(name)))
+    assert plan.before(f"stop {name} on n2", "monitor new on n2")
+    assert plan.before(f"stop {name} on n2", "start new on n1")
+    assert plan.action(f"stop {name} on n2").get_meta("only_if_active") == "true"
+
+
+def test_a_shutdown_waits_for_a_deleted_resource_with_an_empty_history() -> None:
+    plan = plan_of([], state(), state(history("old"), transient={"shutdown": "1"}))
+    assert plan.before("stop old on n2", "do_shutdown on n2")
+
+
+def test_the_agent_always_stops_a_deleted_resource_that_was_seen() -> None:
+    plan = plan_of([], state(history("old")), state(history("old", RUNS)))
+    assert plan.action("stop old on n1").get_meta("only_if_active") == "true"
+    assert plan.action("stop old on n2").get_meta("only_if_active") is None
+
+
+@pytest.mark.parametrize(
+    ("options", "node"),
+    [
+        ({"maintenance-mode": "true"}, {}),
+        ({"stop-orphan-resources": "false"}, {}),
+        ({}, {"transient": {"maintenance": "true"}}),
+        ({}, {"like": OFFLINE}),
+    ],
+    ids=["maintenance", "left alone", "node in maintenance", "offline"],
+)
+def test_an_empty_history_shows_no_deleted_resource_where_the_cluster_stops_nothing(
+    options: dict[str, str], node: dict[str, Any]
+) -> None:
+    plan = Planned(text([], [state(), state(history("old"), **node)], options=options), for_dc=True)
+    assert (plan.real, plan.transition.state.all_resources) == ([], [])

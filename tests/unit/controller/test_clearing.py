@@ -81,27 +81,27 @@ def test_the_connection_to_a_lost_node_is_probed_again() -> None:
     ],
 )
 @pytest.mark.parametrize("probed", [True, False])
-def test_without_startup_probes_a_refresh_leaves_an_empty_history(
+def test_a_refresh_leaves_an_empty_history_if_the_resource_may_run(
     history: Sequence[tuple[str, str, int, int, int]], remains: bool, probed: bool
 ) -> None:
-    """The policy engine probes a resource with an empty history. It would not probe one without any history."""
+    """The policy engine probes a resource with an empty history. It stops a deleted one."""
     document = _document(history)
     option = f'<nvpair id="p" name="enable-startup-probes" value="{probed}"/>'
     options = f'<crm_config><cluster_property_set id="o">{option}</cluster_property_set></crm_config>'
     document.find("configuration").insert(0, etree.fromstring(options))  # type: ignore[union-attr]
     apply(document, [update for each in clear(document, {"web"}) for update in each.updates])
     left = document.find("status//lrm_resource[@id='web']")
-    assert (left is not None) == (remains and not probed)
+    assert (left is not None) == remains
     assert left is None or len(left) == 0
 
 
-@pytest.mark.parametrize(("discovery", "remains"), [("always", False), ("never", True), ("exclusive", True)])
-def test_with_limited_discovery_a_refresh_leaves_an_empty_history(discovery: str, remains: bool) -> None:
+@pytest.mark.parametrize("discovery", ["always", "never", "exclusive"])
+def test_with_limited_discovery_a_refresh_leaves_an_empty_history(discovery: str) -> None:
     document = _document(RUNS)
     limit = f'<rsc_location id="l" rsc-pattern="w.*" node="n2" score="0" resource-discovery="{discovery}"/>'
     document.findall("configuration")[0].append(etree.fromstring(f"<constraints>{limit}</constraints>"))
     apply(document, [update for each in clear(document, {"web"}) for update in each.updates])
-    assert (document.find("status//lrm_resource[@id='web']") is not None) == remains
+    assert document.find("status//lrm_resource[@id='web']") is not None
 
 
 @pytest.mark.parametrize("absent", [{"in_ccm": "false"}, {"in_ccm": "true", "crmd": "offline"}])

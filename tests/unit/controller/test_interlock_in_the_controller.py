@@ -375,7 +375,7 @@ def test_a_repeated_refusal_leads_to_a_probe_or_to_fencing() -> None:
     world.pass_time(2_000)
     assert len(refusals(world.nodes[2])) == 2
     document = world.nodes[2].replica.document
-    assert status.lrm_resource(document, "1", "db") is None, "n1 will be probed"
+    assert len(status.lrm_resource(document, "1", "db")) == 0, "n1 will be probed"
 
 
 def test_a_repeated_refusal_leads_to_a_probe_without_startup_probes_too() -> None:

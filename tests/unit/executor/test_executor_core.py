@@ -497,6 +497,22 @@ def test_a_result_is_owed_while_a_forgotten_resource_runs_and_an_operation_will_
     assert not world.executor.owes_a_result()
 
 
+@pytest.mark.parametrize("runs", [True, False])
+def test_a_stop_of_an_empty_history_calls_the_agent_only_with_the_parameters_of_its_start(
+    world: World, runs: bool
+) -> None:
+    world.order("start", ip="10.0.0.1")
+    world.done()
+    world.order("monitor", interval_ms=1000, ip="10.0.0.1")
+    world.done(OK if runs else STOPPED)
+    world.take(world.executor.forget("web"))
+    world.order("stop", CRM_meta_only_if_active="true")
+    assert [run.operation.parameters for run in world.running.values()] == [{"ip": "10.0.0.1"}] * runs
+    if runs:
+        world.done()
+    assert (world.reports[-1].action, world.reports[-1].rc) == ("stop", 0)
+
+
 def test_a_changed_resource_is_checked_at_once_even_without_a_monitor(world: World) -> None:
     """Seed 1343: a connection to a remote node may break between its probe and its first monitor."""
     world.order("start")

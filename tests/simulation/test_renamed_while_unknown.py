@@ -1,0 +1,87 @@
+"""A running resource gets another name while the cluster has no result of it. It stops before the new name starts."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+import pytest
+from calm_cluster import fence_device, play, primitive, seed_for, set_role
+
+from agents.types import Operation
+from crm.simulator.cluster import editing
+from crm.simulator.cluster.agents import Temper
+from crm.simulator.cluster.box import Box
+from crm.simulator.cluster.configuration import Configuration
+from crm.simulator.cluster.course import Course
+
+MONITOR = '<operations><op id="r1-monitor" name="monitor" interval="10s" timeout="30s"/></operations>'
+REMOTE = f'<primitive id="r1" class="ocf" provider="pacemaker" type="remote">{MONITOR}</primitive>'
+UNIQUE = '<meta_attributes id="u"><nvpair id="u1" name="globally-unique" value="true"/></meta_attributes>'
+SHAPES = {
+    "primitive": "{}",
+    "remote": "{}",
+    "clone": '<clone id="c">{}</clone>',
+    "unique clone": f'<clone id="c">{UNIQUE}{{}}</clone>',
+}
+AGENT_MS = 1_500
+
+
+def cluster(shape: str, name: str) -> Configuration:
+    remote = shape == "remote"
+    renamed = SHAPES[shape].format(primitive(name))
+    home = f'<rsc_location id="home" rsc="{name}" node="{"r1" if remote else "n2"}" score="100"/>'
+    return Configuration(
+        options={"stonith-enabled": "true"},
+        resources=[fence_device("n1 n2 n3 r1"), primitive("p0"), renamed, *[REMOTE] * remote],
+        constraints=[] if "clone" in shape else [home],
+        primitives=["p0"],
+        tops=["p0"],
+    )
+
+
+def running(run: Course, name: str) -> list[str]:
+    return [box.name for box in run.world.places if any(each.startswith(name) for each in box.running)]
+
+
+def refresh(run: Course) -> None:
+    run.clients.cleanup(run.world.boxes[1])
+
+
+def restart_crm_during_stop(run: Course) -> None:
+    set_role(run, "primitive", "old", "Stopped")
+    run.world.run_for(200)
+    run.world.kill_crm(2)
+
+
+def rename(shape: str, lose_history: Callable[[Course], None], after_ms: int, patch: pytest.MonkeyPatch) -> None:
+    def story(run: Course) -> None:
+        world, beside = run.world, []
+        begun = world.watch.action_begun
+
+        def watched(box: Box, operation: Operation) -> None:
+            if operation.resource.startswith("new"):
+                beside.extend(running(run, "old"))
+            begun(box, operation)
+
+        assert running(run, "old")
+        patch.setattr(world.watch, "action_begun", watched)
+        patch.setattr(Temper, "takes_ms", lambda *_: AGENT_MS)
+        lose_history(run)
+        world.run_for(after_ms)
+        run.clients.load(world.boxes[1], editing.replacement(cluster(shape, "new")))
+        world.run_for(10 * AGENT_MS)
+        assert (beside, running(run, "old")) == ([], [])
+        assert running(run, "new")
+        assert "fence_requested" not in world.watch.counts.events
+
+    assert play(story, cluster(shape, "old"), remotes=int(shape == "remote")).failure == "", f"seed {seed_for(3)}"
+
+
+@pytest.mark.parametrize("after_ms", [0, 500], ids=["before the probes", "during the probes"])
+@pytest.mark.parametrize("shape", SHAPES)
+def test_after_a_refresh(shape: str, after_ms: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    rename(shape, refresh, after_ms, monkeypatch)
+
+
+def test_after_the_restart_of_its_crm(monkeypatch: pytest.MonkeyPatch) -> None:
+    rename("primitive", restart_crm_during_stop, 0, monkeypatch)
