@@ -121,13 +121,27 @@ def second_decision(document: etree._Element, graph: Graph) -> str | None:
     The policy engine can find more to do in the state that its own plan has left. A stop may end a ban, make a
     blocked start possible, or leave the history of a removed resource. A demotion postpones a reload. With a limited
     capacity, a start may change the order of placing. A promotion score on a node that was not probed counts only after
-    the start. Without this decision, such work would wait for the next recheck.
+    the start. A probe postpones the deletion of an expired shutdown lock. Without this decision, such work would wait
+    for the next recheck.
     """
     limited = properties.option(document, "placement-strategy") not in (None, "default")
     tasks = ("start", "stop", "demote") if limited else ("stop", "demote")
     actions = (each.action for each in graph.synapses)
     due = any(each.task in tasks or (each.task == "start" and each.meta("promoted_max")) for each in actions)
-    return SECOND_DECISION if due else None
+    return SECOND_DECISION if due or _has_probed_a_lock(document, graph) else None
+
+
+def _has_probed_a_lock(document: etree._Element, graph: Graph) -> bool:
+    """Return whether a transition has probed a resource on a node on which it has a shutdown lock."""
+    if not properties.shutdown_lock(document):
+        return False
+    locked = {
+        (state.get("id"), history.get("id"))
+        for state in document.iterfind("status/node_state")
+        for history in state.iterfind(f"lrm/lrm_resources/lrm_resource[@{status.LOCK}]")
+    }
+    probes = (each.action for each in graph.synapses if each.action.is_probe)
+    return any((each.node_id, each.resource.id) in locked for each in probes if each.resource)
 
 
 def to_find_out(document: etree._Element, view: View, refusal: Refusal, graph: Graph | None) -> list[Update]:

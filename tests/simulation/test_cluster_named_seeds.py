@@ -122,6 +122,7 @@ FOUND_WITH_EDITS = {
     "a stopped resource without its ticket is declared failed": 2981035803,
     "a probe that is to find nothing takes the result of one that was to find the resource": 2981038088,
     "a resource migrates on after it has arrived from a node that was then fenced": 2981038189,
+    "a node returns just after its shutdown lock has expired": 2981041440,
     "a clone is refreshed and renamed while its reload hangs on a node that shuts down": 1054729518,
 }
 

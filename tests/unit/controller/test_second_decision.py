@@ -7,6 +7,7 @@ from controller_world import NOTHING, World, crm_event, graph, rsc_op, two
 from lxml import etree
 
 from crm.cib import xml
+from crm.controller import status
 
 LIMITED = (
     '<cluster_property_set id="o"><nvpair id="o1" name="placement-strategy" value="balanced"/></cluster_property_set>'
@@ -56,3 +57,15 @@ def test_the_end_of_a_shutdown_lock_is_followed_by_a_decision() -> None:
     dc = world.nodes[1]
     world.perform(dc, dc.controller.on_configuration_changed("a change", world.now_ms))
     assert plans == []
+
+
+@pytest.mark.parametrize(("locked", "expected"), [("web", 2), ("db", 1)])
+def test_a_probe_on_a_shutdown_lock_is_followed_by_a_decision(locked: str, expected: int) -> None:
+    """The policy engine deletes an expired lock only when its node needs no probe of the resource."""
+    world = two()
+    option = LIMITED.replace("placement-strategy", "shutdown-lock").replace("balanced", "true")
+    history = f'<lrm id="1"><lrm_resources><lrm_resource id="{locked}" shutdown-lock="1"/></lrm_resources></lrm>'
+    for node in world.nodes.values():
+        xml.ensure_section(node.replica.document, "crm_config").append(etree.fromstring(option))
+        status.apply(node.replica.document, [status.History("1", "n1", history)])
+    assert decisions_after_a_change(world, "monitor") == expected
