@@ -31,7 +31,7 @@ def configuration(top: str) -> Configuration:
     return made
 
 
-@pytest.mark.parametrize("before", ["nothing", "crms restart", "refresh"])
+@pytest.mark.parametrize("before", ["nothing", "crms restart", "refresh", "refresh without probes yet"])
 @pytest.mark.parametrize(
     ("top", "edit"), [("vm-r1", "deleted"), ("vm-r1", "no guest"), ("b", "deleted"), ("b", "one container")]
 )
@@ -43,9 +43,9 @@ def test_its_services_stop_first(top: str, edit: str, before: str, monkeypatch: 
         for box in world.boxes.values() if before == "crms restart" else ():
             world.kill_crm(box.node_id)
             world.run_for(5_000)
-        if before == "refresh":
+        if before.startswith("refresh"):
             run.clients.cleanup(world.boxes[1])
-            world.run_for(5_000)
+            world.run_for(5_000 if before == "refresh" else 0)
         last = world.remotes.boxes[max(world.remotes.boxes)]
         assert last.running
         cut_power = world.remotes.cut_power

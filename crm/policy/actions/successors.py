@@ -4,8 +4,8 @@ One change may replace a resource by another one with a new name, for the same a
 relate the two, because one of them is gone. Without this ordering, both would be active for a moment. Or the probe of
 the new one would find the service of the old one just before it stops.
 
-A resource is new while it has no history. So its probes wait, too, and it stays new in later decisions. Resources that
-the cluster already knows do not wait.
+A resource is new while it has no history, not even an empty one. So its probes wait, too, and it stays new in later
+decisions. Resources that the cluster already knows do not wait.
 
 A removed resource may stay active, for example on a node in maintenance. That can last long. So only a resource with
 the same name waits then: the same clone, after it became unique or anonymous. So does a stopped member of a cloned
@@ -20,6 +20,7 @@ from dataclasses import replace
 from crm.cib.empty_histories import IF_ACTIVE
 from crm.policy.actions.model import OPTIONAL, ORD, RUNNABLE
 from crm.policy.actions.plan import Plan
+from crm.policy.actions.remote import is_probed_first
 from crm.policy.constraints.model import Location, Locations
 from crm.policy.history.fencing import container_of
 from crm.policy.model import INFINITY, Cause, Clone, ClusterState, Primitive
@@ -33,13 +34,16 @@ def await_removed(plan: Plan) -> None:
     if not leaving:
         return
     # The instances of a clone change their names when it becomes unique, and an earlier history may still exist.
-    known = {rsc.config_id for rsc in services if rsc.history} - {base_name(rsc.id) for rsc in leaving}
+    known = {rsc.config_id for rsc in services if rsc.history}.union(*plan.state.unseen.values())
+    known -= {base_name(rsc.id) for rsc in leaving}
     new = [rsc for rsc in services if not rsc.removed and rsc.config_id not in known]
     # After a refresh, the container of a guest with services has no history either. The stops may need its probes.
     carriers = {container_of(node) for rsc in services for node in rsc.active_nodes if node.is_guest}
     stops = [each for rsc in leaving for each in plan.find(rsc, "stop") if not each.flags & OPTIONAL]
     waiting = [each for rsc in new for each in plan.find(rsc, "start")]
-    waiting += [each for rsc in new if rsc not in carriers for each in plan.find(rsc, "monitor")]
+    probes = (each for rsc in new if rsc not in carriers for each in plan.find(rsc, "monitor"))
+    # The stop of a removed container may wait for a probe in its guest.
+    waiting += [each for each in probes if each.node is None or not is_probed_first(plan, each.rsc, each.node)]
     if not stops or not waiting:
         return
     stopped = plan.loose_pseudo("removed_stopped", optional=False)

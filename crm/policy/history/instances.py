@@ -55,12 +55,13 @@ def find_resource(reader: Reader, node: Node, name: str) -> Primitive | None:
     return rsc
 
 
-def is_deleted(reader: Reader, name: str) -> bool:
-    """Return whether no configured resource can own the history `name`."""
+def is_deleted(reader: Reader, node: Node, name: str) -> bool:
+    """Return whether no configured resource can own the history `name` on this node."""
     found, zeroth = reader.find(name), reader.state.by_id.get(f"{base_name(name)}:0")
-    if isinstance(found, Primitive) and not found.is_deleted:
-        return False
-    return not isinstance(zeroth, Primitive) or zeroth.unique
+    if isinstance(zeroth, Primitive) and not zeroth.unique:
+        bundle = zeroth.top.parent
+        return isinstance(bundle, Bundle) and all(replica.node is not node for replica in bundle.replicas)
+    return not isinstance(found, Primitive) or found.is_deleted
 
 
 def _choose_instance(reader: Reader, clone: Clone, node: Node, name: str) -> Primitive | None:

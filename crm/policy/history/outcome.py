@@ -113,7 +113,7 @@ def _is_stopped_unseen(reader: Reader, node: Node, element: _Element) -> bool:
     if not node.online or node.maintenance or options.maintenance_mode or not options.stop_removed_resources:
         return False
     is_service = element.get("class") not in (None, "stonith") and not connections.is_remote(element)
-    return is_service and is_deleted(reader, element.get("id", ""))
+    return is_service and is_deleted(reader, node, element.get("id", ""))
 
 
 def _note_unseen(state: ClusterState, node: Node, name: str) -> None:

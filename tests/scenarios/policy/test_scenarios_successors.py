@@ -154,3 +154,17 @@ def test_an_empty_history_shows_no_deleted_resource_where_the_cluster_stops_noth
 ) -> None:
     plan = Planned(text([], [state(), state(history("old"), **node)], options=options), for_dc=True)
     assert (plan.real, plan.transition.state.all_resources) == ([], [])
+
+
+def test_a_refreshed_service_is_not_new() -> None:
+    plan = plan_of([dummy("web")], state(history("web")), state(history("old", RUNS)))
+    assert not plan.before("stop old on n2", "monitor web on n1")
+
+
+@pytest.mark.parametrize("namesake", [False, True])
+def test_a_refreshed_service_is_probed_in_a_deleted_guest(namesake: bool) -> None:
+    connection = history("r1", RUNS, agent="remote", container="vm")
+    host = state(history("vm", RUNS), connection, *[history("web:0", RUNS)] * namesake)
+    plan = plan_of([dummy("web")], host, state(history("web"), remote="r1", in_ccm="true"))
+    assert plan.before("monitor web on r1", "stop vm on n1")
+    assert "start web on n1" in plan.real
