@@ -28,6 +28,10 @@ if TYPE_CHECKING:
 
 SHARE: Final = 0.3
 """The share of the seeds with such edits."""
+HASTY: Final = 0.1
+"""Share of administrators who often refresh all resources just before an edit."""
+HASTE_MS: Final = (0, 2, 10, 50, 200)
+"""Times from such a refresh to the edit."""
 OF_THE_CLUSTER: Final = 0.35
 """The share of the edits that concern the whole cluster."""
 GAP_MS: Final = (200, 4_000)
@@ -238,6 +242,7 @@ class Editor:
         self._base: Configuration | None = None
         """The configuration with the present edit of the whole cluster, if there is one."""
         self._at_work = False
+        self._hasty = world.dice.of("hasty edits").random() < HASTY
         self.needs_help = False
         """Whether the cluster may not settle until the original is loaded again.
 
@@ -255,7 +260,14 @@ class Editor:
     def _next(self) -> None:
         if self._at_work:
             gap_ms = FAULTLESS_GAP_MS if self._world.cluster_swarm.faultless else GAP_MS
-            self._world.clock.after(self._rng.randint(*gap_ms), self._edit)
+            after_ms = self._rng.randint(*gap_ms)
+            if self._hasty and (rng := self._world.dice.of("hasty edits")).random() < 0.5:
+                self._world.clock.after(max(0, after_ms - rng.choice(HASTE_MS)), self._refresh)
+            self._world.clock.after(after_ms, self._edit)
+
+    def _refresh(self) -> None:
+        if self._at_work:
+            self._clients.cleanup(self._world.dice.of("hasty edits").choice(list(self._world.boxes.values())))
 
     def _edit(self) -> None:
         if not self._at_work:
