@@ -7,7 +7,8 @@
 Stages (spec: Stages): unpack the CIB; read constraints; assign resources; create the plan; summarize; write the graph.
 The plan begins with the actions that the status section makes necessary. Then come the orderings of constraints and
 resources, changed definitions, probes, the actions of every resource, remote nodes and fencing. At last, the orderings
-become relations, and their effects are propagated.
+become relations, and their effects are propagated. If the finished plan shows a mistake, it is made again
+(`crm.policy.corrections`).
 """
 
 from __future__ import annotations
@@ -24,7 +25,7 @@ from crm.policy.actions.definitions import DefinitionCheck, clear_removed
 from crm.policy.actions.fencing import create_fencing
 from crm.policy.actions.model import Action
 from crm.policy.actions.plan import Plan
-from crm.policy.actions.probes import create_probes, hold_promotions, restarting_guests, spared_guests
+from crm.policy.actions.probes import create_probes, hold_promotions
 from crm.policy.actions.remote import mark_reconnects, order_remote
 from crm.policy.actions.requested import create_lock_deletions, create_requested
 from crm.policy.actions.successors import await_removed, mark_unseen_stops, with_namesakes_banned
@@ -34,16 +35,14 @@ from crm.policy.assign.identity import keep_running_instances
 from crm.policy.constraints.model import Colocation, Locations
 from crm.policy.constraints.order import declare_constraints
 from crm.policy.constraints.read import Constraints, read_constraints
+from crm.policy.corrections import Corrections
 from crm.policy.graph import GraphWriter
 from crm.policy.history.fencing import container_of
 from crm.policy.model import Assignment, ClusterState, Node, Primitive, ReportItem, Resource
 from crm.policy.ordering.apply import apply_orderings, order_probes
 from crm.policy.ordering.internal import declare_internal
-from crm.policy.ordering.migrations import delay_migrations, finish_despite_aborts
-from crm.policy.ordering.pointless import pointless_restarts
-from crm.policy.ordering.promoted import left_unpromoted
+from crm.policy.ordering.migrations import finish_despite_aborts
 from crm.policy.ordering.propagate import Propagation
-from crm.policy.ordering.unexpected import kept_despite_restart
 from crm.policy.ordering.unpaired import Unpaired, has_needless_ban, with_unpaired_banned
 from crm.policy.ordering.unprobed import await_colocated_probes
 from crm.policy.ordering.validate import drop_invalid
@@ -225,44 +224,23 @@ def without_collection() -> Iterator[None]:
         gc.enable()
 
 
-_REPLANS = 3  # each new plan leaves out restarts that the previous one made pointless
-
-
 def plan_transition(
     state: ClusterState, constraints: Constraints, assignment: Assignment, *, for_dc: bool = False
 ) -> Transition:
     """Return the transition that leads to an assignment."""
     keep_running_instances(state, assignment)
-    problems = list(state.problems)
-    pointless: dict[tuple[str, str], None] = {}
-    not_live: dict[Resource, Action] = {}
-    restarts: frozenset[Resource] = frozenset()
-    guests: dict[Resource, bool] = {}  # by container: whether its restart replaces the probes in its guest
-    plans_left = _REPLANS
+    corrections = Corrections()
     while True:
+        problems = list(state.problems)
         plan = Plan(state, assignment)
-        plan.for_dc, plan.not_live, plan.known_restarts = for_dc, dict(not_live), restarts
-        plan.restarting_guests = frozenset(container for container, replaces in guests.items() if replaces)
-        propagation = _plan(plan, constraints, assignment, pointless, problems)
+        plan.for_dc = for_dc
+        corrections.apply(plan)
+        propagation = _plan(plan, constraints, assignment, corrections.pointless, problems)
         summary = summarize(plan)
         writer = GraphWriter(plan, propagation)
         writer.collect()
-        # Each round leaves fewer live migrations, uses one of the plans left, or knows more restarts. A guest
-        # loses and regains its probes once at most. So the loop ends.
-        if for_dc and (impossible := delay_migrations(plan, writer.synapses, writer.inputs)):
-            not_live |= impossible
-        elif for_dc and (looping := restarting_guests(plan) - guests.keys()):
-            guests |= dict.fromkeys(looping, True)
-        elif plans_left > 1 and (found := pointless_restarts(plan)):
-            plans_left -= 1
-            pointless.update(dict.fromkeys(found))
-        elif for_dc and (overlooked := left_unpromoted(plan) | kept_despite_restart(plan)):
-            restarts |= overlooked
-        elif spared := spared_guests(plan):
-            guests |= dict.fromkeys(spared, False)
-        else:
+        if not corrections.learn(plan, writer):
             break
-        problems = list(state.problems)
     if for_dc:
         finish_despite_aborts(writer.synapses, writer.inputs)
         await_colocated_probes(plan, constraints.colocations, writer.synapses, writer.inputs)
@@ -276,7 +254,7 @@ def _plan(
     plan: Plan,
     constraints: Constraints,
     assignment: Assignment,
-    pointless: dict[tuple[str, str], None],
+    pointless: set[tuple[str, str]],
     problems: list[ReportItem],
 ) -> Propagation:
     """Create all actions and their relations, and decide which actions are needed and possible."""
