@@ -131,9 +131,16 @@ def _group(plan: Plan, group: Group) -> None:
             _after_previous(plan, member, previous, promotable)
             if member.active_nodes and not previous.active_nodes and last_active is not None:
                 declare(member, "stop", last_active, "stop", ORD | RESTART if plan.for_dc else ORD)
+            elif last_active is not None and last_active is not previous and plan.for_dc and _is_unseen(plan, member):
+                declare(member, "stop", last_active, "stop", ORD)  # So that stop waits for the member's probes.
         if member.active_nodes:
             last_active = member
         previous = member
+
+
+def _is_unseen(plan: Plan, member: Resource) -> bool:
+    """Return whether a member of a group may run on some node although no result says so."""
+    return isinstance(member, Primitive) and any(member.config_id in names for names in plan.state.unseen.values())
 
 
 def _after_previous(plan: Plan, member: Resource, previous: Resource, promotable: bool) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from history_cib import dummy, entry, history, state, text
 from planned import Planned
-from policy_cib import clone, colocation, location
+from policy_cib import clone, colocation, group, location
 from policy_parts import order
 
 ABSENT = entry("monitor", 7)
@@ -50,3 +50,17 @@ def test_the_stop_of_a_failed_service_does_not_wait() -> None:
 def test_a_standby_does_not_wait() -> None:
     plan = planned(*PARTNERS["unmanaged"], standby="on")
     assert not plan.before("monitor db on n1", "stop web on n1")
+
+
+@pytest.mark.parametrize("gap", [0, 1, 2])
+@pytest.mark.parametrize("cloned", [False, True])
+def test_a_member_stops_after_the_probe_of_a_later_one_that_may_run(gap: int, cloned: bool) -> None:
+    between = [f"idle{number}" for number in range(gap)]
+    members = group("g", *map(dummy, ["disk", *between, "web"]))
+    idle = [history(name, ABSENT) for name in between]
+    leaving = state(history("disk", entry("start")), *idle, history("web"), transient={"standby": "on"})
+    other = state(history("disk", ABSENT), *idle, history("web", ABSENT))
+    plan = Planned(text([clone("c", members) if cloned else members], [leaving, other]), for_dc=True)
+    (probe,) = (name for name in plan.real if name.startswith("monitor web"))
+    (stop,) = (name for name in plan.real if name.startswith("stop disk"))
+    assert plan.before(probe, stop)
