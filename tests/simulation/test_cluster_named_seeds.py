@@ -123,6 +123,8 @@ FOUND_WITH_EDITS = {
     "a probe that is to find nothing takes the result of one that was to find the resource": 2981038088,
     "a resource migrates on after it has arrived from a node that was then fenced": 2981038189,
     "a node returns just after its shutdown lock has expired": 2981041440,
+    "a storage device acts late, for a member that has given up": 2981043764,
+    "a crm restarts while it stops the last member of a group with a gap": 2981043072,
     "a clone is refreshed and renamed while its reload hangs on a node that shuts down": 1054729518,
 }
 

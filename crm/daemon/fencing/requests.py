@@ -106,7 +106,7 @@ class Fencing:
         self._evidence = Evidence(host)
         self._causes: dict[str, str] = {}
         """Causal id for the fencing of each node, by its name."""
-        self._hands = Hands(host.name, runner, peers, self.members)
+        self._hands = Hands(host.name, runner, peers, self.members, self._device_ran)
         self._agents = FenceAgents(self._run_agent, self.members)
         self._tasks = Tasks(host.broken)
         self._listeners: dict[str, list[Callable[[bool, str], None]]] = {}
@@ -521,7 +521,7 @@ class Fencing:
         self._perform(self.core.watchdog_void(target, text, now_ms(), epoch_s()))
 
     async def _run(self, call_id: int, device: str, operation: Operation, on: str, target: str) -> None:
-        result = await self._hands.run(call_id, on, operation)
+        result = await self._hands.run(call_id, on, operation, target)
         # FenceAgentAPI: `status` ends with 2 for a node that is off. This is an answer, and needs no record.
         if not (operation.action == "status" and result.rc in (STATUS_ON, STATUS_OFF)):
             text = "" if result.ok else result.exit_reason or f"exit status {result.rc}"
@@ -529,7 +529,15 @@ class Fencing:
             fields |= {"exec_ms": result.run_ms} | ({"by": on} if on != self.node else {})
             self._host.record("fence_device", fields, self._causes.get(target, ""))
         self._perform(self.core.on_result(call_id, result, now_ms(), epoch_s()))
-        if operation.action not in HARMLESS and any(each.id == device and each.unfences for each in self.devices):
+        self._device_ran(operation, target)
+
+    def _device_ran(self, operation: Operation, target: str) -> None:
+        """Make the target check its storage if the agent may have cut it off.
+
+        The member that asked for the agent does this, and so does the one that ran it. Either may lose the other.
+        """
+        unfences = any(each.id == operation.resource and each.unfences for each in self.devices)
+        if unfences and operation.action not in HARMLESS:
             self._tasks.start(self.storage.acted(target, self.members().get(target)))
 
     def _look(self) -> None:

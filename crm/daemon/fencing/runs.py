@@ -3,6 +3,7 @@
 Theory of operation. A call goes to one member with its own id. Fencing changes the membership, so the connection to
 that member often breaks while its agent runs. The same call is then repeated, and finds the running agent or its
 result. If the member has left, the result is lost. The call then fails with this reason, and never guesses a result.
+The agent may still act after that. So the member that runs it notes its end, too.
 
 Values that are `lrm://` are secrets, which each node has in files and the CIB does not have. The node that runs the
 agent inserts them.
@@ -33,9 +34,21 @@ ASK_AGAIN_S: Final = 0.05
 
 
 class Hands:
-    """Runs fence agents. `members()` returns the group's other members: id by name."""
+    """Runs fence agents.
 
-    def __init__(self, node: str, runner: Runner, peers: Peers, members: Callable[[], Mapping[str, int]]) -> None:
+    `members()` returns the group's other members: id by name. `ran_for_peer` gets the operation and the target of each
+    agent that has ended here for another member.
+    """
+
+    def __init__(
+        self,
+        node: str,
+        runner: Runner,
+        peers: Peers,
+        members: Callable[[], Mapping[str, int]],
+        ran_for_peer: Callable[[Operation, str], None],
+    ) -> None:
+        self._ran_for_peer = ran_for_peer
         self._node = node
         self._runner = runner
         self._peers = peers
@@ -46,9 +59,9 @@ class Hands:
         self._life = 0
         peers.handler("fence_run", self._run_for_peer)
 
-    async def run(self, call_id: int, on: str, operation: Operation) -> OperationResult:
+    async def run(self, call_id: int, on: str, operation: Operation, target: str = "") -> OperationResult:
         if on not in ("", self._node):
-            return await self._run_there(call_id, on, operation)
+            return await self._run_there(call_id, on, operation, target)
         task = self._mine[call_id] = asyncio.create_task(self._run_here(operation))
         try:
             return await task
@@ -80,7 +93,7 @@ class Hands:
             _log.exception("internal error in %s of %s", operation.action, operation.resource)
             return OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, f"internal error: {error!r}")
 
-    async def _run_there(self, call_id: int, on: str, operation: Operation) -> OperationResult:
+    async def _run_there(self, call_id: int, on: str, operation: Operation, target: str) -> OperationResult:
         self._life = self._life or epoch_ms()
         params = {
             "call": f"{self._node}.{self._life}.{call_id}",
@@ -90,6 +103,7 @@ class Hands:
             "parameters": dict(operation.parameters),
             "environment": dict(operation.environment),
             "timeout_ms": operation.timeout_ms,
+            "target": target,
         }
         why = f"{on} is gone, and with it what it knows of the result"
         try:
@@ -113,6 +127,11 @@ class Hands:
             why = f"{on} does not answer"
         return OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.NOT_CONNECTED, why)
 
+    async def _run_and_note(self, operation: Operation, target: str) -> OperationResult:
+        result = await self._run_here(operation)
+        self._ran_for_peer(operation, target)
+        return result
+
     async def _run_for_peer(self, params: dict[str, Any]) -> dict[str, Any]:
         key = str(params["call"])
         task = self._calls.get(key)
@@ -126,7 +145,8 @@ class Hands:
                 timeout_ms=int(params["timeout_ms"]),
                 node=self._node,
             )
-            task = self._calls[key] = asyncio.create_task(self._run_here(operation))
+            target = str(params.get("target", ""))  # Older versions do not send it.
+            task = self._calls[key] = asyncio.create_task(self._run_and_note(operation, target))
             for old in [key for key, task in self._calls.items() if task.done()][:-KEPT_CALLS]:
                 del self._calls[old]
         result = await asyncio.shield(task)

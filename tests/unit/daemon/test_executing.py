@@ -42,6 +42,34 @@ def test_an_internal_error_in_an_operation_fails_this_operation_only(tmp_path: P
 
 
 def test_an_internal_error_in_a_fence_agent_leaves_the_node_to_other_devices(tmp_path: Path) -> None:
-    hands = Hands("n1", FaultyRunner(AgentPaths(rsctmp=tmp_path / "rsctmp", run_dir=tmp_path)), Mock(), dict)
+    hands = Hands("n1", FaultyRunner(AgentPaths(rsctmp=tmp_path / "rsctmp", run_dir=tmp_path)), Mock(), dict, Mock())
     result = asyncio.run(hands.run(1, "n1", Operation(AgentId("stonith", "", "fence_x"), "off", "d")))
     assert (result.rc, result.status) == (1, ExecStatus.ERROR)
+
+
+def test_the_end_of_a_fence_agent_is_noted_where_it_ran_although_the_caller_is_gone() -> None:
+    """The target has to check its storage then. The member that asked may have given up long before."""
+
+    async def scene() -> tuple[str, str, str]:
+        begun, may_end = asyncio.Event(), asyncio.Event()
+        noted: asyncio.Queue[tuple[str, str, str]] = asyncio.Queue()
+
+        async def agent(operation: Operation) -> OperationResult:
+            begun.set()
+            await may_end.wait()
+            return OperationResult(0)
+
+        def note(operation: Operation, target: str) -> None:
+            noted.put_nowait((operation.resource, operation.action, target))
+
+        there = Mock()
+        Hands("n1", Mock(run=agent), there, dict, note)
+        handler = there.handler.call_args.args[1]
+        here = Hands("n2", Mock(), Mock(call=lambda member, name, params: handler(params)), lambda: {"n1": 1}, Mock())
+        call = asyncio.create_task(here.run(1, "n1", Operation(AgentId("stonith", "", "fence_x"), "off", "d"), "n3"))
+        await begun.wait()
+        call.cancel()
+        may_end.set()
+        return await noted.get()
+
+    assert asyncio.run(scene()) == ("d", "off", "n3")
