@@ -267,10 +267,15 @@ class GraphWriter:
         """Return the name `ID:NUMBER` of an anonymous instance that was started while its clone was unique.
 
         The executor and the agent know it only by this name. So it keeps the name until it has stopped. A probe on
-        another node gets the name without a number, because it looks for any instance there.
+        another node gets the name without a number, because it looks for any instance there. But if an instance may
+        run there unseen, the probe asks for that one.
         """
         if rsc.unique or not self.plan.for_dc:
             return None
+        if action.is_probe and action.node in (unseen := self.plan.state.unseen):
+            name = unseen[action.node].get(rsc.config_id, "")
+            if ":" in name:
+                return name
         names = (rsc.history[node].id for node in rsc.active_nodes if node in rsc.history)
         numbered = next((name for name in names if ":" in name), None)
         return rsc.config_id if numbered and action.is_probe and action.node not in rsc.active_nodes else numbered

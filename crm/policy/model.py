@@ -622,9 +622,11 @@ class ClusterState:
     before_tickets: ClusterState | None = None  # what listings show: the state without what lost tickets demand
     given_up: frozenset[str] | None = None  # only in a running DC: remote nodes that it must not spare
     spared_remotes: list[Node] = field(default_factory=list)  # see `history.guests` and `history.removed_remotes`
-    unseen: dict[Node, set[str]] = field(
-        default_factory=dict
-    )  # ids of resources that may run on a node: its history names them, but has no result that counts
+    unseen: dict[Node, dict[str, str]] = field(default_factory=dict)
+    """The resources that may run on a node: its history names them, but has no result that counts.
+
+    The keys are their ids in the configuration, the values their names in the history.
+    """
     contributions: list[Contribution] = field(default_factory=list)  # bans and freezes that history caused
     missing_promotion_tickets: dict[Resource, list[str]] = field(
         default_factory=dict

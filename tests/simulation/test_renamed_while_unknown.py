@@ -15,11 +15,12 @@ from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
 
 MONITOR = '<operations><op id="r1-monitor" name="monitor" interval="10s" timeout="30s"/></operations>'
-REMOTE = f'<primitive id="r1" class="ocf" provider="pacemaker" type="remote">{MONITOR}</primitive>'
+REMOTE = '<primitive id="r1" class="ocf" provider="pacemaker" type="remote">{}</primitive>'
+CONNECTIONS = {"remote": REMOTE.format(MONITOR), "remote without a monitor": REMOTE.format("")}
 UNIQUE = '<meta_attributes id="u"><nvpair id="u1" name="globally-unique" value="true"/></meta_attributes>'
 SHAPES = {
     "primitive": "{}",
-    "remote": "{}",
+    **dict.fromkeys(CONNECTIONS, "{}"),
     "clone": '<clone id="c">{}</clone>',
     "unique clone": f'<clone id="c">{UNIQUE}{{}}</clone>',
 }
@@ -27,12 +28,12 @@ AGENT_MS = 1_500
 
 
 def cluster(shape: str, name: str) -> Configuration:
-    remote = shape == "remote"
+    remote = shape in CONNECTIONS
     renamed = SHAPES[shape].format(primitive(name))
     home = f'<rsc_location id="home" rsc="{name}" node="{"r1" if remote else "n2"}" score="100"/>'
     return Configuration(
         options={"stonith-enabled": "true"},
-        resources=[fence_device("n1 n2 n3 r1"), primitive("p0"), renamed, *[REMOTE] * remote],
+        resources=[fence_device("n1 n2 n3 r1"), primitive("p0"), renamed, *([CONNECTIONS[shape]] if remote else [])],
         constraints=[] if "clone" in shape else [home],
         primitives=["p0"],
         tops=["p0"],
@@ -74,7 +75,7 @@ def rename(shape: str, lose_history: Callable[[Course], None], after_ms: int, pa
         assert running(run, "new")
         assert "fence_requested" not in world.watch.counts.events
 
-    assert play(story, cluster(shape, "old"), remotes=int(shape == "remote")).failure == "", f"seed {seed_for(3)}"
+    assert play(story, cluster(shape, "old"), remotes=int(shape in CONNECTIONS)).failure == "", f"seed {seed_for(3)}"
 
 
 @pytest.mark.parametrize("after_ms", [0, 500], ids=["before the probes", "during the probes"])
@@ -85,3 +86,33 @@ def test_after_a_refresh(shape: str, after_ms: int, monkeypatch: pytest.MonkeyPa
 
 def test_after_the_restart_of_its_crm(monkeypatch: pytest.MonkeyPatch) -> None:
     rename("primitive", restart_crm_during_stop, 0, monkeypatch)
+
+
+@pytest.mark.parametrize("after_ms", [0, 30_000], ids=["at once", "long after the change"])
+def test_a_refresh_finds_the_instances_of_a_clone_that_was_unique(
+    after_ms: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """They keep their numbers, and only a probe with the number finds them. That probe is the slower one here."""
+
+    def story(run: Course) -> None:
+        world, begun, started, last = run.world, run.world.watch.action_begun, [], [""]
+
+        def watched(box: Box, operation: Operation) -> None:
+            last[0] = operation.resource
+            if operation.action == "start":
+                started.append(operation.resource)
+            begun(box, operation)
+
+        monkeypatch.setattr(world.watch, "action_begun", watched)
+        monkeypatch.setattr(Temper, "takes_ms", lambda *_: AGENT_MS if ":" in last[0] else 10)
+        before = [sorted(box.running) for box in world.places]
+        if not after_ms:
+            refresh(run)
+        run.clients.load(world.boxes[1], editing.replacement(cluster("clone", "old")))
+        if after_ms:
+            world.run_for(after_ms)
+            refresh(run)
+        world.run_for(10 * AGENT_MS)
+        assert (started, [sorted(box.running) for box in world.places]) == ([], before)
+
+    assert play(story, cluster("unique clone", "old")).failure == "", f"seed {seed_for(3)}"

@@ -18,7 +18,7 @@ from collections import Counter
 from dataclasses import replace
 
 from crm.cib.empty_histories import IF_ACTIVE
-from crm.policy.actions.model import OPTIONAL, ORD, RUNNABLE
+from crm.policy.actions.model import OPTIONAL, ORD, RUNNABLE, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.actions.remote import is_probed_first
 from crm.policy.constraints.model import Location, Locations
@@ -31,7 +31,8 @@ def await_removed(plan: Plan) -> None:
     """Order the probes and starts of new resources after the stops of removed ones."""
     services = _services(plan.state)
     leaving = [rsc for rsc in services if _is_leaving(rsc)]
-    if not leaving:
+    revealing = _revealing_probes(plan, services)
+    if not leaving and not revealing:
         return
     # The instances of a clone change their names when it becomes unique, and an earlier history may still exist.
     known = {rsc.config_id for rsc in services if rsc.history}.union(*plan.state.unseen.values())
@@ -44,14 +45,32 @@ def await_removed(plan: Plan) -> None:
     probes = (each for rsc in new if rsc not in carriers for each in plan.find(rsc, "monitor"))
     # The stop of a removed container may wait for a probe in its guest.
     waiting += [each for each in probes if each.node is None or not is_probed_first(plan, each.rsc, each.node)]
-    if not stops or not waiting:
+    if not (stops or revealing) or not waiting:
         return
     stopped = plan.loose_pseudo("removed_stopped", optional=False)
     stopped.flags |= RUNNABLE
-    for stop in stops:
-        plan.relate(stop, stopped, ORD)
+    for action in (*stops, *revealing):
+        plan.relate(action, stopped, ORD)
     for action in waiting:
         plan.relate(stopped, action, ORD)
+
+
+def _revealing_probes(plan: Plan, services: list[Primitive]) -> list[Action]:
+    """Return the probes of the connections and containers behind which a deleted resource may run unseen.
+
+    A refresh deletes their whole history if they have no monitor. Their node then counts as offline, and the deleted
+    resource gets no stop. A probe that finds them active ends the transition, and the next one has that stop.
+    """
+    hidden = {node: names for node, names in plan.state.unseen.items() if not node.online}
+    configured = {rsc.config_id for rsc in services if not rsc.is_deleted} if hidden else set()
+    carriers = (
+        carrier
+        for node, names in hidden.items()
+        if names.keys() - configured
+        for carrier in (node.connection, container_of(node))
+        if carrier is not None
+    )
+    return [probe for carrier in carriers for probe in plan.find(carrier, "monitor") if probe.is_probe]
 
 
 def mark_unseen_stops(plan: Plan) -> None:

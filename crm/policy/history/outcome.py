@@ -122,7 +122,7 @@ def _note_unseen(state: ClusterState, node: Node, name: str) -> None:
     A machine that is off or was let go runs nothing. A guest runs as long as its container does.
     """
     if node.online or node.is_guest or (node.is_remote and not node.let_go):
-        state.unseen.setdefault(node, set()).add(name.partition(":")[0])
+        state.unseen.setdefault(node, {})[name.partition(":")[0]] = name
 
 
 def _take_entries(reader: Reader, rsc: Primitive, history: LrmResource, active: bool = False) -> None:
@@ -137,7 +137,7 @@ def _take_entries(reader: Reader, rsc: Primitive, history: LrmResource, active: 
     if active or (interpreter.ends_with_expired and not node.online and not node.is_remote):
         rsc.role = max(rsc.role, Role.STARTED)
     if entries and rsc.role is Role.UNKNOWN and not any(map(_is_awaited, entries)):
-        _note_unseen(reader.state, node, rsc.config_id)
+        _note_unseen(reader.state, node, history.id)
     _note_recurring(reader, history)
     _Outcome(reader, rsc, node, interpreter.reaction).settle()
     role = target_role(reader.state, rsc)
