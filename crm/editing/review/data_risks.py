@@ -157,17 +157,18 @@ def _promoted_not_watched(cib: etree._Element) -> Iterator[Advice]:
 def _cannot_migrate(cib: etree._Element) -> Iterator[Advice]:
     """Warn about resources that should migrate live, although their agent cannot do it.
 
-    The migration fails, and then the resource restarts.
+    The migration of an OCF agent fails, and then the resource restarts. Other classes get no migration.
     """
     for primitive in cib.iterfind("configuration/resources//primitive"):
         agent, name = value_of(cib, primitive, "type"), str(primitive.get("id"))
         service = value_of(cib, primitive, "class") in ("systemd", "lsb", "service")
         wanted = truthy(values(cib, primitive, "meta_attributes").get("allow-migrate"))
         if wanted and (service or agent in _STAYS):
+            effect = "it stops and starts instead" if service else "each move begins with a failure"
             yield Advice(
                 "cannot-migrate",
                 f"primitive {name}",
-                f"{name} is to migrate live (allow-migrate), which {agent} cannot: each move begins with a failure",
+                f"{name} is to migrate live (allow-migrate), which {agent} cannot: {effect}",
                 f"crm resource meta {name} delete allow-migrate",
             )
 

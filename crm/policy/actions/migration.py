@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from crm.policy.actions.model import MIGBLOCK, MIGRATABLE, ORD, PSEUDO, REAL, Action
 from crm.policy.actions.plan import Plan
-from crm.policy.model import Node, Primitive, Role
+from crm.policy.model import Bundle, Node, Primitive, Role
 
 
 def allowed(plan: Plan, rsc: Primitive, current: Node | None, assigned: Node | None) -> bool:
@@ -15,6 +15,7 @@ def allowed(plan: Plan, rsc: Primitive, current: Node | None, assigned: Node | N
         rsc.allow_migrate
         and not rsc.not_migratable
         and rsc not in plan.not_live
+        and (not plan.for_dc or _has_the_actions(rsc))
         # The new parameters may mean another service, and the target's history would say that they are in use.
         and not (plan.for_dc and rsc in plan.redefined and not rsc.is_connection)
         # Its demotion would run on the source while the service leaves it.
@@ -29,6 +30,15 @@ def allowed(plan: Plan, rsc: Primitive, current: Node | None, assigned: Node | N
         # A migration does not wait for the start of a connection. So a remote target must be connected already.
         and (assigned.connection is None or bool(assigned.connection.active_nodes))
     )
+
+
+def _has_the_actions(rsc: Primitive) -> bool:
+    """Return whether the agent may have migrate_to and migrate_from.
+
+    `allow-migrate` in `rsc_defaults` or in a group also reaches resources whose migration could only fail. Only OCF
+    defines these actions, and the agents for a bundle's containers and addresses lack them.
+    """
+    return rsc.standard.lower() == "ocf" and (rsc.is_connection or not isinstance(rsc.parent, Bundle))
 
 
 def create(plan: Plan, rsc: Primitive, current: Node, assigned: Node) -> None:
