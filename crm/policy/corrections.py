@@ -4,7 +4,8 @@ Theory of operation. The actions of a plan are created before their orderings ha
 can show that an earlier choice was wrong. The plan is then made again, with one kind of correction at a time.
 
 This ends, because each kind is limited. Live migrations only become fewer, and known restarts only more. A guest loses
-and regains its probes once at most. Pointless restarts are left out in `POINTLESS_ROUNDS` rounds at most.
+and regains its probes once at most. Pointless restarts are left out in `POINTLESS_ROUNDS` rounds at most. One
+that proves to be needed is never left out again.
 """
 
 from __future__ import annotations
@@ -30,6 +31,9 @@ class Corrections:
     def __init__(self) -> None:
         self.pointless: set[tuple[str, str]] = set()
         """Pairs of action keys in which the first action must not cause the second one."""
+        self._doubtful: set[tuple[str, str]] = set()
+        """Those pairs that are pointless only as long as their first action cannot happen."""
+        self._needed: set[tuple[str, str]] = set()
         self._rounds_left = POINTLESS_ROUNDS
         self._not_live: dict[Resource, Action] = {}
         self._restarts: frozenset[Resource] = frozenset()
@@ -49,6 +53,7 @@ class Corrections:
         return (
             self._find_impossible_migrations(plan, writer)
             or self._find_probes_that_block_restarts(plan)
+            or self._find_needed_restarts(writer)
             or self._find_pointless_restarts(plan)
             or self._find_overlooked_restarts(plan)
             or self._find_missing_probes(plan)
@@ -68,9 +73,20 @@ class Corrections:
 
     def _find_pointless_restarts(self, plan: Plan) -> bool:
         """Find the restarts whose cause changes nothing."""
-        found = pointless_restarts(plan) if self._rounds_left else []
+        doubtful = pointless_restarts(plan) if self._rounds_left else {}
+        found = doubtful.keys() - self._needed
         self._rounds_left -= bool(found)
-        self.pointless.update(found)
+        self.pointless |= found
+        self._doubtful |= {pair for pair in found if doubtful[pair]}
+        return bool(found)
+
+    def _find_needed_restarts(self, writer: GraphWriter) -> bool:
+        """Find the restarts that were left out, although their cause happens in this plan."""
+        happening = {action.key for action in writer.synapses} if self._doubtful else set()
+        found = {pair for pair in self._doubtful if pair[0] in happening}
+        self._doubtful -= found
+        self.pointless -= found
+        self._needed |= found
         return bool(found)
 
     def _find_overlooked_restarts(self, plan: Plan) -> bool:

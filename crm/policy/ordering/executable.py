@@ -225,7 +225,7 @@ def _rank(plan: Plan, first: Action, then: Action, bits: int) -> int | None:
         return None
     if first.is_probe and first.rsc is not then.rsc and not bits & ~_PREFERENCES:
         return 4  # also of another member of the same group
-    if _belong_together(first, then):
+    if belong_together(first, then):
         return None
     if bits & ~_PREFERENCES:
         return 5 if not bits & ~(_PREFERENCES | FIRSTREQ) and then.task in ("stop", "demote") else None
@@ -236,7 +236,7 @@ def _rank(plan: Plan, first: Action, then: Action, bits: int) -> int | None:
     return 3
 
 
-def _belong_together(first: Action, then: Action) -> bool:
+def belong_together(first: Action, then: Action) -> bool:
     """Return whether the ordering of two actions follows from the structure of their resources.
 
     They belong to the same group, clone or bundle, or one resource runs inside the other. Or the first action connects

@@ -27,7 +27,7 @@ def delay_migrations(plan: Plan, synapses: list[Action], inputs: list[list[Actio
     for ordering in _constraints(plan) if migrations else ():
         if ordering.then_task in ("stop", "start"):
             orderings_of.setdefault(ordering.then_rsc, []).append(ordering)
-    impossible = _half_migrations(plan, synapses, migrations) | _into_ending_guests(plan, synapses)
+    impossible = _obstructing(plan) | _half_migrations(plan, synapses, migrations) | _into_ending_guests(plan, synapses)
     for migration in migrations:
         rsc = migration.rsc
         assert rsc is not None
@@ -62,6 +62,26 @@ def finish_despite_aborts(synapses: list[Action], inputs: list[list[Action]]) ->
         arrival = arrivals.get(action.rsc) if isinstance(action.rsc, Primitive) else None
         if action is arrival or (action.task == "stop" and arrival in inputs[action.synapse]):
             action.priority = INFINITY
+
+
+def _obstructing(plan: Plan) -> dict[Resource, Action]:
+    """Return the services whose migration cannot happen and keeps other actions from running, each with its step.
+
+    The step is part of a loop, or it is left over from a migration that an ordering has cancelled. The stop of a
+    connection waits for such a step.
+    """
+    left_out = {entry.action for entry in plan.unreachable}
+    steps = (
+        entry.waits_for
+        for entry in plan.unreachable
+        if entry.waits_for.task in ("migrate_to", "migrate_from") and (entry.in_loop or entry.waits_for not in left_out)
+    )
+    settled = {*plan.partial, *plan.not_live}
+    return {
+        step.rsc: step
+        for step in steps
+        if isinstance(step.rsc, Primitive) and not step.rsc.is_connection and step.rsc not in settled
+    }
 
 
 def _half_migrations(plan: Plan, synapses: list[Action], migrations: list[Action]) -> dict[Resource, Action]:

@@ -5,6 +5,9 @@ resources. If that instance cannot start, and nothing else in the clone changes,
 next transition would find the same situation and repeat it. Pacemaker does exactly that. Here, such restarts are found
 in the finished plan, and the plan is made again without them. The same applies to restarts that depend on actions which
 contradictory orderings prevent (`ordering.executable`).
+
+Without such a restart, the prevented action may become possible. The restart is then needed after all, or a guest could
+restart below its services. It stays left out only if its ordering is one of the constraints that form the loop.
 """
 
 from __future__ import annotations
@@ -12,12 +15,16 @@ from __future__ import annotations
 from crm.policy.actions.model import ELEMENTARY, OPTIONAL, PSEUDO, RUNNABLE, THENREQ, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.model import Kind, Resource
+from crm.policy.ordering.executable import belong_together
 
 
-def pointless_restarts(plan: Plan) -> list[tuple[str, str]]:
-    """Return pairs of action keys. The first action requires a restart (the second one), but changes nothing itself."""
-    found = []
-    unreachable = {entry.action for entry in plan.unreachable}
+def pointless_restarts(plan: Plan) -> dict[tuple[str, str], bool]:
+    """Return pairs of action keys. The first action requires a restart (the second one), but changes nothing itself.
+
+    The value says whether the restart is needed again if a later plan has the first action.
+    """
+    found = {}
+    in_loop = {entry.action: entry.in_loop for entry in plan.unreachable}
     for action in plan.actions:
         if action.flags & OPTIONAL or action.task not in ("start", "promote"):
             continue
@@ -28,9 +35,11 @@ def pointless_restarts(plan: Plan) -> list[tuple[str, str]]:
             first = relation.first
             # A relation may have been dropped since (an ordering between a guest and what is inside), but has had its
             # effect.
-            contradictory = relation.declared & THENREQ and first in unreachable
-            if contradictory or (relation.bits & THENREQ and _is_empty_demand(plan, first)):
-                found.append((first.key, action.key))
+            if relation.bits & THENREQ and _is_empty_demand(plan, first):
+                found[first.key, action.key] = False
+            elif relation.declared & THENREQ and first in in_loop:
+                is_constraint = first.rsc is not None and not belong_together(first, action)
+                found[first.key, action.key] = not (is_constraint and in_loop[first] and in_loop.get(action, False))
     return found
 
 

@@ -162,13 +162,21 @@ class PlannedActions:
         if leaf in self._redefined and leaf.allow_migrate:
             return [f"{leaf.id} cannot migrate live: its agent or its parameters have changed, so it has to restart."]
         first = self._not_live.get(leaf)
+        if first is not None and self._restarts(target):
+            return [f"{leaf.id} cannot migrate live: the guest {target} restarts first."]
         if first is None or first.node is None or first.rsc is leaf:
             return []
-        if any(node.name == target and container_of(node) is first.rsc for node in self.state.nodes if node.is_guest):
-            return [f"{leaf.id} cannot migrate live: the guest {target} restarts first."]
         awaited = f"the {first.task} of {first.rsc.id} on" if first.rsc is not None else "the unfencing of"
         needs = f"it needs {awaited} {first.node.name}, which waits until {leaf.id} has stopped"
         return [f"{leaf.id} cannot migrate live: {needs}."]
+
+    def _restarts(self, name: str | None) -> bool:
+        """Return whether a node is a guest whose container stops. One that migrates live keeps running."""
+        container = next((container_of(node) for node in self.state.nodes if node.name == name), None)
+        if container is None or self._first(container, "stop") is None:
+            return False
+        move = self._first(container, "migrate_to")
+        return move is None or not move.runnable
 
     def _by_fencing(self, stop: PlannedAction) -> str:
         """Return ` as soon as NODE has been fenced`, with the reason, if fencing ends the resource; else ""."""

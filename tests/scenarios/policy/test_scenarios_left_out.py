@@ -1,0 +1,60 @@
+"""An action that cannot happen neither holds up other actions for nothing, nor makes them unsafe."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+
+import pytest
+from history_cib import PLAIN, dummy, entry, history, state, text
+from planned import Planned
+from policy_cib import location
+from policy_parts import order
+
+STARTED = entry("start")
+REDEFINED = STARTED.replace(PLAIN, "0" * 32)
+ABSENT = entry("monitor", 7)
+LIVE = {"allow-migrate": "true"}
+NO_PROBES = {"enable-startup-probes": "false"}
+
+
+@pytest.mark.parametrize("cause", ["its storage restarts", "it runs twice"])
+def test_a_guest_restarts_with_its_services_after_a_migration_into_it_was_cancelled(cause: str) -> None:
+    twice = cause == "it runs twice"
+    resources = [dummy("vm", meta={"remote-node": "r1"}), dummy("db"), dummy("disk"), dummy("web", meta=LIVE)]
+    disk = history("disk", STARTED if twice else REDEFINED)
+    host = state(history("vm", REDEFINED), history("r1", STARTED, agent="remote"), disk, history("web", STARTED))
+    other = state(history("web", STARTED if twice else ABSENT))
+    guest = state(history("db", STARTED), remote="r1", in_ccm="true")
+    places = location("vm", "n1", 1000) + location("disk", "n1", 1000)
+    places += location("db", "r1", 1000) + location("web", "r1", 1000)
+    cib = text(resources, [host, other, guest], constraints=places + order("disk", "web"), options=NO_PROBES)
+    plan = Planned(cib, for_dc=True)
+    steps = ["stop db on r1", "stop r1", "stop vm", "start vm", "start r1", "start db on r1"]
+    assert all(plan.before(*pair) for pair in pairwise(steps))
+    assert plan.before("start r1", "start web on r1")
+
+
+def test_a_service_stops_and_starts_if_its_probe_and_its_migration_need_different_connections() -> None:
+    resources = [dummy("r1", agent="remote"), dummy("web", meta=LIVE)]
+    leaving = state(history("r1", STARTED, agent="remote"), history("web", ABSENT), transient={"standby": "on"})
+    staying = state(history("r1", ABSENT, agent="remote"), history("web", STARTED))
+    states = [leaving, staying, state(remote="r1", in_ccm="true")]
+    plan = Planned(text(resources, states, constraints=location("web", "r1", 1000)), for_dc=True)
+    assert plan.transition.contradictions == []
+    assert plan.before("migrate_from r1 on n2", "start web on r1")
+
+
+def test_a_resource_outside_a_loop_of_orderings_restarts_with_what_it_needs() -> None:
+    running = state(history("a", REDEFINED), history("b", STARTED), history("c", STARTED))
+    orders = order("a", "b") + order("b", "a") + order("a", "c")
+    plan = Planned(text([dummy("a"), dummy("b"), dummy("c")], [running], constraints=orders), for_dc=True)
+    assert all(plan.before(*pair) for pair in pairwise(["stop c", "stop a", "start a", "start c"]))
+
+
+def test_a_guest_in_a_loop_of_orderings_never_ends_below_its_services() -> None:
+    resources = [dummy("vm", meta={"remote-node": "r1"}), dummy("disk"), dummy("db")]
+    host = state(history("vm", REDEFINED), history("r1", STARTED, agent="remote"), history("disk", STARTED))
+    guest = state(history("db", STARTED), remote="r1", in_ccm="true")
+    constraints = location("disk", "n1", 1000) + location("db", "r1", 1000) + order("vm", "disk") + order("disk", "vm")
+    plan = Planned(text(resources, [host, guest], constraints=constraints, options=NO_PROBES), for_dc=True)
+    assert all(plan.before(*pair) for pair in pairwise(["stop db", "stop r1", "stop vm", "start vm", "start db"]))
