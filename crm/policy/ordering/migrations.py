@@ -27,7 +27,8 @@ def delay_migrations(plan: Plan, synapses: list[Action], inputs: list[list[Actio
     for ordering in _constraints(plan) if migrations else ():
         if ordering.then_task in ("stop", "start"):
             orderings_of.setdefault(ordering.then_rsc, []).append(ordering)
-    impossible = _obstructing(plan) | _half_migrations(plan, synapses, migrations) | _into_ending_guests(plan, synapses)
+    impossible = _obstructing(plan) | _abandoned(plan) | _half_migrations(plan, synapses, migrations)
+    impossible |= _into_ending_guests(plan, synapses)
     for migration in migrations:
         rsc = migration.rsc
         assert rsc is not None
@@ -76,11 +77,24 @@ def _obstructing(plan: Plan) -> dict[Resource, Action]:
         for entry in plan.unreachable
         if entry.waits_for.task in ("migrate_to", "migrate_from") and (entry.in_loop or entry.waits_for not in left_out)
     )
-    settled = {*plan.partial, *plan.not_live}
     return {
         step.rsc: step
         for step in steps
-        if isinstance(step.rsc, Primitive) and not step.rsc.is_connection and step.rsc not in settled
+        if isinstance(step.rsc, Primitive) and not step.rsc.is_connection and step.rsc not in plan.not_live
+    }
+
+
+def _abandoned(plan: Plan) -> dict[Resource, Action]:
+    """Return the services that have arrived on their target and would stop only on their source, each with that stop.
+
+    An ordering has cancelled the rest of their migration. So they must stop on the target, too.
+    """
+    return {
+        rsc: stop
+        for rsc in plan.partial
+        if not rsc.is_connection and all(step.synapse < 0 for step in plan.by_task(rsc, "migrate_from"))
+        for stop in plan.by_task(rsc, "stop")
+        if stop.synapse >= 0 and rsc not in plan.not_live
     }
 
 

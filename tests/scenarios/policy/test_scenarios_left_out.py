@@ -7,7 +7,7 @@ from itertools import pairwise
 import pytest
 from history_cib import PLAIN, dummy, entry, history, state, text
 from planned import Planned
-from policy_cib import location
+from policy_cib import group, location
 from policy_parts import order
 
 STARTED = entry("start")
@@ -58,3 +58,18 @@ def test_a_guest_in_a_loop_of_orderings_never_ends_below_its_services() -> None:
     constraints = location("disk", "n1", 1000) + location("db", "r1", 1000) + order("vm", "disk") + order("disk", "vm")
     plan = Planned(text(resources, [host, guest], constraints=constraints, options=NO_PROBES), for_dc=True)
     assert all(plan.before(*pair) for pair in pairwise(["stop db", "stop r1", "stop vm", "start vm", "start db"]))
+
+
+@pytest.mark.parametrize(
+    "arrival", [history("vm", migrating_from="n1"), history("vm", entry("monitor"))], ids=["unseen", "probed"]
+)
+@pytest.mark.parametrize("related", ["group", "ordering"])
+def test_a_service_that_has_arrived_stops_on_its_target_before_what_it_needs_there(related: str, arrival: str) -> None:
+    services = [dummy("disk"), dummy("vm", meta=LIVE)]
+    sent = entry("migrate_to", call=5, like={"migrate_source": "n1", "migrate_target": "n2"})
+    states = [state(history("vm", entry("start", call=1), sent)), state(history("disk", REDEFINED), arrival)]
+    constraints = location("disk", "n2", 1000) + (order("disk", "vm") if related == "ordering" else "")
+    resources = [group("g", *services)] if related == "group" else services
+    plan = Planned(text(resources, states, constraints=constraints, options=NO_PROBES), for_dc=True)
+    assert all(plan.before(*pair) for pair in pairwise(["stop vm on n2", "stop disk", "start disk", "start vm on n2"]))
+    assert plan.before("stop vm on n1", "start vm on n2")
