@@ -31,7 +31,7 @@ from crm.policy.actions.requested import create_lock_deletions, create_requested
 from crm.policy.actions.successors import await_removed, mark_unseen_stops, with_namesakes_banned
 from crm.policy.actions.unfinished import show_running_starts, unfinished_operations
 from crm.policy.assign import assign
-from crm.policy.assign.identity import keep_running_instances
+from crm.policy.assign.identity import alike_unique_clones, keep_running_instances
 from crm.policy.constraints.model import Colocation, Locations
 from crm.policy.constraints.order import declare_constraints
 from crm.policy.constraints.read import Constraints, read_constraints
@@ -228,7 +228,7 @@ def plan_transition(
     state: ClusterState, constraints: Constraints, assignment: Assignment, *, for_dc: bool = False
 ) -> Transition:
     """Return the transition that leads to an assignment."""
-    keep_running_instances(state, assignment)
+    keep_running_instances(state, assignment, alike_unique_clones(state, constraints) if for_dc else ())
     corrections = Corrections()
     while True:
         problems = list(state.problems)

@@ -56,8 +56,8 @@ def execute(
     of all actions.
 
     `crm_simulate` leaves out the actions of the cluster itself: clean-ups, clearing of fail counts, cancellations and
-    shutdowns. With `realistic`, these also change the CIB. The fencing of the nodes in `unfenceable` never ends, so
-    the actions that wait for it are left out.
+    shutdowns. With `realistic`, these and an unfencing also change the CIB. The fencing of the nodes in `unfenceable`
+    never ends, so the actions that wait for it are left out.
     """
     return _Simulation(cib, transition, now, failures, realistic).run(report, unfenceable)
 
@@ -145,8 +145,12 @@ class _Simulation:
     def _fence(self, action: Action) -> None:
         operation = action.get_meta("stonith_action") or ""
         self.result.lines.append(f"Fencing {_node_name(action)} ({operation})")
-        if operation != "on" and action.node is not None:
-            self.status.fence(action.node.name, action.node.id)
+        node = action.node
+        if node is not None and operation != "on":
+            self.status.fence(node.name, node.id)
+        elif node is not None and self.realistic:
+            devices = {f"#{name}": action.get_meta(name) or "" for name in ("digests-all", "digests-secure")}
+            self.status.set_attributes(node.name, node.id, {"#node-unfenced": str(self.now), **devices})
 
     def _ids(self, action: Action) -> tuple[str, str | None]:
         assert isinstance(action.rsc, Primitive)
@@ -304,6 +308,16 @@ class _StatusSection:
         ):
             state.set(attribute, value)
         self.forget_all(name, identity)
+
+    def set_attributes(self, name: str, identity: str, values: Mapping[str, str]) -> None:
+        """Set transient attributes of a node."""
+        holder = child(self.node_state(name, identity), "transient_attributes", id=identity)
+        pairs = {pair.get("name"): pair for pair in holder.iter("nvpair")}
+        for key, value in values.items():
+            if key not in pairs:
+                block = child(holder, "instance_attributes", id=f"status-{identity}")
+                pairs[key] = SubElement(block, "nvpair", id=f"status-{identity}-{key.replace('#', '.')}", name=key)
+            pairs[key].set("value", value)
 
     def forget_all(self, name: str, identity: str) -> None:
         """Delete the whole history of a node, and its transient attributes."""

@@ -199,8 +199,11 @@ def _is_replaced(rsc: Primitive, lrm: LrmResource) -> bool:
 def _is_of_another_instance(rsc: Primitive, lrm: LrmResource) -> bool:
     """Return whether a history has the name of an anonymous instance, but says nothing about that instance.
 
-    Another instance is active under this name, or the history is from the time when the clone was unique.
+    Another instance is active under this name, or the history is from the time when the clone was unique. The service
+    in a removed replica of a bundle shares its name with those of the replicas that stay.
     """
+    if rsc.is_deleted:
+        return lrm.resource is not rsc
     if rsc.unique or (lrm.node in rsc.active_nodes and rsc.history.get(lrm.node) is lrm):
         return False
     return ":" in lrm.id or (lrm.resource is not None and lrm.node in lrm.resource.active_nodes)

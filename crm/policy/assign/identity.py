@@ -1,26 +1,52 @@
-"""Exchanges instances of an anonymous clone, so that running ones stay on their nodes.
+"""Exchanges instances of a clone, so that running ones stay on their nodes.
 
 Theory of operation. The instances are assigned one after the other. So it can happen that one instance is stopped on a
 node, or moved away, while another one is to start there. Mostly, the cause is a cloned group, or a colocation that
 keeps instances from the nodes that they were offered first. For everybody but the engine, the instances are the same.
 So the result would be a useless restart, repeated by every transition. Here, the two instances exchange their nodes and
 their planned roles. This never adds a move, and saves at least one.
+
+The instances of a unique clone are different services. Two of them exchange their nodes only if both are to run, and
+if nothing in the cluster tells them apart (`alike_unique_clones`).
 """
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from typing import TypeVar
 
+from crm.policy.constraints.read import Constraints
 from crm.policy.model import Assignment, Clone, ClusterState, Kind, Node, Primitive, Resource, Role
 
 T = TypeVar("T")
 
 
-def keep_running_instances(state: ClusterState, assignment: Assignment) -> None:
-    """Keep running instances on their nodes. Each exchanges its node with the instance that was planned there."""
+def keep_running_instances(state: ClusterState, assignment: Assignment, unique: Collection[Clone] = ()) -> None:
+    """Keep running instances on their nodes. Each exchanges its node with the instance that was planned there.
+
+    This concerns all anonymous clones, and the given `unique` ones.
+    """
     for rsc in state.all_resources:
-        if isinstance(rsc, Clone) and not rsc.unique and rsc.outermost.kind is not Kind.BUNDLE:
+        if isinstance(rsc, Clone) and (not rsc.unique or rsc in unique) and rsc.outermost.kind is not Kind.BUNDLE:
             _keep(rsc, assignment)
+
+
+def alike_unique_clones(state: ClusterState, constraints: Constraints) -> set[Clone]:
+    """Return the unique clones whose instances are all allowed on the same nodes.
+
+    A promotion score, a failure or a constraint may concern only one instance.
+    """
+    clones = {rsc for rsc in state.all_resources if isinstance(rsc, Clone) and rsc.unique and not rsc.promotable}
+    if not clones:
+        return clones
+    named = [record.resource for record in constraints.locations.records]
+    named += [rsc for each in constraints.colocations if each.explicit for rsc in (each.dependent, each.primary)]
+    distinct = {rsc.top for rsc in named if rsc.parent is not None}
+    return {
+        clone
+        for clone in clones - distinct
+        if not any(leaf.failed or any(leaf.fail_counts.values()) for leaf in clone.leaves())
+    }
 
 
 def _keep(clone: Clone, assignment: Assignment) -> None:
@@ -29,7 +55,9 @@ def _keep(clone: Clone, assignment: Assignment) -> None:
     instances = assignment.children[clone.index]
     for instance in instances:
         leaves = instance.leaves()
-        if any(_is_bound(leaf, assignment) for leaf in leaves):
+        if clone.unique and any(assignment.node[leaf.index] is None for leaf in leaves):
+            continue
+        if not clone.unique and any(_is_bound(leaf, assignment) for leaf in leaves):
             _keep_free(instances, leaves, assignment)
         first = leaves[0]
         if _is_bound(first, assignment):

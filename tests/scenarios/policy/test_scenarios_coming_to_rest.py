@@ -1,0 +1,59 @@
+"""The decisions of a running DC come to rest. So do the forecasts, which repeat these decisions."""
+
+from __future__ import annotations
+
+import pytest
+from history_cib import DEVICE, FENCING, OUTDATED, STORAGE, dummy, entry, history, state, text
+from planned import Planned
+from policy_cib import NOW, clone, location
+
+from crm.policy.forecast import until_idle
+
+STARTED = entry("start")
+NO_PROBES = {"enable-startup-probes": "false"}
+UNIQUE = {"globally-unique": "true", "clone-max": "4", "clone-node-max": "2"}
+
+
+@pytest.mark.parametrize("attributes", [{}, OUTDATED], ids=["never unfenced", "device has changed"])
+def test_a_forecast_unfences_a_node_once(attributes: dict[str, str]) -> None:
+    plan = Planned(text([STORAGE, dummy("web")], [state(transient=attributes)], options=FENCING), for_dc=True)
+    assert "stonith on n1" in plan.real
+    assert list(until_idle(plan.cib, plan.transition, NOW)) == []
+
+
+def crowded(constraints: str = "", failures: dict[str, str] | None = None) -> Planned:
+    """Return the plan for four instances, of which two run on n1, and two on the better node n2."""
+    first = state(history("ip:0", STARTED), history("ip:2", STARTED))
+    second = state(history("ip:1", STARTED), history("ip:3", STARTED), transient=failures or {})
+    constraints += location("c", "n1", 100) + location("c", "n2", "INFINITY")
+    resources = [clone("c", dummy("ip", meta={"migration-threshold": "1"}), UNIQUE)]
+    states = [first, second, state(), state()]
+    return Planned(text(resources, states, constraints=constraints, options=NO_PROBES), for_dc=True)
+
+
+def test_instances_of_a_unique_clone_do_not_change_places() -> None:
+    assert crowded().real == []
+
+
+def test_an_instance_that_has_failed_on_its_node_still_leaves_it() -> None:
+    assert "stop ip:3 on n2" in crowded(failures={"fail-count-ip:3#monitor_10000": "1"}).real
+
+
+def test_an_instance_with_a_ban_of_its_own_still_leaves_its_node() -> None:
+    assert "stop ip:3 on n2" in crowded(location("ip:3", "n2", "-INFINITY")).real
+
+
+def test_a_removed_replica_deletes_no_history_of_one_that_stays() -> None:
+    """A node in standby keeps the history of the removed connection. So the node of that replica stays known."""
+    bundle = f'<bundle id="B"><docker image="web" replicas="1"/><network control-port="3121"/>{dummy("in")}</bundle>'
+
+    def replica(number: int, rc: int) -> str:
+        container = history(f"B-docker-{number}", entry("monitor", rc), agent="docker")
+        connection = history(f"B-{number}", entry("monitor", rc, container=f"B-docker-{number}"), agent="remote")
+        return container.replace("pacemaker", "heartbeat") + connection
+
+    members = [state(replica(0, 0)), state(replica(1, 7), transient={"standby": "on"})]
+    staying = state(history("in", STARTED), remote="B-0", in_ccm="true")
+    removed = state(history("in", entry("stop")), remote="B-1", in_ccm="false")
+    plan = Planned(text([bundle, DEVICE], [*members, staying, removed], options=FENCING), for_dc=True)
+    assert "delete in on B-0" not in plan.real
