@@ -148,6 +148,8 @@ class _Simulation:
         node = action.node
         if node is not None and operation != "on":
             self.status.fence(node.name, node.id)
+            if self.realistic and node.is_remote:
+                self.status.node_state(node.name, node.id).set("node_fenced", "1")
         elif node is not None and self.realistic:
             devices = {f"#{name}": action.get_meta(name) or "" for name in ("digests-all", "digests-secure")}
             self.status.set_attributes(node.name, node.id, {"#node-unfenced": str(self.now), **devices})

@@ -2,8 +2,9 @@
 
 Theory of operation. A migration leaves two entries: `migrate_to` on the source and `migrate_from` on the target. Later
 operations on either node may have changed the result. So each entry is compared with the histories of both nodes. The
-methods of `_Migration` are the conditions of the specification. An entry is found by node name and resource id, and
-only if there is exactly one.
+methods of `_Migration` are the conditions of the specification. An entry is found by node name and history name, and
+only if there is exactly one. The instances of an anonymous clone share their history name. So each node's own history
+decides whether an instance is active there, and a migration adds no second node to an instance.
 
 Spec: Migration history.
 """
@@ -38,9 +39,11 @@ def sides(entry: HistoryEntry, node: Node) -> tuple[str, str] | None:
 class _Migration:
     """The histories of one resource on both sides of a migration."""
 
-    def __init__(self, reader: Reader, rsc: Primitive, source: str, target: str) -> None:
+    def __init__(self, reader: Reader, rsc: Primitive, entry: HistoryEntry, source: str, target: str) -> None:
         self.reader = reader
         self.rsc = rsc
+        history = entry.xml.getparent()
+        self.name = rsc.id if history is None else history.get("id", rsc.id)
         self.source = source
         self.target = target
         self.to: HistoryEntry | None = None
@@ -49,7 +52,7 @@ class _Migration:
         self.target_node = find_node(reader.state, target)
 
     def entries(self, node_name: str) -> list[HistoryEntry]:
-        return self.reader.history(node_name, self.rsc.id)
+        return self.reader.history(node_name, self.name)
 
     def find_partner(self, operation: str) -> HistoryEntry | None:
         """Return the matching entry on the other node of the migration. None unless there is exactly one."""
@@ -93,13 +96,13 @@ class _Migration:
         The history of that node decides.
         """
         target = self.target_node
-        return target is not None and target.is_remote and self.reader.is_marked(self.target, self.rsc.id)
+        return target is not None and target.is_remote and self.reader.is_marked(self.target, self.name)
 
     def unknown_on(self, node_name: str) -> bool:
         return all(entry.rc in (193, -1) for entry in self.entries(node_name))
 
     def add_active(self, node: Node | None, failed: bool) -> None:
-        if node is not None and node.online:
+        if node is not None and node.online and self.rsc.unique:
             add_active_node(self.reader.state, self.rsc, node, failed)
 
     def recover(self) -> None:
@@ -113,7 +116,7 @@ def migrated_to(reader: Reader, rsc: Primitive, node: Node, entry: HistoryEntry)
     names = sides(entry, node)
     if names is None:
         return
-    move = _Migration(reader, rsc, *names)
+    move = _Migration(reader, rsc, entry, *names)
     move.to = entry
     move.came = came = move.find_partner("migrate_from")
     source_newer = move.moved_after(move.source, entry)
@@ -137,12 +140,12 @@ def migrated_to(reader: Reader, rsc: Primitive, node: Node, entry: HistoryEntry)
             move.recover()
         return
     # The target has no results, because the migration has outdated them. The resource has left its source nevertheless.
-    has_arrived = target_online and not source_newer and reader.has_arrived_from(move.source, move.target, rsc.id)
+    has_arrived = target_online and not source_newer and reader.has_arrived_from(move.source, move.target, move.name)
     if (target_online or move.may_be_at_target) and move.unknown_on(move.target) and not has_arrived:
         return
     if active_on_target:
         move.add_active(target, failed=False)
-        if move.source_node is not None and move.source_node.online:
+        if rsc.unique and move.source_node is not None and move.source_node.online:
             rsc.partial_migration_source = move.source_node
             rsc.partial_migration_target = target
     elif not source_newer:
@@ -155,7 +158,7 @@ def migrate_to_failed(reader: Reader, rsc: Primitive, node: Node, entry: History
     if names is None:
         return
     rsc.role = Role.STARTED
-    move = _Migration(reader, rsc, *names)
+    move = _Migration(reader, rsc, entry, *names)
     move.to = entry
     move.came = move.find_partner("migrate_from")
     if not move.unknown_on(move.target) and not move.newer_state(move.target):
@@ -170,7 +173,7 @@ def migrate_from_failed(reader: Reader, rsc: Primitive, node: Node, entry: Histo
     if names is None:
         return
     rsc.role = Role.STARTED
-    move = _Migration(reader, rsc, *names)
+    move = _Migration(reader, rsc, entry, *names)
     move.came = entry
     move.to = move.find_partner("migrate_to")
     if not move.unknown_on(move.source) and not move.newer_state(move.source):

@@ -111,16 +111,16 @@ def _settle_missing(plan: Plan, action: Action, inputs: Inputs) -> None:
         if first in inputs:
             continue
         may_pass = first.flags & OPTIONAL or _runs_unmanaged(plan, first)
-        if (may_pass and not _is_under_way(plan, first)) or _rank(plan, first, action, bits) is not None:
+        if (may_pass and not _is_under_way(first)) or _rank(plan, first, action, bits) is not None:
             inputs[action] = [entry for entry in inputs[action] if entry[0] is not first]
         else:
             _leave_out(plan, action, first, inputs, in_loop=False)
             return
 
 
-def _is_under_way(plan: Plan, start: Action) -> bool:
+def _is_under_way(start: Action) -> bool:
     """Return whether a start was ordered earlier and has not ended. Its result decides about the actions after it."""
-    return start.task == "start" and isinstance(start.rsc, Primitive) and start.rsc in plan.start_pending
+    return start.task == "start" and isinstance(start.rsc, Primitive) and start.rsc.start_pending
 
 
 def _runs_unmanaged(plan: Plan, start: Action) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from history_cib import DEVICE, FENCING, OUTDATED, STORAGE, dummy, entry, history, state, text
 from planned import Planned
-from policy_cib import NOW, clone, location
+from policy_cib import NOW, clone, location, pairs
 
 from crm.policy.forecast import until_idle
 
@@ -57,3 +57,43 @@ def test_a_removed_replica_deletes_no_history_of_one_that_stays() -> None:
     removed = state(history("in", entry("stop")), remote="B-1", in_ccm="false")
     plan = Planned(text([bundle, DEVICE], [*members, staying, removed], options=FENCING), for_dc=True)
     assert "delete in on B-0" not in plan.real
+
+
+def migrated(target: str, outcome: int) -> Planned:
+    """Return the plan long after an anonymous instance has left n1 by a live migration, or has tried to."""
+    sides = {"migrate_source": "n1", "migrate_target": target}
+    sent = entry("migrate_to", outcome, call=5, age=300, like=sides)
+    connection = history("r1", STARTED, agent="remote")
+    source = state(history("web", sent, entry("stop", call=6, age=200)), connection)
+    running = history("web", entry("start", call=2, age=100))
+    others = [state(*[running] * (target == "n2")), state(*[running] * (target == "r1"), remote="r1", in_ccm="true")]
+    resources = [
+        clone("c", dummy("web", meta={"allow-migrate": "true"}), {"clone-max": "1"}),
+        dummy("r1", agent="remote"),
+    ]
+    places = location("c", target, 100) + location("r1", "n1", 100)
+    return Planned(text(resources, [source, *others], constraints=places, options=NO_PROBES), for_dc=True)
+
+
+@pytest.mark.parametrize("outcome", [0, 1], ids=["succeeded", "failed"])
+@pytest.mark.parametrize("target", ["n2", "r1"])
+def test_an_old_migration_of_an_anonymous_instance_has_no_effect(target: str, outcome: int) -> None:
+    assert [name for name in migrated(target, outcome).real if " web" in name] == []
+
+
+def test_an_ordered_clone_with_another_agent_starts_although_an_instance_is_in_maintenance() -> None:
+    left_alone = state(history("db", STARTED, agent="Former"), transient={"maintenance": "true"})
+    plan = Planned(text([clone("c", dummy("db"), {"ordered": "true"})], [left_alone, state()]), for_dc=True)
+    assert "start db:1 on n2" in plan.real
+
+
+def test_a_forecast_fences_a_remote_node_once() -> None:
+    failed = history("r1", entry("start", call=1), entry("monitor", 1, every=10, call=2), agent="remote")
+    states = [state(failed), state(history("web", STARTED), remote="r1", in_ccm="false")]
+    waits = pairs("instance_attributes", "waits", {"reconnect_interval": "1h"})
+    connection = f'<primitive id="r1" class="ocf" provider="pacemaker" type="remote">{waits}</primitive>'
+    resources = [connection, dummy("web"), DEVICE]
+    plan = Planned(text(resources, states, options=FENCING), for_dc=True)
+    assert "stonith on r1" in plan.real
+    later = until_idle(plan.cib, plan.transition, NOW)
+    assert [action.key for transition in later for action in transition.synapses if action.task == "stonith"] == []
