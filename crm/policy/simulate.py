@@ -23,7 +23,7 @@ from crm.policy.graph import FEATURE_SET
 from crm.policy.inject import NO_UUID, OperationSpec, child, count_failure
 from crm.policy.model import INFINITY, Primitive
 from crm.policy.schedule import Transition
-from crm.policy.values import parse_integer
+from crm.policy.values import base_name, parse_integer
 
 
 @dataclass(slots=True)
@@ -374,7 +374,8 @@ class _StatusSection:
             if prefix != "fail":
                 prefix, _, rest = (pair.get("name") or "").partition("-failure-")
             parent = pair.getparent()
-            if prefix in ("fail", "last") and rest.partition("#")[0] in names and parent is not None:
+            whose = rest.partition("#")[0]
+            if prefix in ("fail", "last") and not names.isdisjoint((whose, base_name(whose))) and parent is not None:
                 parent.remove(pair)
         for name in sorted(names):
             element = self._find(state, name)

@@ -161,7 +161,8 @@ def _probe_leaf(plan: Plan, rsc: Primitive, node: Node) -> bool:
         return False
     if rsc.launcher is not None and rsc.launcher is not rsc and not rsc.is_connection:
         return False
-    if rsc.removed or node in rsc.known_on:
+    # A surplus instance of a cloned group may be the only one that can look for its unseen members.
+    if node in rsc.known_on or (rsc.removed and (rsc.is_deleted or not _is_unseen(plan, rsc, node))):
         return False
     if not _is_unseen(plan, rsc, node) and not _is_discovered(plan, rsc, node):
         return False

@@ -71,10 +71,22 @@ def order_remote(plan: Plan) -> None:
         if action.is_probe and is_probed_first(plan, rsc, node):
             for task in ("stop", "migrate_to"):
                 plan.declare_after(action, node.connection, task, GUESTOK)
+        elif _precedes_a_stop(plan, action):
+            _then_stop(plan, action, node.connection)
         elif node.is_guest:
             _on_guest(plan, action, node, node.connection)
         else:
             _on_remote(plan, action, node, node.connection)
+
+
+def _precedes_a_stop(plan: Plan, action: Action) -> bool:
+    """Return whether the action clears the fail count of a removed resource that is active behind a connection.
+
+    Its stop waits for that. So both use the present connection.
+    """
+    if not plan.for_dc or action.task != "clear_failcount" or action.rsc is None or action.node is None:
+        return False
+    return action.rsc.removed and action.node.online and action.node in action.rsc.active_nodes
 
 
 def is_probed_first(plan: Plan, rsc: Resource | None, node: Node) -> bool:
@@ -212,7 +224,7 @@ def router(plan: Plan, action: Action) -> Node | None:
     began, ends = plan.current_node(connection), plan.node[connection.index]
     if began is None or ends is None or began is ends:
         return began if began is not None else ends
-    if action.is_probe and is_probed_first(plan, action.rsc, node):
+    if (action.is_probe and is_probed_first(plan, action.rsc, node)) or _precedes_a_stop(plan, action):
         return began
     task = (action.get_meta("notify_operation") or "") if action.task == "notify" else action.task
     target = plan.partial.get(connection, (None, None))[1]

@@ -57,10 +57,11 @@ def device_changed(plan: Plan, rsc: Primitive, node: Node, reason: str) -> None:
     """Require unfencing of nodes with a fence device whose definition has changed.
 
     An unfencing restarts the services of its node. So a running DC leaves it out if only other devices unfence.
+    It also leaves it out for an unmanaged device. That one does not restart, so every decision would unfence again.
     """
     if not plan.state.unfencing_in_use or rsc.standard.lower() != "stonith":
         return
-    if plan.for_dc and plan.unfencing_devices() and rsc not in plan.unfencing_devices():
+    if plan.for_dc and (not plan.managed[rsc.index] or rsc not in (plan.unfencing_devices() or (rsc,))):
         return
     if plan.clean(node) and not plan.shutdown[node.index]:
         require(plan, node, reason)

@@ -3,6 +3,7 @@
 Theory of operation. In maintenance nothing restores a connection. Afterwards the guest is offline and has active
 resources, for which Pacemaker restarts its container. A running DC first connects again. Until then the guest counts as
 in maintenance, so its resources stay and start nowhere else. If the connection fails, the container restarts after all.
+While the container itself is unmanaged, nothing can reach the guest or restart it. So it stays in maintenance.
 """
 
 from __future__ import annotations
@@ -14,18 +15,19 @@ from crm.policy.model import ClusterState, HistoryEntry, Node, Primitive
 def await_connection(state: ClusterState, guest: Node) -> bool:
     """Put an offline guest into maintenance for this decision, if nothing says that it is broken. Return whether so."""
     connection, container = guest.connection, container_of(guest)
-    if state.given_up is None or guest.name in state.given_up or guest.remote_reset:
+    if state.given_up is None or guest.remote_reset:
         return False
     if container is None or container.failed or len(container.active_nodes) != 1:
         return False
     host = container.active_nodes[0]
     if not host.online or host.unclean or not isinstance(connection, Primitive) or connection.failed:
         return False
-    history = connection.history.get(host)
-    if history is not None and _is_given_up(history.entries):
-        return False
+    if container.managed:
+        history = connection.history.get(host)
+        if guest.name in state.given_up or (history is not None and _is_given_up(history.entries)):
+            return False
+        state.spared_remotes.append(guest)
     guest.maintenance = True
-    state.spared_remotes.append(guest)
     return True
 
 

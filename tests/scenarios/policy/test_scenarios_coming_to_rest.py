@@ -97,3 +97,22 @@ def test_a_forecast_fences_a_remote_node_once() -> None:
     assert "stonith on r1" in plan.real
     later = until_idle(plan.cib, plan.transition, NOW)
     assert [action.key for transition in later for action in transition.synapses if action.task == "stonith"] == []
+
+
+@pytest.mark.parametrize("options", [{"maintenance-mode": "true"}, {}], ids=["cluster", "node"])
+def test_a_storage_device_that_changes_in_maintenance_unfences_its_node_once(options: dict[str, str]) -> None:
+    started = history("fencer", entry("start", op_digest="other"), agent="fence_dummy")
+    device = started.replace("class='ocf' provider='pacemaker'", "class='stonith'")
+    member = state(device, transient=OUTDATED | {"maintenance": str(not options)})
+    plan = Planned(text([STORAGE], [member], options=FENCING | options), for_dc=True)
+    assert "stonith on n1" in plan.real
+    assert list(until_idle(plan.cib, plan.transition, NOW)) == []
+
+
+def test_a_forecast_clears_the_expired_fail_count_of_a_former_unique_instance() -> None:
+    failed = entry("monitor", 1, every=10, call=2, age=500)
+    counts = {"fail-count-web:0#monitor_10000": "1", "last-failure-web:0#monitor_10000": str(NOW - 500)}
+    member = state(history("web", failed, entry("start", call=4)), transient=counts)
+    plan = Planned(text([clone("c", dummy("web", meta={"failure-timeout": "10s"}))], [member]), for_dc=True)
+    assert "clear_failcount web:0 on n1" in plan.real
+    assert list(until_idle(plan.cib, plan.transition, NOW)) == []

@@ -5,9 +5,9 @@ from __future__ import annotations
 from itertools import pairwise
 
 import pytest
-from history_cib import PLAIN, dummy, entry, history, state, text
+from history_cib import DEVICE, FENCING, PLAIN, dummy, entry, history, state, text
 from planned import Planned
-from policy_cib import group, location
+from policy_cib import clone, group, location, pairs
 from policy_parts import order
 
 STARTED = entry("start")
@@ -73,3 +73,38 @@ def test_a_service_that_has_arrived_stops_on_its_target_before_what_it_needs_the
     plan = Planned(text(resources, states, constraints=constraints, options=NO_PROBES), for_dc=True)
     assert all(plan.before(*pair) for pair in pairwise(["stop vm on n2", "stop disk", "start disk", "start vm on n2"]))
     assert plan.before("stop vm on n1", "start vm on n2")
+
+
+@pytest.mark.parametrize("kind", ["guest", "remote"])
+@pytest.mark.parametrize("cause", ["new parameters", "standby"])
+def test_a_deleted_service_with_a_fail_count_stops_while_its_connection_changes(kind: str, cause: str) -> None:
+    carrier = dummy("vm", meta={"remote-node": "r1"}) if kind == "guest" else dummy("r1", agent="remote")
+    connection = history("r1", REDEFINED if cause == "new parameters" else STARTED, agent="remote")
+    machine = [history("vm", STARTED)] * (kind == "guest")
+    host = state(*machine, connection, transient={"standby": str(cause == "standby")})
+    counted = {"fail-count-old#monitor_10000": "1"}
+    inside = state(history("old", STARTED), remote="r1", in_ccm="true", transient=counted)
+    plan = Planned(text([carrier], [host, state(), inside], options=NO_PROBES), for_dc=True)
+    assert plan.transition.contradictions == []
+    assert plan.before("clear_failcount old", "stop old on r1") and plan.before("stop old on r1", "stop r1 on n1")
+
+
+@pytest.mark.parametrize("last", [(), (entry("stop"),)], ids=["refreshed", "stopped"])
+def test_no_stop_goes_to_an_unconnected_container_whose_host_is_in_maintenance(last: tuple[str, ...]) -> None:
+    parts = pairs("meta_attributes", "B", {"target-role": "Stopped"}) + dummy("db")
+    bundle = f'<bundle id="B"><docker image="db" replicas="1"/><network control-port="3121"/>{parts}</bundle>'
+    container = history("B-docker-0", entry("monitor"), agent="docker").replace("pacemaker", "heartbeat")
+    host = state(container, history("B-0", *last, agent="remote"), transient={"maintenance": "true"})
+    inside = state(history("db", STARTED), remote="B-0", in_ccm="false")
+    plan = Planned(text([bundle, DEVICE], [host, state(), inside], options=FENCING), for_dc=True)
+    assert [name for name in plan.real if name.startswith(("start db", "stop db"))] == []
+
+
+def test_a_guest_with_a_surplus_instance_ends_after_the_probe_of_its_unseen_member() -> None:
+    resources = [clone("c", group("g", dummy("disk"), dummy("web")), {"clone-max": "1"})]
+    resources.append(dummy("vm", meta={"remote-node": "r1"}))
+    both = history("disk", STARTED), history("web", STARTED)
+    host = state(*both, history("vm", REDEFINED), history("r1", STARTED, agent="remote"))
+    guest = state(history("disk"), history("web", STARTED), remote="r1", in_ccm="true")
+    plan = Planned(text(resources, [host, guest]), for_dc=True)
+    assert plan.before("monitor disk:1 on r1", "stop vm on n1")
