@@ -92,7 +92,8 @@ def _abandoned(plan: Plan) -> dict[Resource, Action]:
     return {
         rsc: stop
         for rsc in plan.partial
-        if not rsc.is_connection and all(step.synapse < 0 for step in plan.by_task(rsc, "migrate_from"))
+        if isinstance(rsc, Primitive) and not rsc.is_connection
+        if all(step.synapse < 0 for step in plan.by_task(rsc, "migrate_from"))
         for stop in plan.by_task(rsc, "stop")
         if stop.synapse >= 0 and rsc not in plan.not_live
     }
