@@ -2,11 +2,14 @@
 
 A change of the status is answered when it is applied. A change of the configuration is answered when each member of the
 view has it on disk, or has reported that it cannot save it.
+
+Marks are compared only within the present view. A view can have a lower sequence than an earlier one, if this node was
+alone in that one and could not save its number.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Final
 
 from crm.cib import wire
@@ -62,6 +65,8 @@ class OwnRequests:
         """The members that have to store a change. None until the view is synchronised."""
         self._me = me
         self._cut_off = False
+        self._begin = Mark(0, 0, 0)
+        """The mark of the document on which the members of the present view agree."""
         self._session = session
         self._pending: dict[int, _Pending] = {}
         self._next_number = 0
@@ -97,13 +102,22 @@ class OwnRequests:
         return self.again(number)
 
     def on_view(self, view: GroupView) -> None:
-        """Forget the reports of the previous view, and the confirmations of members that have left."""
+        """Forget the reports of the previous view, and the confirmations of members that have left.
+
+        Applied changes now wait for the document on which the new view agrees.
+        """
         self.group = None
+        self._begin = Mark(view.sequence, view.leader, 0)
         self._cut_off = view.cut_off
         self._durable.clear()
         self.unsaved.clear()
         for number in self._applied_numbers():
             self._pending[number].durable &= (view.group - view.gone) | {self._me}
+            self._pending[number].mark = self._begin
+
+    def _in_view(self, mark: Mark) -> Mark:
+        """Return the mark itself, or one before all changes of the present view if it is from another view."""
+        return mark if replace(mark, sequence=0) == self._begin else replace(self._begin, sequence=-1)
 
     def _multicast(self, number: int) -> Multicast:
         pending = self._pending[number]
@@ -124,7 +138,7 @@ class OwnRequests:
     def applied(self, number: int, mark: Mark, result: Applied, *, provisional: bool) -> list[Effect]:
         """Note that the change of a request is in effect. `provisional`: it was accepted without quorum."""
         pending = self._pending[number]
-        awaited = mark if result.durable else None if result.sections else self._unstored(pending, mark)
+        awaited = mark if result.durable else None if result.sections else self._unstored(pending)
         pending.version = result.version
         pending.mark = awaited
         pending.warnings = result.warnings
@@ -135,14 +149,14 @@ class OwnRequests:
         pending.durable |= {node for node, known in self._durable.items() if awaited <= known}
         return self._settle(number)
 
-    def _unstored(self, pending: _Pending, mark: Mark) -> Mark | None:
+    def _unstored(self, pending: _Pending) -> Mark | None:
         """Return what the disks must have before a request that has changed nothing is confirmed. None: nothing.
 
         Its first attempt may have made the change, or an earlier request of this member that still waits for disks.
         """
         marks = [each.mark for each in self._pending.values() if each.mark is not None]
         if pending.attempts > 1:
-            marks.append(Mark(mark.view_sequence, mark.view_leader, 0))
+            marks.append(self._begin)
         return max(marks, default=None)
 
     def _applied_numbers(self) -> list[int]:
@@ -168,7 +182,8 @@ class OwnRequests:
         pending = self._pending[number]
         missing = (self.group | {self._me}) - pending.durable
         refusing = [self.unsaved[node] for node in sorted(missing & self.unsaved.keys())]
-        if len(refusing) < len(missing) or any(pending.mark is None or pending.mark > each.mark for each in refusing):
+        too_early = any(pending.mark is None or pending.mark > self._in_view(each.mark) for each in refusing)
+        if len(refusing) < len(missing) or too_early:
             return []
         reasons = [each.reason for each in refusing]
         if pending.had_quorum and self._cut_off:
@@ -180,8 +195,9 @@ class OwnRequests:
     def acknowledged(self, node: int, mark: Mark) -> list[Effect]:
         """Note that a member has the changes up to a mark on disk, and answer the clients that wait for it."""
         effects: list[Effect] = []
+        mark = self._in_view(mark)
         self._durable[node] = max(mark, self._durable.get(node, mark))
-        if node in self.unsaved and self.unsaved[node].mark <= mark:
+        if node in self.unsaved and self._in_view(self.unsaved[node].mark) <= mark:
             del self.unsaved[node]
         for number in self._applied_numbers():
             pending = self._pending[number]

@@ -30,9 +30,7 @@ class CibMessageError(ValueError):
 
 @dataclass(frozen=True, slots=True, order=True)
 class Mark:
-    """A position in the total order over all views: the view's sequence and leader, and the message's sequence in the
-    view.
-    """
+    """A position in the total order of one view: the view's sequence and leader, and the message's sequence in it."""
 
     view_sequence: int
     view_leader: int
