@@ -24,6 +24,7 @@ class Step:
     def __init__(self, transition: Transition, action: Action) -> None:
         assert isinstance(action.rsc, Primitive) and action.node is not None
         self.action, self.task, self.rsc, self.node = action, action.task, action.rsc, action.node
+        self.fencing = transition.state.options.fencing_enabled
         self.arrives_at = self.node if self.task == "start" else None
         """The node on which this step makes the resource active."""
         if self.task == "migrate_to":
@@ -47,9 +48,7 @@ class Step:
 
 
 def faults(transition: Transition) -> list[str]:
-    """Return the violated rules. Live migrations, and graphs whose orderings had a loop, are not checked."""
-    if transition.plan.dropped or transition.plan.unreachable:
-        return []
+    """Return the violated rules. Live migrations are not checked."""
     migrating = {action.rsc for action in transition.synapses if action.task in MIGRATING}
     steps = [
         step for step in _steps(transition) if step.rsc not in migrating and not _inside_itself(step.rsc, step.node)
@@ -57,6 +56,7 @@ def faults(transition: Transition) -> list[str]:
     return [
         *(text for step in steps if step.task == "promote" for text in _too_many_promoted(step, steps)),
         *(text for step in steps if step.task == "start" for text in _active_twice(step)),
+        *(text for step in steps if step.task == "stop" for text in _ends_below_services(transition, step)),
         *(
             f"{then} does not wait for {first}"
             for first in steps
@@ -114,6 +114,7 @@ def _too_many_promoted(step: Step, steps: list[Step]) -> Iterator[str]:
         leaf
         for leaf in others
         for node in leaf.active_nodes
+        if step.fencing or node.online  # Without fencing, an absent node is taken to have stopped its resources.
         if leaf.role is Role.PROMOTED and not step.has_ended(leaf, node, "demote", "stop")
     }
     if len(rivals) >= clone.promoted_max:
@@ -133,6 +134,19 @@ def _active_twice(step: Step) -> Iterator[str]:
     for leaf, node in places:
         if not _inside_itself(leaf, node) and not step.has_ended(leaf, node, "stop"):
             yield f"{step} while {leaf.id} may be active on {node.name}"
+
+
+def _ends_below_services(transition: Transition, step: Step) -> Iterator[str]:
+    """Yield a fault if a healthy guest ends while a managed resource may still run in it."""
+    plan = transition.plan
+    if step.rsc.active_nodes != [step.node] or plan.failed[step.rsc.index]:
+        return
+    for guest in transition.state.nodes:
+        healthy = guest.online and not (plan.unclean[guest.index] or plan.reset[guest.index])
+        for rsc in guest.running if healthy and plan.container_of(guest) is step.rsc else ():
+            stoppable = isinstance(rsc, Primitive) and rsc is not step.rsc and plan.managed[rsc.index]
+            if stoppable and not step.has_ended(rsc, guest, "stop", "migrate_to"):
+                yield f"{step} while {rsc.id} may be active in it"
 
 
 def _inside_itself(rsc: Primitive, node: Node) -> bool:
