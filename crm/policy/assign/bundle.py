@@ -65,12 +65,16 @@ def _follow_nested(run: Run, connection: Primitive, outer: Primitive) -> None:
 
 
 def _confine(run: Run, instance: Primitive, home: Node) -> None:
-    """Let an instance inside a bundle run on its own bundle node only."""
+    """Let an instance inside a bundle run on its own bundle node only.
+
+    With `on-fail=standby`, a failure closes that node. The instance counts as failed until a clean-up, so it would
+    restart there in every transition.
+    """
     before = run.before(instance)
     run.changing(instance)
     table = run.tables[instance.index]
     for node in table:
-        if node is not home:
+        if node is not home or (run.for_dc and home.standby_on_fail):
             table[node] = -INFINITY
         elif home not in run.over_threshold.get(instance, ()):
             table[node] = INFINITY

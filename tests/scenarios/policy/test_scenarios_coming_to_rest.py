@@ -116,3 +116,16 @@ def test_a_forecast_clears_the_expired_fail_count_of_a_former_unique_instance() 
     plan = Planned(text([clone("c", dummy("web", meta={"failure-timeout": "10s"}))], [member]), for_dc=True)
     assert "clear_failcount web:0 on n1" in plan.real
     assert list(until_idle(plan.cib, plan.transition, NOW)) == []
+
+
+@pytest.mark.parametrize(("reaction", "starts"), [("standby", False), ("restart", True)])
+def test_a_service_in_a_bundle_stays_stopped_if_its_failure_puts_its_node_in_standby(
+    reaction: str, starts: bool
+) -> None:
+    inner = dummy("in", f"monitor 10s on-fail={reaction}")
+    bundle = f'<bundle id="B"><docker image="web" replicas="1"/><network control-port="3121"/>{inner}</bundle>'
+    container = history("B-docker-0", entry("monitor"), agent="docker").replace("pacemaker", "heartbeat")
+    host = state(container, history("B-0", entry("monitor"), agent="remote"))
+    failed = history("in", entry("start", call=1), entry("monitor", 1, every=10, call=2))
+    plan = Planned(text([bundle], [host, state(failed, remote="B-0", in_ccm="true")]), for_dc=True)
+    assert ("stop in:0 on B-0" in plan.real, "start in:0 on B-0" in plan.real) == (True, starts)
