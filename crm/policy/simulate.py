@@ -377,12 +377,11 @@ class _StatusSection:
             whose = rest.partition("#")[0]
             if prefix in ("fail", "last") and not names.isdisjoint((whose, base_name(whose))) and parent is not None:
                 parent.remove(pair)
-        for name in sorted(names):
-            element = self._find(state, name)
-            if element is not None:
-                for entry in list(element.iterchildren("lrm_rsc_op")):
-                    if (entry.get("id") or "").endswith("_last_failure_0"):
-                        element.remove(entry)
+        for element in state.iterfind("lrm/lrm_resources/lrm_resource"):
+            whose = element.get("id", "")
+            for entry in list(element) if whose in names or base_name(whose) in names else ():
+                if (entry.get("id") or "").endswith("_last_failure_0"):
+                    element.remove(entry)
 
     def record(
         self,

@@ -27,9 +27,16 @@ def allowed(plan: Plan, rsc: Primitive, current: Node | None, assigned: Node | N
         and assigned is not None
         and not plan.unclean[current.index]
         and not plan.unclean[assigned.index]
+        and not (plan.for_dc and _is_recovered(plan, current))
         # A migration does not wait for the start of a connection. So a remote target must be connected already.
         and (assigned.connection is None or bool(assigned.connection.active_nodes))
     )
+
+
+def _is_recovered(plan: Plan, node: Node) -> bool:
+    """Return whether a node is a guest that is fenced through its container. Nothing can migrate from it then."""
+    container = plan.container_of(node)
+    return container is not None and (plan.reset[node.index] or plan.failed[container.index])
 
 
 def _has_the_actions(rsc: Primitive) -> bool:

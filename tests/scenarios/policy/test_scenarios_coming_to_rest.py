@@ -109,13 +109,15 @@ def test_a_storage_device_that_changes_in_maintenance_unfences_its_node_once(opt
     assert list(until_idle(plan.cib, plan.transition, NOW)) == []
 
 
-def test_a_forecast_clears_the_expired_fail_count_of_a_former_unique_instance() -> None:
+@pytest.mark.parametrize("name", ["web", "web:0"])
+def test_a_forecast_clears_the_expired_fail_count_of_a_former_unique_instance(name: str) -> None:
     failed = entry("monitor", 1, every=10, call=2, age=500)
     counts = {"fail-count-web:0#monitor_10000": "1", "last-failure-web:0#monitor_10000": str(NOW - 500)}
-    member = state(history("web", failed, entry("start", call=4)), transient=counts)
+    member = state(history(name, failed, entry("start", call=4)), transient=counts)
     plan = Planned(text([clone("c", dummy("web", meta={"failure-timeout": "10s"}))], [member]), for_dc=True)
     assert "clear_failcount web:0 on n1" in plan.real
     assert list(until_idle(plan.cib, plan.transition, NOW)) == []
+    assert plan.cib.xpath("//lrm_rsc_op[@rc-code='1']") == []
 
 
 @pytest.mark.parametrize(("reaction", "starts"), [("standby", False), ("restart", True)])

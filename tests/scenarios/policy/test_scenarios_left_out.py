@@ -108,3 +108,18 @@ def test_a_guest_with_a_surplus_instance_ends_after_the_probe_of_its_unseen_memb
     guest = state(history("disk"), history("web", STARTED), remote="r1", in_ccm="true")
     plan = Planned(text(resources, [host, guest]), for_dc=True)
     assert plan.before("monitor disk:1 on r1", "stop vm on n1")
+
+
+@pytest.mark.parametrize("failure", ["a stop in the guest", "the monitor of the container"])
+def test_a_service_starts_anew_if_the_guest_that_it_leaves_is_reset(failure: str) -> None:
+    resources = [dummy("vm", "monitor 10s", meta={"remote-node": "r1"}), dummy("db"), dummy("web", meta=LIVE), DEVICE]
+    started = entry("start", call=1)
+    inside = failure == "a stop in the guest"
+    machine = history("vm", started, entry("monitor", 0 if inside else 1, every=10, call=2))
+    host = state(machine, history("r1", STARTED, agent="remote"))
+    db = history("db", entry("stop", 1) if inside else STARTED)
+    guest = state(db, history("web", STARTED), remote="r1", in_ccm="true")
+    cib = text(resources, [host, guest], constraints=location("web", "n1", 1000), options=FENCING | NO_PROBES)
+    plan = Planned(cib, for_dc=True)
+    assert [name for name in plan.real if " web " in name] == ["start web on n1"]
+    assert plan.before("stop vm", "start web")
