@@ -140,7 +140,10 @@ class _Simulation:
         elif action.task == "lrm_delete":
             self.status.forget(node.name, node.id, self._name(action))
         else:
-            self.status.clear_failures(node.name, node.id, {self._name(action), self._primitive_id(action)})
+            names = {self._name(action), self._primitive_id(action)}
+            if isinstance(action.rsc, Primitive) and not action.rsc.unique:
+                names.add(action.rsc.config_id)  # Its instances share their failures.
+            self.status.clear_failures(node.name, node.id, names)
 
     def _fence(self, action: Action) -> None:
         operation = action.get_meta("stonith_action") or ""

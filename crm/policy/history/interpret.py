@@ -177,8 +177,10 @@ class Interpreter:
             if entry.is_probe or expected == 7 or not rsc.managed:
                 status = DONE
                 rsc.role = Role.STOPPED
-                self.reaction = OnFail.IGNORE
-                rsc.next_role = Role.UNKNOWN
+                # The monitor of the role `Stopped` is cancelled by the next start, and the failure would count again.
+                if not (entry.interval_ms and expected == 7 and self.reaction is OnFail.STANDBY):
+                    self.reaction = OnFail.IGNORE
+                    rsc.next_role = Role.UNKNOWN
             return status
         if rc == 8:
             if not expired or rc == expected:

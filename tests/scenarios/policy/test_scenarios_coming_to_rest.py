@@ -111,7 +111,7 @@ def test_a_storage_device_that_changes_in_maintenance_unfences_its_node_once(opt
 
 @pytest.mark.parametrize("name", ["web", "web:0"])
 def test_a_forecast_clears_the_expired_fail_count_of_a_former_unique_instance(name: str) -> None:
-    failed = entry("monitor", 1, every=10, call=2, age=500)
+    failed = entry("monitor", 1, every=10, call=2, age=500, name="last_failure_0")
     counts = {"fail-count-web:0#monitor_10000": "1", "last-failure-web:0#monitor_10000": str(NOW - 500)}
     member = state(history(name, failed, entry("start", call=4)), transient=counts)
     plan = Planned(text([clone("c", dummy("web", meta={"failure-timeout": "10s"}))], [member]), for_dc=True)
@@ -131,3 +131,15 @@ def test_a_service_in_a_bundle_stays_stopped_if_its_failure_puts_its_node_in_sta
     failed = history("in", entry("start", call=1), entry("monitor", 1, every=10, call=2))
     plan = Planned(text([bundle], [host, state(failed, remote="B-0", in_ccm="true")]), for_dc=True)
     assert ("stop in:0 on B-0" in plan.real, "start in:0 on B-0" in plan.real) == (True, starts)
+
+
+@pytest.mark.parametrize(("reaction", "starts"), [("stop", False), ("standby", False), ("restart", True)])
+def test_the_monitor_of_a_stopped_service_forgives_no_more_than_its_stop(reaction: str, starts: bool) -> None:
+    web = dummy("web", f"monitor 10s on-fail={reaction}", "monitor 7s role=Stopped")
+    entries = (
+        entry("monitor", 1, every=10, call=2),
+        entry("stop", call=3),
+        entry("monitor", 7, every=7, expected=7, call=4),
+    )
+    plan = Planned(text([web], [state(history("web", *entries))]), for_dc=True)
+    assert ("start web on n1" in plan.real) == starts
