@@ -118,6 +118,7 @@ class Node:
     pending: bool = False
     standby: bool = False
     standby_on_fail: bool = False
+    standby_cause: str = ""  # the resource whose failure has put the node in standby
     maintenance: bool = False
     shutdown: bool = False
     expected_up: bool = False

@@ -7,6 +7,7 @@ from urllib.parse import quote
 
 from crm.verbs.status.headline import leaves
 from crm.verbs.status.model import ClusterStatus, NodeStatus, ResourceStatus, State
+from crm.verbs.status.standby import AFTER_A_FAILURE
 from crm.verbs.tickets import Ticket
 
 
@@ -57,7 +58,7 @@ def node_buttons(found: NodeStatus) -> list[Button]:
     """Return buttons for the commands that are useful for a node in its present state."""
     name = found.name
     buttons = []
-    if "standby" in found.state:
+    if "standby" in found.state and AFTER_A_FAILURE not in found.notes:
         buttons.append(Button("Let it run services again", f"crm node online {name}", ""))
     elif found.state == "online":
         buttons.append(Button("Move everything off it", f"crm node standby {name}"))

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from crm.console.pages import grid
 from crm.verbs.status.headline import FENCING, Health, headline, health, leaves
+from crm.verbs.status.standby import AFTER_A_FAILURE
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -48,7 +49,7 @@ def out_of_service(status: ClusterStatus) -> list[str]:
     found = [
         f"{node.name} is in standby, so no service may run there:  crm node online {node.name}"
         for node in status.nodes
-        if node.state == "standby" and "after a failure" not in node.notes
+        if node.state == "standby" and AFTER_A_FAILURE not in node.notes
     ]
     stopped = [each for each in status.resources if health(each) is Health.OFF and "disabled" in each.flags]
     for each in stopped[:MAX_STOPPED]:

@@ -283,6 +283,7 @@ class _Outcome:
             state.requests.append(ForceDemote(rsc, node))
         elif reaction is OnFail.STANDBY:
             node.standby = node.standby_on_fail = True
+            node.standby_cause = rsc.config_id
         elif reaction is OnFail.BLOCK:
             rsc.managed = False
             rsc.blocked = True

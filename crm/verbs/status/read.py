@@ -23,7 +23,7 @@ from crm.policy.reasons.outcomes import outcome
 from crm.policy.state import unpack
 from crm.policy.values import parse_score, show_score
 from crm.verbs import replication
-from crm.verbs.status import notices
+from crm.verbs.status import notices, standby
 from crm.verbs.status.bans import read_bans
 from crm.verbs.status.missing_address import missing_address
 from crm.verbs.status.model import (
@@ -112,9 +112,9 @@ def _node(state: ClusterState, node: Node, about: Mapping[str, Any]) -> NodeStat
         notes.append("fencing is pending" if node.online else "lost, and not known to be off")
     elif node.pending or reported.get("state") == "pending":
         word = "pending"
-    elif node.standby or (node.standby_on_fail and node.online):
+    elif node.standby:
         word = "standby" if node.online else "offline"
-        notes.append("after a failure" if node.standby_on_fail and not node.standby else "")
+        notes.append(standby.AFTER_A_FAILURE if standby.is_after_a_failure(node) else "")
         if not node.online:
             notes.append("standby")
         elif node.running:

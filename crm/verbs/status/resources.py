@@ -22,6 +22,7 @@ from crm.policy.reasons.outcomes import outcome
 from crm.policy.resources.meta import is_promotable
 from crm.policy.values import name_key, parse_integer, parse_role
 from crm.verbs.status.model import ON_LOST_NODE, SINCE, TO_START, ResourceStatus, State
+from crm.verbs.status.standby import command_to_end
 from crm.verbs.status.words import for_several
 
 if TYPE_CHECKING:
@@ -291,7 +292,7 @@ def _closed(state: ClusterState) -> str:
     found = []
     for node in state.nodes:
         if node.online and node.standby and not node.is_remote:
-            found.append(f"{node.name} is in standby (end it: crm node online {node.name})")
+            found.append(f"{node.name} is in standby (end it: {command_to_end(node)})")
         elif node.online and node.maintenance and not node.is_remote:
             found.append(f"{node.name} is in maintenance (end it: crm node ready {node.name})")
     return ", and ".join(found[:_MAX_REASONS]) if found else "no node may run resources"

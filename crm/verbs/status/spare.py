@@ -14,6 +14,7 @@ from crm.policy.reasons.words import listed
 from crm.verbs.hands_off import services_on
 from crm.verbs.status.bans import read_bans
 from crm.verbs.status.model import Ban, Level, Notice
+from crm.verbs.status.standby import command_to_end
 
 MAX_NAMED: Final = 6
 """Maximum number of nodes that a notice names. The others are counted."""
@@ -39,12 +40,13 @@ def of_service(state: ClusterState, rsc: Resource) -> Notice | None:
 def _last_node(state: ClusterState) -> Iterator[Notice]:
     """Yield a warning if one node runs services, and no other online node may take them over."""
     online = [node for node in state.nodes if node.online and not node.is_guest]
-    resting = [node.name for node in online if node.standby]
+    resting = [node for node in online if node.standby]
     working = [node for node in online if not node.standby]
     if resting and len(working) == 1 and services_on(working[0]):
         are = "is" if len(resting) == 1 else "are"
-        text = f"No other node can take over from {working[0].name}: {listed(resting, MAX_NAMED)} {are} on standby."
-        yield Notice(Level.WARNING, text, f"To end the standby:  crm node online {resting[0]}")
+        names = listed([node.name for node in resting], MAX_NAMED)
+        text = f"No other node can take over from {working[0].name}: {names} {are} on standby."
+        yield Notice(Level.WARNING, text, f"To end the standby:  {command_to_end(resting[0])}")
 
 
 def _bans(state: ClusterState) -> list[Ban]:

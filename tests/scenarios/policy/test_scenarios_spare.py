@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+import pytest
+from history_cib import dummy, entry, history, state
+from history_cib import text as with_histories
 from policy_cib import NOW, cib, group, location, parsed, primitive
 
+from crm.console.pages.buttons import node_buttons
 from crm.policy.state import unpack
+from crm.verbs.status.read import read as read_status
 from crm.verbs.status.spare import read
 
 
@@ -50,3 +55,15 @@ def test_a_standby_of_the_only_other_node_gives_one_notice_for_all_services() ->
     assert notices == [
         ("No other node can take over from n1: n2 is on standby.", "To end the standby:  crm node online n2")
     ]
+
+
+@pytest.mark.parametrize(
+    ("also_set", "command"), [("off", "crm resource cleanup web n2"), ("on", "crm node online n2")]
+)
+def test_a_standby_after_a_failure_ends_with_a_clean_up(also_set: str, command: str) -> None:
+    failed = history("web", entry("monitor", 1, every=10, call=2), entry("stop", call=3))
+    states = [state(history("web", entry("start"))), state(failed, transient={"standby": also_set})]
+    text = with_histories([dummy("web", "monitor 10s on-fail=standby")], states)
+    assert [hint for _, hint in said(text)] == [f"To end the standby:  {command}"]
+    offered = [button.command for button in node_buttons(read_status(parsed(text), None, NOW).nodes[1])]
+    assert ("crm node online n2" in offered) == (also_set == "on")
