@@ -89,6 +89,10 @@ class Guard:
             self._own = self._interlock.changes, own
         return own
 
+    def expects_arrival(self) -> bool:
+        """Return whether a live migration may have brought a resource to this node, unknown to its executor."""
+        return any(may_run and what.endswith(ARRIVING) for what, may_run in self.own.items())
+
     def is_taken(self, node: str, what: str) -> bool:
         """Return whether something may be active on a node."""
         return (self._interlock.rows.get(node) or {}).get(what) is not None

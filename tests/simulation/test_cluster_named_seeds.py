@@ -126,6 +126,7 @@ FOUND_WITH_EDITS = {
     "a storage device acts late, for a member that has given up": 2981043764,
     "a crm restarts while it stops the last member of a group with a gap": 2981043072,
     "a node with a read-only disk joins a view with a lower number than its last one": 2981048513,
+    "the target of a live migration loses its messaging and is shut down": 2981060153,
     "a clone is refreshed and renamed while its reload hangs on a node that shuts down": 1054729518,
 }
 

@@ -208,6 +208,26 @@ def test_a_stop_before_a_live_migration_does_not_deny_the_arrival() -> None:
     assert refusals(world.nodes[2]) == ["the interlock refuses it: db may be active on n1 already"]
 
 
+@pytest.mark.parametrize("restarts", [True, False])
+@pytest.mark.parametrize("stage", ["under way", "sent", "taken back"])
+def test_the_target_of_a_live_migration_does_not_leave_without_asking(stage: str, restarts: bool) -> None:
+    """The target has lost its cluster. Its goodbye would disarm the watchdog while the resource may run there."""
+    world = running_on_n1()
+    order(world, rsc_op(1, "migrate_to", "db", 1, migrate_source="n1", migrate_target="n2"))
+    if stage != "under way":
+        world.finish(world.nodes[1], world.nodes[1].run("db_migrate_to_0"))
+    if stage == "taken back":
+        order(world, rsc_op(1, "stop", "db", 2))
+        world.finish(world.nodes[2], world.nodes[2].run("db_stop_0"))
+    target = world.nodes[2]
+    if restarts:
+        target = world.add(2, settings=Settings(places=target.places), life=2)
+    else:
+        world.perform(target, target.controller.on_disconnected(world.now_ms))
+    world.perform(target, target.controller.request_shutdown(world.epoch_s, world.now_ms))
+    assert (target.left is not None) == (stage == "taken back")
+
+
 @pytest.mark.parametrize("stopped", [True, False])
 def test_a_departed_node_keeps_only_the_places_of_resources_left_running(stopped: bool) -> None:
     """A node in maintenance leaves with running resources."""
