@@ -5,7 +5,7 @@ Theory of operation. A resource arrives at its target without an action of the t
 it can report. So when the migration is ordered, the history of the resource at the target (`lrm_resource`) gets a mark
 with the name of the source. After the migration has ended, earlier reports of the target are outdated. The mark is
 removed when the target reports a new result, or when the target is known to be off. It stays after a clean-up of the
-history, and if the target only repeats earlier results.
+history, and if the target only repeats earlier results. If the whole status section is lost, the target renews it.
 
 While the source still sends the resource, the resource counts as active at the source, and the mark has no effect. If
 the source is lost meanwhile, the target is probed. The mark stays until the resource is found or the source is off.

@@ -722,7 +722,7 @@ class Controller:
         """
         if self.shutting_down:
             return []
-        if self._joining.join is None and not self._executor.active() and not self._guard.expects_arrival():
+        if self._joining.join is None and not self._executor.active() and not self._guard.arrivals():
             self._shutdown.leaving = True
             return [Leave("nothing runs here and there is no cluster to ask")]
         until_ms = now_ms + properties.shutdown_escalation_ms(self._cib.document)

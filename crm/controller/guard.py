@@ -89,9 +89,9 @@ class Guard:
             self._own = self._interlock.changes, own
         return own
 
-    def expects_arrival(self) -> bool:
-        """Return whether a live migration may have brought a resource to this node, unknown to its executor."""
-        return any(may_run and what.endswith(ARRIVING) for what, may_run in self.own.items())
+    def arrivals(self) -> list[str]:
+        """Return the resources that a live migration may have brought to this node, unknown to its executor."""
+        return [what.removesuffix(ARRIVING) for what, taken in self.own.items() if taken and what.endswith(ARRIVING)]
 
     def is_taken(self, node: str, what: str) -> bool:
         """Return whether something may be active on a node."""

@@ -85,7 +85,7 @@ class Joining:
             self._guard.resume(self._executor.history, self._executor.active_resources())
         member, before, settings = view.member(self._me.node_id), self.last_synced, self._settings
         recorded = status.history_of(self._cib.document, str(self._me.node_id))
-        nothing_to_tell = recorded is None and not has_attributes and self._executor.history() is None
+        nothing_to_tell = recorded is None and not has_attributes and self._history() is None
         return Facts(
             node_id=self._me.node_id,
             name=self._me.name,
@@ -146,7 +146,7 @@ class Joining:
         if self._me.node_id not in agreement.histories:
             return []
         identity, name = str(self._me.node_id), self._me.name
-        history = self._executor.history()
+        history = self._history()
         updates: list[Update] = [History(identity, name, history)]
         updates.append(Attributes(identity, name, dict(attributes), replace=True))
         for order in orders:
@@ -157,6 +157,11 @@ class Joining:
         updates += [ForgetOperation(identity, resource, entry) for resource, entry in forgiven]
         told = self._outbox.multicast(MyHistory(tuple(updates)))
         return [told, *(Forget(resource, entry) for resource, entry in forgiven)]
+
+    def _history(self) -> str | None:
+        """Return the history of this node's executor, with the live migrations to this node that the CIB lacks."""
+        told, identity = self._executor.history(), str(self._me.node_id)
+        return status.with_forgotten_arrivals(self._cib.document, identity, told, self._guard.arrivals())
 
     def completed(self, view: View | None) -> Agreement | None:
         """Return the agreement if this member has just been synchronised in its view. None before and after that."""

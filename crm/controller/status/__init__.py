@@ -8,7 +8,7 @@ Pacemaker's, so that the policy engine and existing tools can read them.
 """
 
 from crm.controller.status.applying import Applier, apply
-from crm.controller.status.migrations import migration_targets, with_arrival
+from crm.controller.status.migrations import migration_targets, with_arrival, with_forgotten_arrivals
 from crm.controller.status.reading import (
     UNSEEING,
     entry_of,
@@ -73,6 +73,7 @@ __all__ = [
     "pending",
     "lock",
     "with_arrival",
+    "with_forgotten_arrivals",
     "node_state",
     "node_name",
     "node_state_by_name",

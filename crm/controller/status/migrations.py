@@ -6,13 +6,14 @@ while updates are applied, so the senders of updates need not do it.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from copy import copy
 from dataclasses import replace
 from typing import Final
 
 from lxml import etree
 
-from crm.cib import live_migrations, xml
+from crm.cib import connections, live_migrations, xml
 from crm.controller.graph import CONNECTION, Action
 from crm.controller.status.elements import ensure_histories, set_values
 from crm.controller.status.reading import (
@@ -25,6 +26,8 @@ from crm.controller.status.updates import PENDING_STATUS, Operation
 
 SILENT: Final = ("-1", "1", "8")
 """Values of `op-status` without information about the resource: pending, cancelled, not connected to its machine."""
+UNKNOWN_SOURCE: Final = "?"
+"""The mark of a migration that only its target remembers. No node can have this name."""
 
 
 def with_arrival(known: etree._Element | None, action: Action) -> Action:
@@ -102,6 +105,33 @@ def with_arrivals(
         if not _is_on_its_way(document, told):
             live_migrations.without_results(told)
     return new
+
+
+def with_forgotten_arrivals(
+    document: etree._Element, node_id: str, told: str | None, arrivals: Iterable[str]
+) -> str | None:
+    """Return the history that a node tells, with marks for the `arrivals` that have none in the status section.
+
+    The status section is not on disk. So it loses its marks when all members that had it have restarted. The target
+    still knows of the migration, but not of its source.
+    """
+    forgotten = etree.Element("lrm")
+    for name in arrivals:
+        known = lrm_resource(document, node_id, name)
+        if known is None or known.get(live_migrations.SOURCE) is None:
+            described = {"id": name, **_configured_agent(document, name), live_migrations.SOURCE: UNKNOWN_SOURCE}
+            etree.SubElement(forgotten, "lrm_resource", described)
+    if not len(forgotten):
+        return told
+    new = with_arrivals(document, forgotten, None if told is None else xml.parse_fragment(told), node_id)
+    return None if new is None else xml.to_text(new, pretty=False)
+
+
+def _configured_agent(document: etree._Element, history_id: str) -> dict[str, str]:
+    """Return the attributes that name the agent of a resource in its history. Empty if the resource was deleted."""
+    name = history_id.partition(":")[0]
+    agent = next((agent for each, agent in connections.agents(document) if each.get("id") == name), ("", "", ""))
+    return {key: value for key, value in zip(("class", "provider", "type"), agent, strict=True) if value}
 
 
 def _may_still_arrive(document: etree._Element, resource: etree._Element) -> bool:

@@ -208,6 +208,26 @@ def test_a_stop_before_a_live_migration_does_not_deny_the_arrival() -> None:
     assert refusals(world.nodes[2]) == ["the interlock refuses it: db may be active on n1 already"]
 
 
+@pytest.mark.parametrize(
+    ("last", "marked"), [(None, True), (("monitor", 7), True), (("stop", 0), True), (("migrate_from", 0), False)]
+)
+def test_a_live_migration_outlives_the_status_section(last: tuple[str, int] | None, marked: bool) -> None:
+    """Both crm processes restart, so only the target's interlock remembers the migration."""
+    world = running_on_n1()
+    order(world, rsc_op(1, "migrate_to", "db", 1, migrate_source="n1", migrate_target="n2"))
+    lrm = None
+    if last is not None:
+        entry = f'<lrm_rsc_op id="db_last_0" operation="{last[0]}" rc-code="{last[1]}" call-id="3" interval="0"/>'
+        lrm = f'<lrm id="2"><lrm_resources><lrm_resource id="db">{entry}</lrm_resource></lrm_resources></lrm>'
+    world.add(2, settings=Settings(places=world.nodes[2].places), lrm=lrm, life=2)
+    world.add(1, life=2)
+    world.install(1, 2)
+    for node in world.nodes.values():
+        known = status.lrm_resource(node.replica.document, "2", "db")
+        assert known is not None
+        assert (known.get("migrating-from") is not None, len(known)) == (marked, 0 if marked else 1)
+
+
 @pytest.mark.parametrize("restarts", [True, False])
 @pytest.mark.parametrize("stage", ["under way", "sent", "taken back"])
 def test_the_target_of_a_live_migration_does_not_leave_without_asking(stage: str, restarts: bool) -> None:

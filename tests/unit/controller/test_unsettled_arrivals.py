@@ -123,3 +123,19 @@ def test_a_target_that_has_restarted_no_longer_has_the_orders_from_before() -> N
     assert known_at_target(root) == ("n1", ["monitor", "migrate_from"])
     status.apply(root, [History("2", "n2", None)])
     assert known_at_target(root) == ("n1", ["monitor"])
+
+
+@pytest.mark.parametrize("name", ["web", "web:1"])
+def test_a_forgotten_arrival_without_a_history_gets_the_configured_agent(name: str) -> None:
+    root = document((), ())
+    resources = xml.ensure_section(root, "resources")
+    etree.SubElement(resources, "template", {"id": "vm", "class": "ocf", "provider": "vigil", "type": "Dummy"})
+    etree.SubElement(resources, "primitive", {"id": "web", "template": "vm"})
+    status.apply(root, [History("2", "n2", status.with_forgotten_arrivals(root, "2", None, [name]))])
+    found = status.lrm_resource(root, "2", name)
+    assert found is not None
+    assert dict(found.attrib) == {"id": name, "class": "ocf", "provider": "vigil", "type": "Dummy", SOURCE: "?"}
+
+
+def test_an_arrival_that_the_status_section_knows_leaves_the_history_as_it_is() -> None:
+    assert status.with_forgotten_arrivals(under_way(), "2", lrm(ABSENT), ["web"]) == lrm(ABSENT)
