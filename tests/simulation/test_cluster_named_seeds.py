@@ -128,6 +128,7 @@ FOUND_WITH_EDITS = {
     "a node with a read-only disk joins a view with a lower number than its last one": 2981048513,
     "the target of a live migration loses its messaging and is shut down": 2981060153,
     "both ends of a live migration restart, and the status section is lost": 2981063708,
+    "a notification waits for a crm that never returns": 2981064128,
     "a clone is refreshed and renamed while its reload hangs on a node that shuts down": 1054729518,
 }
 

@@ -428,3 +428,41 @@ def test_fencing_and_probes_come_before_starts() -> None:
         order += ids(runs)
         engine.confirm(runs[0].action.id)
     assert order == [3, 4, 2, 1]
+
+
+def test_an_aborted_transition_does_not_wait_to_notify_a_node_without_a_crm() -> None:
+    steps = graph(
+        synapse(0, action(1, "start", "db", "n1")),
+        synapse(1, action(2, "notify", "db", "n1"), (1,), INFINITY),
+        synapse(2, action(3, "notify", "db", "n2"), (1,), INFINITY),
+    )
+    engine = Transition(steps, 7, UUID, absent=frozenset({"n2"}))
+    assert ids(engine.step(0)) == [1]
+    engine.confirm(1)
+    assert ids(engine.step(0)) == [2]
+    engine.confirm(2)
+    assert (engine.step(0), engine.done) == ([], False), "the crm of n2 may still return"
+    engine.abort(INFINITY, "the crm of a member did not come back")
+    assert (engine.step(0), engine.done) == ([], True)
+
+
+@pytest.mark.parametrize("seed", range(60))
+def test_every_aborted_transition_ends_when_its_running_actions_have_ended(seed: int) -> None:
+    rng = random.Random(seed)
+    steps = []
+    for number in range(1, 15):
+        task = rng.choice(("start", "stop", "notify", "migrate_to", "migrate_from"))
+        body = action(number, task, rng.choice("abc"), rng.choice(("n1", "n2", "n3")))
+        inputs = tuple(rng.sample(range(1, number), min(number - 1, rng.randrange(2))))
+        steps.append(synapse(number, body, inputs, rng.choice((0, 1, INFINITY))))
+    limits = Limits(rng.randrange(3), rng.choice((-1, 1)), rng.randrange(3))
+    engine = Transition(graph(*steps), 7, UUID, limits, absent=frozenset({"n3"}))
+    aborts_at, ordered = rng.randrange(5), set()
+    for turn in range(20):
+        if turn == aborts_at:
+            engine.abort(rng.choice((1, INFINITY)), "a change")
+        for run in engine.step(0):
+            ordered.add(run.action.node)
+            engine.confirm(run.action.id)
+    assert engine.done
+    assert "n3" not in ordered
