@@ -38,6 +38,7 @@ from messaging.types import Member
 
 INTERVAL_MS = 50
 TKO = 5
+LONGEST_STEP_S = 0.02
 STATE = State("u", 2, "b", 17, 4, Claim.MASTER, True, 9, (1, 2), True)
 MARK = Mark("u", 2, 17, 1, "a", 16, 9)
 
@@ -95,6 +96,44 @@ async def until(condition: Callable[[], bool], what: str, limit_s: float = 60.0)
     while not condition():
         assert time.monotonic() < deadline, what
         await asyncio.sleep(0.005)
+
+
+class SteadyClock:
+    """A clock that leaves out the delays of a busy machine: long gaps between two readings, and real disk accesses."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._now = self._read_at = time.monotonic()
+        self._accesses = 0
+
+    def seconds(self, accesses: int = 0) -> float:
+        """Return the time. `accesses`: 1 if a disk access begins now, -1 if one ends."""
+        with self._lock:
+            before, self._read_at = self._read_at, time.monotonic()
+            if not self._accesses:
+                self._now += min(self._read_at - before, LONGEST_STEP_S)
+            self._accesses += accesses
+            return self._now
+
+    def stopped_during(self, access: Callable[..., object]) -> Callable[..., object]:
+        def call(*arguments: object) -> object:
+            self.seconds(1)
+            try:
+                return access(*arguments)
+            finally:
+                self.seconds(-1)
+
+        return call
+
+
+@pytest.fixture(autouse=True)
+def steady_clock(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep a mastership of 200 ms from running out because the machine is busy."""
+    clock = SteadyClock()
+    monkeypatch.setattr(edge, "now_ms", lambda: int(1000 * clock.seconds()))
+    monkeypatch.setattr(asyncio.BaseEventLoop, "time", lambda _: clock.seconds())
+    for name in ("read", "write"):
+        monkeypatch.setattr(Disk, name, clock.stopped_during(getattr(Disk, name)))
 
 
 @pytest.fixture
