@@ -11,11 +11,12 @@ Some actions wait. If the crm of a node is expected to return soon (`absent`), i
 (`crm.controller.held_actions`), and the transition does not end before that. If a live migration to a node is in
 progress (`staying`), the node may not leave yet. The end of the migration leads to a new decision.
 
-An abort prevents all synapses with a lower priority, and all that would have to wait like this. Actions in flight
-continue, because the next decision needs their results. When a remote node has connected, the transition ends too,
-except for connections to other remote nodes, so that one decision follows for all of them. A failed action aborts with
-priority 1. So clean-up work with infinite priority (post-notifications, the "stopped" of a group) still runs if its
-inputs are confirmed. The transition is complete when nothing is in flight and nothing may fire.
+An abort prevents all synapses with a lower priority. It also prevents those that wait for a crm or a live migration,
+whatever their priority is. Actions in flight continue, because the next decision needs their results. When a remote
+node has connected, the transition ends too, except for connections to other remote nodes, so that one decision follows
+for all of them. A failed action aborts with priority 1. So clean-up work with infinite priority (post-notifications,
+the "stopped" of a group) still runs if its inputs are confirmed. The transition is complete when nothing is in flight
+and nothing may fire.
 
 The engine knows nothing of nodes, clocks or messages. It never repeats an action, and confirms only actions that it has
 fired. The cost of a step depends only on the actions that change, so a graph may have 70,000 actions.
@@ -271,7 +272,7 @@ class Transition:
     def _forbidden(self, synapse: Synapse) -> bool:
         if self.aborted is None:
             return False
-        if self._is_held(synapse.action):  # Only an abort ends its wait, so it would wait for ever.
+        if self._is_held(synapse.action):  # No later event would end its wait.
             return True
         spared = self.aborted.connecting and synapse.action.connects
         return synapse.priority < self.aborted.priority and not spared
