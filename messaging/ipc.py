@@ -178,6 +178,7 @@ def _view_document(view: View) -> dict[str, Any]:
         "left": _members(view.left),
         "graceful": sorted(view.graceful),
         "fences_later": view.fences_later,
+        "unsaved": view.unsaved,
     }
 
 
@@ -192,6 +193,7 @@ def _read_view(document: dict[str, Any]) -> View:
         left=_read_members(document["left"]),
         graceful=frozenset(document["graceful"]),
         fences_later=bool(document.get("fences_later", False)),
+        unsaved=bool(document.get("unsaved", False)),
     )
 
 

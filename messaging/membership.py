@@ -203,9 +203,10 @@ class Membership:
         if self._numbers.disk_has(stored) and self._proposal is not None:
             self._abandon()  # the next incarnation could use this ballot again: propose another one
             self.moved = True
-        if self.voters.disk_has(stored):
+        saved_late = self.view is not None and self.view.unsaved and not self._numbers.is_unsaved(self.view_id.sequence)
+        if self.voters.disk_has(stored) or saved_late:
             self.moved = True
-            self._matrix.set_flag(RowFlag.WISH, True)  # the next view can complete the change
+            self._matrix.set_flag(RowFlag.WISH, True)  # the next view can rely on what the disk has now
 
     def note_row(self, row: Row) -> None:
         """Remember a node that says goodbye, because it will soon be silent. Forget that when it has started again."""
@@ -570,6 +571,8 @@ class Membership:
         view = _relative_view(install, self.view, frozenset(flush.members))
         if self.voters.fences_later(view.member_ids):
             view = replace(view, fences_later=True)
+        if self._numbers.is_unsaved(view.view_id.sequence):
+            view = replace(view, unsaved=True)
         if self.view is None or self.view.members != view.members:
             self.voters.begin_window(now_ms)
         self.view = view

@@ -47,7 +47,7 @@ class RowFlag:
     GROUP_LEAVING: Final = 64
     """Its crm has left on purpose. Without this flag, a missing crm has failed."""
     WISH: Final = 128
-    """Its operator requests a change of the electorate. The node's next `Accept` contains the request."""
+    """It asks for a new view: its disk works again, or its next `Accept` has a request for another electorate."""
     WATCHED: Final = 256
     """A watchdog resets it when it is cut off. The other nodes may rely on that (`messaging.watchdog_core`)."""
     SEES: Final = 512

@@ -61,6 +61,8 @@ class View:
     graceful: frozenset[int] = frozenset()
     fences_later: bool = False
     """True if another part of the cluster may also have quorum. That part may fence first."""
+    unsaved: bool = False
+    """True if this node's disk lacks the number of the view. After a restart, the node may join a lower one."""
 
     def summary(self) -> dict[str, object]:
         """Return the view as JSON, for `query("status")`."""

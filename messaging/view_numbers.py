@@ -43,7 +43,7 @@ class ViewNumbers:
         """
         self._begin_to_count(whole)
         self._sequence = max(self._sequence, self.promised.sequence) + 1
-        if self._stored_ceiling is not None and self._sequence > self._stored_ceiling:
+        if self.is_unsaved(self._sequence):
             age_ms = now_ms - (now_ms if self.first_ms is None else self.first_ms)
             self._sequence = max(self._sequence, self._me.incarnation + age_ms)
         self.promised = ViewId(self._sequence, self._me.node_id)
@@ -59,6 +59,10 @@ class ViewNumbers:
         """Note which state is on the disk (None: the newest). Return True if writing has just begun to fail."""
         known, self._stored_ceiling = self._stored_ceiling, None if stored is None else stored.sequence_ceiling
         return known is None and self._stored_ceiling is not None
+
+    def is_unsaved(self, sequence: int) -> bool:
+        """Return whether the range on this node's disk ends below this view number."""
+        return self._stored_ceiling is not None and sequence > self._stored_ceiling
 
     def _begin_to_count(self, whole: bool) -> None:
         """Choose the first sequence number of a node that remembers none.

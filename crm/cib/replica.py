@@ -35,7 +35,7 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable, Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from lxml import etree
@@ -236,13 +236,15 @@ class CibReplica:
         self._waiting.clear()
         return [effect for number in dropped for effect in self._requests.again(number)]
 
-    def synchronised(self) -> list[Effect]:
+    def synchronised(self, *, quorate: bool = True) -> list[Effect]:
         """Begin to accept changes, since all members now have the same document.
 
-        Each member must call this at the same place in the total order.
+        Each member must call this at the same place in the total order. `quorate` is False if the members have found
+        that the changes of this view must rank like those of a minority.
         """
         if self._view is None:
             raise ValueError("synchronised without a view")
+        self._view = replace(self._view, quorate=self._view.quorate and quorate)
         self._synchronised, self._text = True, None
         self._requests.group = self._view.group
         if self._view.quorate and self._lineage.provisional:

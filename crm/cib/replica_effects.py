@@ -94,8 +94,8 @@ Effect = Multicast | Send | Persist | Reply | Changed | KeepAside | Withdraw | N
 class GroupView:
     """The facts about a view that the replica needs. `gone`: members that left or were lost, even if they are back.
 
-    `quorate`: its changes count as accepted with quorum. `cut_off`: its nodes lack quorum, even counting those without
-    a crm.
+    `quorate`: its changes count as accepted with quorum, unless `CibReplica.synchronised` is told otherwise. `cut_off`:
+    its nodes lack quorum, even counting those without a crm.
     """
 
     sequence: int

@@ -451,7 +451,7 @@ class Controller:
         if not told and not membership.may_change(self._cib.document, self.view, wanted, votes):
             return []
         self.open = True
-        return [ChangesAllowed(True)]
+        return [ChangesAllowed(True, membership.speaks_for_all(self.view, votes, self._joining.unsaved))]
 
     def _remember_attributes(self) -> None:
         """Store this node's attributes before the view ends. A CIB from another member may lack them until the join is

@@ -83,10 +83,12 @@ class Joined:
 class ChangesAllowed:
     """Tell the daemon whether the CIB can be changed now.
 
-    It cannot be changed while the members join a view, or if the group is too small a part of the view.
+    It cannot be changed while the members join a view, or if the group is too small a part of the view. `quorate`:
+    the changes count as accepted with quorum.
     """
 
     now: bool
+    quorate: bool = False
 
 
 @dataclass(frozen=True, slots=True)

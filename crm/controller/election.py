@@ -62,6 +62,8 @@ class Facts:
     """By node: the resources that may be active there, for the interlock (`crm.interlock`). This includes nodes outside
     the group. None if the member's version has no interlock."""
     was_away: bool = False
+    view_unsaved: bool = False
+    """Its disk lacks the number of this view."""
 
     @property
     def cold(self) -> bool:

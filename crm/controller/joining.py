@@ -51,6 +51,12 @@ class Joining:
     def synced(self) -> bool:
         return self.join is not None and self.join.stage is Stage.SYNCED
 
+    @property
+    def unsaved(self) -> frozenset[int]:
+        """The members whose disks lack the number of this view."""
+        facts = {} if self.join is None else self.join.facts
+        return frozenset(node_id for node_id, each in facts.items() if each.view_unsaved)
+
     def feature_sets(self) -> dict[str, str]:
         """Return the feature sets of the members that have sent their facts. They differ during an upgrade."""
         facts = {} if self.join is None else self.join.facts
@@ -109,6 +115,7 @@ class Joining:
             cib_feature_set=self._cib.document.get(xml.FEATURES, ""),
             places=self._guard.facts(view, self._executor.active_resources()),
             was_away=self._was_away,
+            view_unsaved=view.unsaved,
         )
 
     def send_cib(self, agreement: Agreement) -> list[Effect]:

@@ -13,6 +13,7 @@ resource would start anywhere.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping
+from dataclasses import replace
 
 from lxml import etree
 
@@ -178,13 +179,17 @@ def may_change(
     return all(is_off(document, name) for name in missing)
 
 
-def speaks_for_all(view: View, votes: Mapping[str, int]) -> bool:
+def speaks_for_all(view: View, votes: Mapping[str, int], unsaved: frozenset[int] = frozenset()) -> bool:
     """Return whether a change by this view's group counts as accepted with quorum.
 
     `votes` has the votes of all nodes of the cluster, by name. Quorum counts all members whose messaging runs, but only
     those with a crm know the configuration. A small part of a quorate view must not overrule a change that a majority
     of crms has accepted. This majority is counted in votes, like quorum.
+
+    `unsaved`: the members whose disks lack the number of the view. They do not count. After a restart they could form a
+    quorate view with a lower number, and the changes of this view would then replace the later ones.
     """
+    view = replace(view, group=view.group - unsaved)
     present = sum(_votes(votes, name) for name in _group(view))
     return view.quorate and (view.group == view.member_ids or 2 * present > sum(votes.values()))
 

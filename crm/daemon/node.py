@@ -26,7 +26,6 @@ from functools import partial
 from crm.api.server import ApiServer, Hub
 from crm.cib import without_fencing, xml
 from crm.cib.replica import Changed, GroupView
-from crm.controller import membership
 from crm.controller.core import Controller
 from crm.controller.effects import (
     AddNodes,
@@ -226,9 +225,8 @@ class Node:
         if before is not None:
             gone |= before.group - view.group
         self.peers.on_view()
-        quorate = membership.speaks_for_all(view, self.settings.weights)
         sequence, leader = view.view_id.sequence, view.view_id.leader
-        self.cib.on_view(GroupView(sequence, leader, view.group, quorate, gone, cut_off=not view.quorate))
+        self.cib.on_view(GroupView(sequence, leader, view.group, view.quorate, gone, cut_off=not view.quorate))
         self.fencing.on_view(view)
         self.controlling.carry_out(self.controller.on_view(view, now_ms()))
 
@@ -363,8 +361,8 @@ class Node:
                 self._tasks.start(automatic_changes.disable(self.cib, resource))
             case Joined():
                 self.fencing.on_joined()
-            case ChangesAllowed(True):
-                self._on_synchronised()
+            case ChangesAllowed(True, quorate):
+                self._on_synchronised(quorate=quorate)
             case Forget(resource, entry_id, remote) if remote:
                 self.remotes.forget(remote, resource, entry_id)
             case Forget(resource, entry_id):
@@ -383,8 +381,8 @@ class Node:
         unstated = client is not None and client.has_watchdog and not self.fencing.watchdogs.is_stated
         self.deciding.ask(wanted, text, self.fencing.refused, unstated_watchdog=unstated)
 
-    def _on_synchronised(self) -> None:
-        self.cib.synchronised()
+    def _on_synchronised(self, *, quorate: bool) -> None:
+        self.cib.synchronised(quorate=quorate)
         if self._leads_quorum:
             self._tasks.start(self.fencing.watchdogs.tell_policy())
             self._tasks.start(automatic_changes.name_software(self.cib))

@@ -233,9 +233,9 @@ class Replication:
     def on_view(self, view: GroupView) -> None:
         self.perform(self.replica.on_view(view))
 
-    def synchronised(self) -> None:
+    def synchronised(self, *, quorate: bool) -> None:
         self._histories.forget_places()  # Delayed changes of clients are applied now.
-        self.perform(self.replica.synchronised())
+        self.perform(self.replica.synchronised(quorate=quorate))
 
     def on_delivered(self, sequence: int, sender: int, payload: bytes) -> None:
         self._histories.forget_places()  # a client may change the status section, too

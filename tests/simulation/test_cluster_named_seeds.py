@@ -129,6 +129,7 @@ FOUND_WITH_EDITS = {
     "the target of a live migration loses its messaging and is shut down": 2981060153,
     "both ends of a live migration restart, and the status section is lost": 2981063708,
     "a notification waits for a crm that never returns": 2981064128,
+    "a node forgets a view with changes, because its disk was read-only": 2981072729,
     "a clone is refreshed and renamed while its reload hangs on a node that shuts down": 1054729518,
 }
 

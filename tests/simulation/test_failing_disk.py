@@ -84,3 +84,28 @@ def test_a_node_whose_disk_hangs_stays_while_another_one_comes_and_goes(slow: in
     assert set(views) - {frozenset({3})} == {frozenset({1, 2}), frozenset({1, 2, 3})}, (
         "the nodes that stayed were never apart"
     )
+
+
+@pytest.mark.parametrize("broken", [1, 2], ids=["the leader", "a follower"])
+def test_a_view_says_that_the_disk_lacks_its_number_until_the_disk_works_again(broken: int) -> None:
+    def unsaved() -> set[int]:
+        views = {each: core(world, each).membership.view for each in (1, 2, 3)}
+        return {each for each, view in views.items() if view is not None and view.unsaved}
+
+    world = cluster(3, 3)
+    world.set_read_only(broken, True)
+    for restarted in (3, 3 - broken, 3, 3 - broken):  # A node that leads after a restart raises the numbers.
+        world.crash(restarted)
+        world.boot(restarted)
+        world.run_for(LIMIT_MS)
+    world.wait(lambda: world.agree({1, 2, 3}), LIMIT_MS, "a view of three")
+    assert unsaved() == {broken}
+    views = core(world, 1).membership.view_changes
+    world.run_for(LIMIT_MS)
+    assert core(world, 1).membership.view_changes == views
+
+    world.set_read_only(broken, False)
+    world.run_for(LIMIT_MS)
+    assert world.agree({1, 2, 3})
+    assert unsaved() == set()
+    assert core(world, 1).membership.view_changes == views + 1

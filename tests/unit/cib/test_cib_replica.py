@@ -496,6 +496,18 @@ def test_changes_of_a_minority_that_a_quorate_view_takes_over_are_confirmed_on_d
     assert persist.lineage == "3.1q:2 4.1m:5 9.2q:5"
 
 
+@pytest.mark.parametrize("earlier", ["3.1q:2", "3.1q:1 4.1m:2"])
+def test_changes_of_a_view_that_may_be_forgotten_rank_below_those_of_a_later_view_with_a_lower_number(
+    earlier: str,
+) -> None:
+    stale, later = (CibReplica(me, "s", xml.empty(), lineage=Lineage.parse(earlier)) for me in (1, 2))
+    for me, replica, sequence in ((1, stale, 9000), (2, later, 5)):
+        replica.on_view(GroupView(sequence, me, frozenset({me, 3}), True))
+        replica.synchronised(quorate=replica is later)
+        replica.on_delivered(1, me, _payload(replica.request(1, _create(f"of-{me}"))))
+    assert later.standing > stale.standing
+
+
 def test_automatic_changes_do_not_raise_the_standing_of_a_copy() -> None:
     one = _replica()
     effects = one.on_delivered(1, 1, _payload(one.request(1, _create("node"), automatic=True)))

@@ -42,3 +42,23 @@ def test_a_subset_of_the_crms_of_a_quorate_view_needs_a_majority_of_all_votes(
     view = View(ViewId(1, 1), everybody, frozenset(group), quorate, "")
     names = {f"n{number}": count for number, count in enumerate(votes, 1)}
     assert speaks_for_all(view, names) is counts
+
+
+@pytest.mark.parametrize(
+    ("nodes", "members", "unsaved", "counts"),
+    [
+        (3, 3, {1}, True),
+        (3, 3, {1, 3}, False),
+        (3, 2, {1}, False),
+        (5, 4, {2}, True),
+        (5, 3, {2}, False),
+        (2, 2, {2}, False),
+    ],
+)
+def test_members_that_may_forget_the_view_do_not_count(
+    nodes: int, members: int, unsaved: set[int], counts: bool
+) -> None:
+    present = tuple(Member(number, f"n{number}", 1) for number in range(1, members + 1))
+    view = View(ViewId(1, 1), present, frozenset(range(1, members + 1)), True, "")
+    votes = {f"n{number}": 1 for number in range(1, nodes + 1)}
+    assert speaks_for_all(view, votes, frozenset(unsaved)) is counts
