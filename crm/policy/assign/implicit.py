@@ -67,8 +67,7 @@ def _tie(run: Run, name: str, dependent: Resource, primary: Resource, score: int
 
 def _leaf(run: Run, rsc: Primitive, homes: list[Node]) -> None:
     managed, launcher, node = run.managed[rsc.index], rsc.launcher, rsc.remote_node
-    kept = rsc.removed and node in run.state.spared_remotes  # see `history.removed_remotes`
-    if launcher is not None and node is not None and node.kind is NodeKind.GUEST and (managed or kept):
+    if launcher is not None and node is not None and node.kind is NodeKind.GUEST and (managed or run.for_dc):
         _bar(run, launcher, homes, Cause("remote", launcher.id, "a guest cannot run on a Pacemaker Remote node"))
     if not managed:
         return

@@ -4,10 +4,11 @@ has.
 
 from __future__ import annotations
 
+import pytest
 from history_cib import DEVICE, FENCING, dummy, entry, history, pending, read, state, text
-from planned import planned
+from planned import Planned, planned
 from policy_cib import cib, clone, colocation, group, location, placed, primitive
-from policy_parts import NO_PROBES, order
+from policy_parts import NO_PROBES, order, remote
 
 OPTIONS = {"enable-startup-probes": "false"}
 STARTED = (entry("start"), entry("monitor", every=10))
@@ -300,3 +301,22 @@ def test_an_unmanaged_guest_delays_nothing_if_it_was_let_go_or_may_not_run_the_r
         with_unconnected_guest(meta=unmanaged, constraints=never),
     ):
         assert "start A on n1" in planned(each).real
+
+
+@pytest.mark.parametrize("wanted", ["g", "r"], ids=["itself", "a remote node"])
+@pytest.mark.parametrize(("standby", "starts"), [("off", ["start vm on n1"]), ("on", [])])
+def test_a_guest_with_an_unmanaged_connection_starts_only_on_a_member(
+    wanted: str, standby: str, starts: list[str]
+) -> None:
+    """The guest has ended, and its connection on the node in maintenance has not noticed that yet."""
+    absent = history("vm", entry("monitor", 7))
+    connections = [history(name, entry("monitor"), agent="remote") for name in ("g", "r")]
+    states = [
+        state(absent, transient={"standby": standby}),
+        state(absent, *connections, transient={"maintenance": "true"}),
+        remote_state("g"),
+        remote_state("r", absent),
+    ]
+    resources = [dummy("vm", meta={"remote-node": "g"}), remote("r")]
+    plan = Planned(text(resources, states, options=OPTIONS, constraints=location("vm", wanted, 100)), for_dc=True)
+    assert [each for each in plan.real if each.startswith("start vm")] == starts
