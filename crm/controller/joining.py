@@ -14,6 +14,7 @@ from crm.controller import failures, status
 from crm.controller.effects import CibPort, Effect, ExecutorPort, Forget, Record, Refused
 from crm.controller.election import Facts
 from crm.controller.guard import Guard
+from crm.controller.held_remotes import HeldRemotes
 from crm.controller.join_rules import Agreement, Join, Stage
 from crm.controller.messages import Announcement, CibCopy, MessageError, MyHistory, Order, decode
 from crm.controller.outbox import Outbox
@@ -46,6 +47,7 @@ class Joining:
         self._cib_lost = settings.cib_lost
         self._outbox = outbox
         self._guard = guard
+        self._remotes = HeldRemotes(me)
 
     @property
     def synced(self) -> bool:
@@ -142,6 +144,7 @@ class Joining:
             return []
         names = {} if view is None else {member.node_id: member.name for member in view.members}
         fields = {"from": names.get(sender, str(sender)), "instead_of": str(self._cib.version)}
+        self._remotes.remember(self._cib.document)
         self._cib.adopt(message.copy)
         self.adopted = True
         return [Record("cib_taken", fields, causal.of_view(view.view_id if view else ""))]
@@ -159,6 +162,7 @@ class Joining:
         for order in orders:
             pending = status.pending(order.action, order.transition_key)
             updates += [] if pending is None else [pending]
+        updates += self._remotes.missing_in(self._cib.document)
         counted = self._outbox.with_waiting(identity, attributes)
         forgiven = failures.forgiven(history, counted)
         updates += [ForgetOperation(identity, resource, entry) for resource, entry in forgiven]
@@ -177,6 +181,7 @@ class Joining:
             return None
         self.last_synced = view
         self._cib_lost = self._was_away = False
+        self._remotes.forget()
         for node_id in view.group:
             self.refused.pop(node_id, None)
         self.seniority += 1

@@ -55,7 +55,7 @@ class Newcomers:
         before, self.configured = self.configured, machines
         taken_out = self.added - self.configured
         self.added = (self.added | (self.configured - before)) & self.configured
-        return tuple(sorted(name for name in taken_out if not _was_met(document, name)))
+        return tuple(sorted(name for name in taken_out if not was_met(document, name)))
 
     def fenced_needlessly(self, document: etree._Element, graph: Graph) -> list[str]:
         """Return the new remote nodes that a graph fences, although no member was ever connected to them.
@@ -63,7 +63,7 @@ class Newcomers:
         Their connections are stopped, unmanaged or banned. To the policy engine they look like nodes that are missing
         after a start of the cluster.
         """
-        self.added = frozenset(name for name in self.added if not _was_met(document, name))
+        self.added = frozenset(name for name in self.added if not was_met(document, name))
         actions = (synapse.action for synapse in (graph.synapses if self.added else ()))
         return sorted(self.added.intersection(action.node or "" for action in actions if action.task == "stonith"))
 
@@ -74,7 +74,8 @@ def changes_when_never_met(names: Collection[str]) -> Changes:
     return Changes(updates, (), f"nobody was ever connected to {', '.join(names)}")
 
 
-def _was_met(document: etree._Element, name: str) -> bool:
+def was_met(document: etree._Element, name: str) -> bool:
+    """Return whether the status section says that a remote node is connected, or that it is not."""
     state = status.node_state_by_name(document, name)
     return state is not None and state.get("in_ccm") is not None
 

@@ -131,6 +131,7 @@ FOUND_WITH_EDITS = {
     "a notification waits for a crm that never returns": 2981064128,
     "a node forgets a view with changes, because its disk was read-only": 2981072729,
     "a guest has died while its connection is on a node in maintenance": 2981079112,
+    "a member starts a service on a guest during a split, and the others remove the guest": 2981081834,
     "a clone is refreshed and renamed while its reload hangs on a node that shuts down": 1054729518,
 }
 
