@@ -19,6 +19,7 @@ Spec: After all entries of a resource on a node.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from crm.cib import connections
@@ -108,7 +109,7 @@ def _read_resource(reader: Reader, node: Node, element: _Element) -> None:
 
 
 def _is_stopped_unseen(reader: Reader, node: Node, element: _Element) -> bool:
-    """Return whether an empty history is that of a deleted service, which the cluster can stop on this node."""
+    """Return whether a history is that of a deleted service, which the cluster can stop on this node."""
     options = reader.state.options
     if not node.online or node.maintenance or options.maintenance_mode or not options.stop_removed_resources:
         return False
@@ -136,8 +137,11 @@ def _take_entries(reader: Reader, rsc: Primitive, history: LrmResource, active: 
         interpreter.take(entry)
     if active or (interpreter.ends_with_expired and not node.online and not node.is_remote):
         rsc.role = max(rsc.role, Role.STARTED)
-    if entries and rsc.role is Role.UNKNOWN and not any(map(_is_awaited, entries)):
+    for_dc = reader.state.given_up is not None  # Only a running DC decides while operations are under way.
+    if entries and rsc.role is Role.UNKNOWN and _leaves_open(entries, for_dc):
         _note_unseen(reader.state, node, history.id)
+        if for_dc and rsc.managed and _is_stopped_unseen(reader, node, history.xml):
+            rsc.role = Role.STARTED
     _note_recurring(reader, history)
     _Outcome(reader, rsc, node, interpreter.reaction).settle()
     role = target_role(reader.state, rsc)
@@ -148,9 +152,13 @@ def _take_entries(reader: Reader, rsc: Primitive, history: LrmResource, active: 
     rsc.role = max(role_before, rsc.role)
 
 
-def _is_awaited(entry: HistoryEntry) -> bool:
-    """Return whether an operation is under way that will decide the state of its resource."""
-    return entry.status == PENDING and entry.operation != "monitor"
+def _leaves_open(entries: Sequence[HistoryEntry], for_dc: bool) -> bool:
+    """Return whether entries that give no role leave open if their resource runs.
+
+    Usually an operation under way decides that. A running DC waits for it only if a result has shown the resource.
+    """
+    running = [entry.operation for entry in entries if entry.status == PENDING]
+    return set(running) <= {"monitor"} or (for_dc and len(running) == len(entries))
 
 
 def _take_plain_probe(reader: Reader, rsc: Primitive, node: Node) -> None:

@@ -128,6 +128,21 @@ def test_a_deleted_resource_with_an_empty_history_stops_first(name: str) -> None
     assert plan.action(f"stop {name} on n2").get_meta("only_if_active") == "true"
 
 
+@PROBES
+@pytest.mark.parametrize("operation", ["stop", "demote", "migrate_to", "monitor"])
+def test_a_deleted_resource_with_nothing_but_a_running_operation_stops_first(operation: str, probes: str) -> None:
+    plan = plan_of([dummy("new")], state(), state(history("old", pending(operation))), probes=probes)
+    assert plan.before("stop old on n2", "start new on n1")
+    assert plan.before("stop old on n2", "delete old on n2")
+
+
+@PROBES
+@pytest.mark.parametrize("operation", ["stop", "demote", "migrate_to"])
+def test_a_service_with_nothing_but_a_running_operation_is_probed_before_its_start(operation: str, probes: str) -> None:
+    plan = plan_of([dummy("web")], state(), state(history("web", pending(operation))), probes=probes)
+    assert plan.before("monitor web on n2", "start web on n1")
+
+
 def test_a_shutdown_waits_for_a_deleted_resource_with_an_empty_history() -> None:
     plan = plan_of([], state(), state(history("old"), transient={"shutdown": "1"}))
     assert plan.before("stop old on n2", "do_shutdown on n2")
