@@ -133,6 +133,7 @@ FOUND_WITH_EDITS = {
     "a guest has died while its connection is on a node in maintenance": 2981079112,
     "a member starts a service on a guest during a split, and the others remove the guest": 2981081834,
     "the DC changes while a service stops that was refreshed and deleted": 2981081980,
+    "a probe replaces the stop after a live migration, whose target is fenced": 2981082006,
     "a clone is refreshed and renamed while its reload hangs on a node that shuts down": 1054729518,
 }
 

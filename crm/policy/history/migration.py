@@ -14,7 +14,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from crm.policy.history.activity import add_active_node
-from crm.policy.history.entries import PENDING, compare
+from crm.policy.history.entries import DONE, PENDING, compare
 from crm.policy.model import HistoryEntry, Node, Primitive, Role
 from crm.policy.nodes import find_node
 
@@ -34,6 +34,11 @@ def sides(entry: HistoryEntry, node: Node) -> tuple[str, str] | None:
         return None
     own = source if entry.operation == "migrate_to" else target
     return (source, target) if own.lower() == node.name.lower() else None
+
+
+def _together(one: HistoryEntry, other: HistoryEntry) -> bool:
+    """Return whether two entries are in the same history. Their call ids then give their order."""
+    return one.xml.getparent() is other.xml.getparent()
 
 
 class _Migration:
@@ -67,12 +72,16 @@ class _Migration:
         return found[0] if len(found) == 1 else None
 
     def moved_after(self, node_name: str, entry: HistoryEntry | None) -> bool:
-        """Return whether the resource was started, stopped or migrated on that node after this entry."""
+        """Return whether the resource was started, stopped or migrated on that node after this entry.
+
+        A later probe in the same history counts, too, because its entry replaces that of a start or a stop.
+        """
         if entry is None:
             return False
+        later = (other for other in self.entries(node_name) if other.xml is not entry.xml and compare(other, entry) > 0)
         return any(
-            other.operation in _MOVES and other.xml is not entry.xml and compare(other, entry) > 0
-            for other in self.entries(node_name)
+            other.operation in _MOVES or (other.is_probe and other.status == DONE and _together(other, entry))
+            for other in later
         )
 
     def stopped_after(self, node_name: str, entry: HistoryEntry | None) -> bool:

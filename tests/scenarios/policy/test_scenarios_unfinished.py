@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from history_cib import PLAIN, dummy, entry, history, pending, state, text
+from history_cib import OFFLINE, PLAIN, dummy, entry, history, pending, state, text
 from planned import Planned
 from policy_cib import clone, group, location
 from policy_parts import order
@@ -106,3 +106,19 @@ def test_no_resource_arrives_by_a_migration_that_nobody_begins() -> None:
     wishes = location("A", "r1", 100) + location("r1", "n2", 100)
     cib = text(resources, [old, new, state(remote="r1", in_ccm="true")], options=OPTIONS, constraints=wishes)
     assert [name for name in Planned(cib, for_dc=True).real if " A " in name] == ["start A on r1", "stop A on n1"]
+
+
+@pytest.mark.parametrize("for_dc", [True, False])
+@pytest.mark.parametrize("target", [{}, OFFLINE], ids=["rebooted", "off"])
+@pytest.mark.parametrize("found", [0, 7], ids=["it is back", "it runs elsewhere"])
+def test_a_probe_that_has_replaced_the_stop_on_the_source_ends_an_old_live_migration(
+    found: int, target: dict[str, str], for_dc: bool
+) -> None:
+    left = entry("migrate_to", like={"migrate_source": "n1", "migrate_target": "n2"})
+    states = [
+        state(history("A", left, entry("monitor", found, name="last_0"))),
+        state(like=target),
+        state(*[history("A", entry("start"))] if found else ()),
+    ]
+    cib = text([dummy("A", meta={**MIGRATES, "resource-stickiness": "1"})], states, options=OPTIONS)
+    assert Planned(cib, for_dc=for_dc).real == []
