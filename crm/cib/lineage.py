@@ -11,7 +11,8 @@ that change, like logs with equal terms in Raft. `contains` uses this to find ou
 another. `standing` is the rank of a copy: the cluster uses the copy with the latest quorate view, and then the one with
 the most changes. Any two quorate views have a member in common, so changes of a quorate view are in every later one.
 Changes of a minority never replace them. They are accepted if there is no conflict, and `confirmed` then marks them as
-changes of the cluster.
+changes of the cluster. A later view has a higher number only if the common member has saved the earlier one. So a view
+counts as quorate here only if enough disks have its number (`crm.controller.membership.speaks_for_all`).
 
 Changes by the cluster itself, such as the entry of a new node, do not count. Otherwise an outdated member that starts
 alone could get a higher rank than the others.

@@ -3,8 +3,8 @@
 A change of the status is answered when it is applied. A change of the configuration is answered when each member of the
 view has it on disk, or has reported that it cannot save it.
 
-Marks are compared only within the present view. A view can have a lower sequence than an earlier one, if this node was
-alone in that one and could not save its number.
+Marks are compared only within the present view. A view can have a lower sequence than an earlier one, if this node
+could not save the number of that one.
 """
 
 from __future__ import annotations
