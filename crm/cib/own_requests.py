@@ -37,6 +37,14 @@ PROVISIONAL: Final = ReportItem(
     "this one goes to a file that crm status names",
 )
 """Warning to a client whose change may be lost although every member of this view has it on its disk."""
+TOO_FEW: Final = ReportItem(
+    Severity.WARNING,
+    "no-quorum",
+    "configuration",
+    "the cluster has quorum, but too few nodes have a running crm and a disk that keeps up. If the other nodes change "
+    "the configuration, too, their changes count, and this one goes to a file that crm status names",
+)
+"""The same warning in a quorate view whose changes rank like those of a minority."""
 QUORUM_LOST: Final = "this node has lost its quorum meanwhile, so the others may lack it: check it when they are back"
 
 
@@ -135,15 +143,15 @@ class OwnRequests:
         pending.attempts += 1
         return [self._multicast(number)]
 
-    def applied(self, number: int, mark: Mark, result: Applied, *, provisional: bool) -> list[Effect]:
-        """Note that the change of a request is in effect. `provisional`: it was accepted without quorum."""
+    def applied(self, number: int, mark: Mark, result: Applied, *, doubt: ReportItem | None) -> list[Effect]:
+        """Note that the change of a request is in effect. `doubt`: the warning if it may be lost after a partition."""
         pending = self._pending[number]
         awaited = mark if result.durable else None if result.sections else self._unstored(pending)
         pending.version = result.version
         pending.mark = awaited
         pending.warnings = result.warnings
-        if result.durable and provisional:
-            pending.warnings += (PROVISIONAL,)
+        if result.durable and doubt is not None:
+            pending.warnings += (doubt,)
         if awaited is None:
             return [self.end(number)]
         pending.durable |= {node for node, known in self._durable.items() if awaited <= known}

@@ -22,7 +22,7 @@ the answer names the member that cannot save it. A member must leave only if its
 has just taken over from another one, because the disk would lack changes that were confirmed without it.
 
 *Without quorum* changes are accepted, because an administrator must be able to repair this side. Their clients are
-warned (`PROVISIONAL`).
+warned (`PROVISIONAL`, `TOO_FEW`).
 
 *After a partition*, the configuration of one side is used (`adopt`): the one with the highest `standing`
 (`crm.cib.lineage`). If another copy has changes that are missing in it, that copy is stored in a file.
@@ -45,7 +45,7 @@ from crm.cib.editor import IdIndex
 from crm.cib.inventory import Inventory
 from crm.cib.lineage import Lineage, Standing
 from crm.cib.operations import Applied, Check, Operation, Refusal, apply
-from crm.cib.own_requests import MAX_PENDING, OwnRequests
+from crm.cib.own_requests import MAX_PENDING, PROVISIONAL, TOO_FEW, OwnRequests
 from crm.cib.prepared import Copy, Outcome, read_copy, write_copy
 from crm.cib.replica_effects import (
     Changed,
@@ -127,6 +127,8 @@ class CibReplica:
         self._check = check
         self._apply_updates = apply_updates
         self._view: GroupView | None = None
+        self._has_quorum = False
+        """The verdict of messaging. `synchronised` may lower the one in `_view`."""
         self._synchronised = False
         self._waiting: deque[tuple[Mark, int, Change]] = deque()
         self._lineage = Lineage() if lineage is None else lineage
@@ -229,7 +231,7 @@ class CibReplica:
 
     def on_view(self, view: GroupView) -> list[Effect]:
         """Begin a new view. Delivered changes wait until `synchronised()`."""
-        self._view = view
+        self._view, self._has_quorum = view, view.quorate
         self._synchronised = False
         self._requests.on_view(view)
         dropped = [change.number for _, sender, change in self._waiting if self._requests.has(sender, change)]
@@ -457,7 +459,8 @@ class CibReplica:
         if result.durable:
             self._note_durable(mark, sender, change.automatic)
         if mine:
-            effects += self._requests.applied(change.number, mark, result, provisional=self._lineage.provisional)
+            doubt = (TOO_FEW if self._has_quorum else PROVISIONAL) if self._lineage.provisional else None
+            effects += self._requests.applied(change.number, mark, result, doubt=doubt)
         return effects
 
     def _note_durable(self, mark: Mark, sender: int, automatic: bool) -> None:

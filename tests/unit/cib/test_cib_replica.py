@@ -442,6 +442,16 @@ def test_a_client_is_warned_that_a_change_without_quorum_may_be_lost(quorate: bo
     assert [item.code for item in reply.items] == ([] if quorate else ["no-quorum"])
 
 
+@pytest.mark.parametrize(("quorate", "begin"), [(True, "the cluster has quorum, but too few"), (False, "this side")])
+def test_the_warning_denies_the_quorum_only_if_it_is_missing(quorate: bool, begin: str) -> None:
+    one = _replica(1, 1)
+    one.on_view(GroupView(2, 1, frozenset({1}), quorate))
+    one.synchronised(quorate=False)
+    one.on_delivered(1, 1, _payload(one.request(7, _create("mine"))))
+    (reply,) = _only(_persist(one), Reply)
+    assert [(item.code, item.message[: len(begin)]) for item in reply.items] == [("no-quorum", begin)]
+
+
 @pytest.mark.parametrize(("theirs", "kept"), [("web", False), ("web db", False), ("db", True), ("db web", True)])
 def test_a_change_that_the_others_have_made_again_in_a_later_view_is_not_lost(theirs: str, kept: bool) -> None:
     """The change reached this member just before it was cut off. Its sender never saw it arrive."""

@@ -29,7 +29,7 @@ def alone() -> OwnRequests:
 def change(requests: OwnRequests, mark: Mark) -> list[object]:
     requests.add(7, Operation(Kind.MODIFY, "<nodes/>"), automatic=False)
     result = Applied(etree.Element("cib"), Version(0, 2, 0), frozenset({"nodes"}), durable=True)
-    return [*requests.applied(1, mark, result, provisional=False)]
+    return [*requests.applied(1, mark, result, doubt=None)]
 
 
 @either_number
