@@ -53,3 +53,14 @@ def test_a_remote_node_that_the_others_have_fenced_stays_off() -> None:
     world.perform(world.nodes[2], world.nodes[2].controller.confirmed_off("r1", "off", "", 1))
     assert not runs_after_the_split(world)
     assert not remote.is_up(world.nodes[2].replica.document, "r1")
+
+
+@pytest.mark.parametrize("connecting", [True, False])
+def test_a_release_counts_unless_the_member_was_told_to_connect_again(connecting: bool) -> None:
+    world = connected()
+    one = world.nodes[1]
+    world.perform(one, one.controller.on_remote_gone("r1", left=True))
+    if connecting:
+        order(world, rsc_op(1, "start", "r1", 1))
+    start_during_a_split(world)
+    assert runs_after_the_split(world) == connecting
