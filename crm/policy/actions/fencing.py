@@ -34,6 +34,7 @@ def create_fencing(plan: Plan) -> None:
         if lost and any_managed and plan.fenceable(node):
             fence = plan.fence_op(node, None, optional=False, reason="node is unclean")
             order_against_resources(plan, fence, leaves)
+            _await_connection_probes(plan, fence, node)
             if node.is_dc:
                 dc_down, dc_is_fenced = fence, True
             elif not plan.options.concurrent_fencing and fencings:
@@ -54,6 +55,19 @@ def create_fencing(plan: Plan) -> None:
             plan.relate(down, dc_down, ORD)
     for fence in fencings if plan.options.concurrent_fencing else fencings[-1:]:
         plan.relate(fence, dc_down, ORD)
+
+
+def _await_connection_probes(plan: Plan, fence: Action, node: Node) -> None:
+    """Let a DC fence a remote node only after it has looked for a connection whose history was deleted.
+
+    The node only seems to be lost if that connection still runs. A probe that finds it ends the transition.
+    """
+    connection = node.connection
+    if not plan.for_dc or not isinstance(connection, Primitive) or connection.failed:
+        return
+    for probe in plan.by_task(connection, "monitor"):
+        if probe.is_probe and probe.node is not None and connection.config_id in plan.state.unseen.get(probe.node, ()):
+            plan.relate(probe, fence, ORD)
 
 
 def _leaves(plan: Plan, rsc: Resource) -> list[Primitive]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from history_cib import DEVICE, FENCING, OFFLINE, OUTDATED, STORAGE, dummy, entry, history, state, text
+from history_cib import DEVICE, FENCING, OFFLINE, OUTDATED, STORAGE, dummy, entry, history, pending, state, text
 from planned import Planned
 
 from crm.verbs.status import notices
@@ -62,6 +62,33 @@ def test_a_lost_ticket_is_a_reason_to_fence_unless_it_freezes(policy: str, grant
     cib = text([dummy("A"), CONNECTION, DEVICE], states, options=FENCING, constraints=ticket)
     cib = cib.replace("</status>", f'<tickets><ticket_state id="site" granted="{granted}"/></tickets></status>')
     assert fencings(Planned(cib, for_dc=True)) == ({} if granted == "true" or policy == "freeze" else {"r1": "reboot"})
+
+
+BANNED = '<rsc_location id="ban" rsc="r1" node="n1" score="-INFINITY"/>'
+STOPPED = '<meta_attributes id="m"><nvpair id="m-r" name="target-role" value="Stopped"/></meta_attributes>'
+NO_PLACE = {
+    "banned": (CONNECTION, BANNED),
+    "stopped": (CONNECTION.replace("/>", f">{STOPPED}</primitive>"), ""),
+    "needs a ticket": (CONNECTION, '<rsc_ticket id="t" rsc="r1" ticket="site"/>'),
+}
+
+
+@pytest.mark.parametrize("probing", [False, True])
+@pytest.mark.parametrize("why", NO_PLACE)
+def test_a_refreshed_connection_is_looked_for_before_its_node_is_fenced(why: str, probing: bool) -> None:
+    resource, constraints = NO_PLACE[why]
+    states = [state(connection(pending("monitor", expected=7)) if probing else connection()), SERVING]
+    plan = Planned(text([dummy("A"), resource, DEVICE], states, options=FENCING, constraints=constraints), for_dc=True)
+    (fence,) = (each for each in plan.transition.synapses if each.task == "stonith")
+    assert plan.action("monitor r1 on n1") in plan.transition.inputs[fence.synapse]
+
+
+def test_the_fencing_waits_for_no_ordinary_probe_of_the_connection() -> None:
+    cib = text([dummy("A"), CONNECTION, DEVICE], [state(), SERVING], options=FENCING, constraints=BANNED)
+    plan = Planned(cib, for_dc=True)
+    (fence,) = (each for each in plan.transition.synapses if each.task == "stonith")
+    assert "monitor r1 on n1" in plan.real
+    assert plan.transition.inputs[fence.synapse] == []
 
 
 def test_a_failed_connection_is_still_a_reason_to_fence() -> None:
