@@ -72,6 +72,7 @@ from crm.controller.status import (
     Update,
 )
 from crm.controller.types import Identity, OperationReport, Settings
+from crm.controller.unrecorded import UnrecordedMembers
 from crm.events import causes as causal
 from crm.events.causes import Causes
 from messaging.types import View
@@ -97,11 +98,12 @@ class Controller:
         self._promises = Promises(me.node_id)
         self._guard = Guard(me.name, self.settings.places)
         self._kept_places = self.settings.places
-        self._joining = Joining(me, cib, executor, self.settings, self._outbox, self._guard)
+        self._joining = Joining(me, cib, executor, self.settings, self._outbox, self._guard, self._memory)
         self._orders = LocalOrders(me, cib, self._outbox, self._guard, self._memory)
         self._attributes = NodeAttributes(me, cib, self.settings)
         self._shutdown = Shutdown(self._needs_watchdog)
         self._last_member = LastMember(self.settings.off)
+        self._unrecorded = UnrecordedMembers(me.node_id)
         self._renewed: set[int] = set()
         """Ids of nodes that have left the group since the last synchronised view, even if they are back."""
         self.open = False
@@ -257,8 +259,8 @@ class Controller:
         }
         effects: list[Effect] = [Record("view", fields, causal.of_view(view.view_id)), ChangesAllowed(False)]
         effects += cancelled
-        if off := self._last_member.restored(view):
-            self._cib.apply_status(off)
+        if known := self._last_member.restored(view) + self._unrecorded.on_view(self._cib.document, view):
+            self._cib.apply_status(known)
         effects += self._last_member.keep(self._cib.document, view)
         if self.me.node_id not in view.group:
             self._joining.drop_out()
@@ -466,6 +468,7 @@ class Controller:
         message = remote.believed(message, self._cib.document)
         updates = clearing.without_absent(message.updates, self._cib.document, self.view.group if self.view else ())
         effective = list(self._cib.apply_status(updates))
+        self._unrecorded.on_changes(updates)
         if message.words:
             words = self._attributes.updates_from(message, now_ms)
             updates += words

@@ -592,7 +592,8 @@ class Coordinator:
             self._asked_ms = now_ms
             self._decides_again = self._need == surprises.SECOND_DECISION
             panics = self.memory.had_quorum and not self.view.quorate
-            effects.append(Decide(self._deciding, self._need, self._need_causes, panics))
+            newcomers = membership.never_quorate(self.cib.document, self.view, self.facts.values())
+            effects.append(Decide(self._deciding, self._need, self._need_causes, panics, newcomers))
             self._deciding_causes, self._need_causes = self._need_causes, ()
             self._need = None
         return effects

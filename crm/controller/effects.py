@@ -65,6 +65,8 @@ class Decide:
 
     With `no-quorum-policy=fence`, its nodes are then fenced.
     """
+    never_quorate: tuple[str, ...] = ()
+    """The members to which no service may move, because a part with quorum may take them for off."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -64,6 +64,8 @@ class Facts:
     was_away: bool = False
     view_unsaved: bool = False
     """Its disk lacks the number of this view."""
+    had_quorum: bool = True
+    """Its crm has been synchronised in a quorate view. Otherwise a part with quorum may take its node for off."""
 
     @property
     def cold(self) -> bool:

@@ -16,6 +16,7 @@ from crm.controller.election import Facts
 from crm.controller.guard import Guard
 from crm.controller.held_remotes import HeldRemotes
 from crm.controller.join_rules import Agreement, Join, Stage
+from crm.controller.memory import Memory
 from crm.controller.messages import Announcement, CibCopy, MessageError, MyHistory, Order, decode
 from crm.controller.outbox import Outbox
 from crm.controller.status import Attributes, ForgetOperation, History, Update
@@ -28,7 +29,14 @@ class Joining:
     """This member's part in joining a view: its facts, the CIB that it takes over, and whether it is synchronised."""
 
     def __init__(
-        self, me: Identity, cib: CibPort, executor: ExecutorPort, settings: Settings, outbox: Outbox, guard: Guard
+        self,
+        me: Identity,
+        cib: CibPort,
+        executor: ExecutorPort,
+        settings: Settings,
+        outbox: Outbox,
+        guard: Guard,
+        memory: Memory,
     ) -> None:
         self.join: Join | None = None
         """The progress in this view; None outside the group."""
@@ -47,6 +55,7 @@ class Joining:
         self._cib_lost = settings.cib_lost
         self._outbox = outbox
         self._guard = guard
+        self._memory = memory
         self._remotes = HeldRemotes(me)
 
     @property
@@ -118,6 +127,7 @@ class Joining:
             places=self._guard.facts(view, self._executor.active_resources()),
             was_away=self._was_away,
             view_unsaved=view.unsaved,
+            had_quorum=self._memory.had_quorum,
         )
 
     def send_cib(self, agreement: Agreement) -> list[Effect]:

@@ -12,7 +12,7 @@ resource would start anywhere.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import replace
 
 from lxml import etree
@@ -103,6 +103,13 @@ def _may_have_rivals(document: etree._Element, view: View, facts: Mapping[int, F
     ignores = (properties.option(document, "no-quorum-policy") or "").lower() == "ignore"
     booted = any(not each.same_boot for each in facts.values())
     return ignores and booted and not view.quorate and properties.fences_unseen(document)
+
+
+def never_quorate(document: etree._Element, view: View, facts: Iterable[Facts]) -> tuple[str, ...]:
+    """Return the members that have never had quorum, if this view may move services although it has none."""
+    if view.quorate or (properties.option(document, "no-quorum-policy") or "").lower() not in ("freeze", "demote"):
+        return ()
+    return tuple(sorted(each.name for each in facts if not each.had_quorum))
 
 
 def _was_fenced(state: etree._Element) -> bool:

@@ -28,6 +28,8 @@ REFUSED: Final = "fencing-refused"
 
 It is not part of the replicated document.
 """
+NEWCOMERS: Final = "never-quorate"
+"""Attribute that names the members of a part without quorum that never had it. It is not replicated either."""
 WATCHDOG: Final = "dc-has-watchdog"
 """Attribute that tells the policy engine that the DC has a watchdog. It is not part of the replicated document.
 
@@ -61,6 +63,8 @@ class Deciding:
         text = _without_earlier_decisions(text)
         if wanted.panics:
             text = _with_attribute(text, PANIC, "1")
+        if wanted.never_quorate:
+            text = _with_attribute(text, NEWCOMERS, " ".join(wanted.never_quorate))
         if unstated_watchdog:
             text = _with_attribute(text, WATCHDOG, "1")
         if names := " ".join(spared):

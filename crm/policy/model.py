@@ -538,6 +538,7 @@ class ClusterOptions:
     """
 
     fencing_refused: frozenset[str] = frozenset()  # living nodes that the fencing budget spares
+    never_quorate: frozenset[str] = frozenset()  # members that a part with quorum may take for off
     no_quorum_policy: str = "stop"  # effective: fence already degraded where it must (spec: Without quorum)
     symmetric: bool = True
     maintenance_mode: bool = False

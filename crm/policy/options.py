@@ -114,6 +114,7 @@ def read_options(config: Configuration, quorate: bool) -> ClusterOptions:
     shutdown_lock = properties.boolean("shutdown-lock", False)
     return ClusterOptions(
         fencing_refused=frozenset((config.cib.get("fencing-refused") or "").split()),
+        never_quorate=frozenset((config.cib.get("never-quorate") or "").split()),
         no_quorum_policy=_quorum_policy(config, properties, quorate, fencing),
         symmetric=properties.boolean("symmetric-cluster", True),
         maintenance_mode=properties.boolean("maintenance-mode", False),

@@ -32,6 +32,7 @@ from crm.policy.actions.successors import await_removed, mark_unseen_stops, with
 from crm.policy.actions.unfinished import show_running_starts, unfinished_operations
 from crm.policy.assign import assign
 from crm.policy.assign.identity import alike_unique_clones, keep_running_instances
+from crm.policy.assign.newcomers import with_newcomers_banned
 from crm.policy.constraints.model import Colocation, Locations
 from crm.policy.constraints.order import declare_constraints
 from crm.policy.constraints.read import Constraints, read_constraints
@@ -179,7 +180,8 @@ def _with_partners(
 ) -> Transition:
     """Return a DC's transition in which no instance of a clone is assigned to a node that lacks its partner."""
     constraints = read_constraints(state)
-    constraints = replace(constraints, locations=with_namesakes_banned(state, constraints.locations))
+    safe = with_newcomers_banned(state, with_namesakes_banned(state, constraints.locations))
+    constraints = replace(constraints, locations=safe)
     problems = list(state.problems)
 
     def planned(unpaired: Unpaired) -> Transition:

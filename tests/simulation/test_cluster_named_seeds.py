@@ -135,6 +135,7 @@ FOUND_WITH_EDITS = {
     "the DC changes while a service stops that was refreshed and deleted": 2981081980,
     "a probe replaces the stop after a live migration, whose target is fenced": 2981082006,
     "a connection is refreshed on a member in maintenance, while a ticket is missing": 2981086773,
+    "a node boots into a frozen part of the cluster, whose only other node is fenced": 2981088527,
     "a clone is refreshed and renamed while its reload hangs on a node that shuts down": 1054729518,
 }
 

@@ -25,7 +25,14 @@ def test_a_cluster_with_watchdogs_names_them_only_by_the_option() -> None:
 
 
 @pytest.mark.parametrize(
-    "copied", ['fencing-refused="n1 n2 n3"', 'no-quorum-panic="1"', 'dc-has-watchdog="1"', 'execution-date="5"']
+    "copied",
+    [
+        'fencing-refused="n1 n2 n3"',
+        'no-quorum-panic="1"',
+        'dc-has-watchdog="1"',
+        'execution-date="5"',
+        'never-quorate="n1"',
+    ],
 )
 def test_what_a_client_copies_from_a_stored_input_affects_no_decision(copied: str) -> None:
     resources = [fence_device("n1 n2 n3"), primitive("p0")]
