@@ -60,7 +60,7 @@ from crm.controller.messages import (
     decode,
 )
 from crm.controller.node_attributes import NodeAttributes
-from crm.controller.orders import LocalOrders, needs_confirmation
+from crm.controller.orders import LocalOrders
 from crm.controller.outbox import Outbox
 from crm.controller.promises import Promises
 from crm.controller.shutdown import Shutdown
@@ -529,15 +529,15 @@ class Controller:
                 continue
             if order.action.kind is ActionKind.CLUSTER and order.action.task == "do_shutdown":
                 effects += self._send_last_message(now_ms)
-            elif needs_confirmation(order):
-                ticket, asking = self.promise(Changes(reason="a live migration begins", expected=True))
+            elif self._orders.needs_confirmation(order):
+                ticket, asking = self.promise(Changes(reason="an order needs confirmation", expected=True))
                 effects += [*self._orders.begin(order, message.transition, ticket), *asking]
             else:
                 effects += self._orders.begin(order, message.transition)
         return effects
 
     def _cancel_unconfirmed(self, why: str, node: str | None = None) -> list[Effect]:
-        """End the live migrations that have not begun, on one node or on all. The next decision orders them again."""
+        """End the orders that wait for confirmation, on one node or on all. The next decision orders them again."""
         effects: list[Effect] = []
         for ticket, (record, changes) in self._orders.cancel_unconfirmed(why, node).items():
             self._promises.close(ticket)
@@ -565,6 +565,7 @@ class Controller:
         cluster could start the same resource elsewhere meanwhile.
         """
         self._outbox.speaks_for.add(name)
+        self._orders.on_connected(name)
         changes = remote.changes_when_up(
             self._cib.document, name, lrm, holder=self.me.name, fresh=fresh, epoch_s=epoch_s
         )

@@ -7,6 +7,8 @@ are one message, so no member knows only a part of them.
 
 A live migration changes what runs on another node. So it begins only when every member has confirmed the order.
 Otherwise a source that is cut off could send a resource to a node where the rest of the cluster does not look for it.
+The first start on a remote machine after a new connection waits in the same way. The other members would otherwise take
+the machine for off, and its services would outlive the fencing of this member.
 
 Each message wakes the daemons of all members. So in a large transition, expected results wait a moment for the next
 ones. The first results of a transition never wait, so a failover takes no longer.
@@ -49,7 +51,9 @@ class LocalOrders:
         self._memory = memory
         self._under_way: dict[str, Order] = {}
         self._held: dict[int, Order] = {}
-        """By ticket: live migrations that wait until every member has their order."""
+        """By ticket: orders that wait until every member has them."""
+        self._known_as_up: set[str] = set()
+        """The remote nodes of whose present connection every member has heard."""
         self._transition = 0
         self._begun = 0
         """Number of this member's orders in the transition of its latest order."""
@@ -57,6 +61,21 @@ class LocalOrders:
     @property
     def under_way(self) -> Collection[Order]:
         return self._under_way.values()
+
+    def needs_confirmation(self, order: Order) -> bool:
+        """Return whether an order makes a resource active where the other members might not look for it.
+
+        A connection does not migrate: the target opens its own. A guest ends with its host.
+        """
+        action = order.action
+        if action.task == "migrate_to":
+            return not action.is_of_connection
+        unheard = bool(action.router) and action.node not in self._known_as_up
+        return unheard and action.task in ("start", "promote") and action.node in self._cib.inventory.remote_machines
+
+    def on_connected(self, node: str) -> None:
+        """Note that this member has connected to a remote node, and that the others have not confirmed this yet."""
+        self._known_as_up.discard(node)
 
     def begin(self, order: Order, transition: int, ticket: int | None = None) -> list[Effect]:
         """Execute an order of this transition. With a `ticket`, do so when that is `confirmed`."""
@@ -79,6 +98,7 @@ class LocalOrders:
     def confirmed(self, tickets: Iterable[int]) -> list[Effect]:
         """Execute the orders that have waited for these tickets."""
         orders = [self._held.pop(ticket) for ticket in tickets if ticket in self._held]
+        self._known_as_up.update(order.action.node or "" for order in orders if order.action.router)
         return [Execute(order) for order in orders if order.transition_key in self._under_way]
 
     def cancel_unconfirmed(self, why: str, node: str | None = None) -> dict[int, tuple[Record, Changes]]:
@@ -239,11 +259,6 @@ class LocalOrders:
             epoch_s=epoch_s,
         )
         return Attributes(identity, name, wanted)
-
-
-def needs_confirmation(order: Order) -> bool:
-    """Return whether an order sends a resource to another node. A connection is not sent: the target opens its own."""
-    return order.action.task == "migrate_to" and not order.action.is_of_connection
 
 
 def _resource_of(order: Order) -> str:

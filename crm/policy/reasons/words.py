@@ -153,7 +153,7 @@ _FIXED = {
     "no-partner": "colocation constraint {id} pairs it with an instance of {detail}, and there is none for it",
     "unpaired": "it starts after {id} on the same node (interleave), and {id} is not to run on {node}",
     "namesake": "its former instance {id} is still active, and is unmanaged or on a node in maintenance",
-    "newcomer": "{node} has joined without quorum, so the other part of the cluster may take it for off",
+    "newcomer": "this part of the cluster has no quorum, and the other part may take {node} for off",
     "on-fail": "{detail}",
     "failure": "{detail}",
     "removed": "{detail}",
