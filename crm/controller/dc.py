@@ -378,8 +378,9 @@ class Coordinator:
         absent = frozenset(self._expected.restarting_names(self.cib.document))
         staying = self._staying(absent)
         failing = frozenset(self.memory.pace.failing)
+        rivals = not self.view.member_ids.issuperset(self._expected.restarting)
         self.transition = Transition(
-            graph, number, self.memory.uuid, limits, causes, absent, self._node_limits(), staying, failing
+            graph, number, self.memory.uuid, limits, causes, absent, self._node_limits(), staying, failing, rivals
         )
         fields = {"number": number, "actions": len(graph.synapses), "plan": plan(graph), "after": list(causes[1:])}
         record = Record("transition", fields, causal.name_of(causes))

@@ -3,6 +3,9 @@
 Theory of operation. Such a member gets no orders, and is not fenced yet. Everything that depends on its actions waits,
 too. A resource whose start waits must not be stopped meanwhile: it would be down until the crm is back or given up. So
 its stop waits, and with it everything that depends on this stop. No stop waits like this while a resource runs twice.
+
+An absent node outside the view may only seem to restart. It may be at work beyond a split, and may have cut this part
+off from the storage. An unfencing would undo that, so no node is unfenced until the absent one is back or given up.
 """
 
 from __future__ import annotations
@@ -16,8 +19,11 @@ _WAITS_FOR: Final = {"stop": "start", "demote": "promote", "migrate_to": "migrat
 """By action that interrupts a resource: the one that ends the interruption."""
 
 
-def held_actions(graph: Graph, absent: Collection[str]) -> frozenset[int]:
-    """Return the ids of the actions that must not run while these nodes are absent, even if their inputs are done."""
+def held_actions(graph: Graph, absent: Collection[str], *, rivals: bool = False) -> frozenset[int]:
+    """Return the ids of the actions that must not run while these nodes are absent, even if their inputs are done.
+
+    `rivals`: some of these nodes are outside the view.
+    """
     if not absent:
         return frozenset()
     followers: dict[int, list[Action]] = {}
@@ -25,7 +31,8 @@ def held_actions(graph: Graph, absent: Collection[str]) -> frozenset[int]:
         for trigger in synapse.inputs:
             followers.setdefault(trigger, []).append(synapse.action)
     interruptions = _interruptions(graph)
-    todo = [each.action for each in graph.synapses if _needs(each.action, absent)]
+    actions = (each.action for each in graph.synapses)
+    todo = [each for each in actions if _needs(each, absent) or (rivals and each.meta("stonith_action") == "on")]
     held = {action.id for action in todo}
     seen: set[int] = set()
     while todo:

@@ -86,6 +86,7 @@ class Transition:
 
     `causes`: the events that led to the decision, for the event log. `absent`: nodes that get no orders. `staying`:
     nodes that must not leave yet. `failing`: the keys of the operations that failed at their last attempt.
+    `rivals`: some absent nodes are outside the view.
     """
 
     def __init__(
@@ -99,6 +100,7 @@ class Transition:
         node_limits: Mapping[str, int] | None = None,
         staying: frozenset[str] = frozenset(),
         failing: frozenset[str] = frozenset(),
+        rivals: bool = False,
     ) -> None:
         self.graph = graph
         self.causes = causes
@@ -109,7 +111,7 @@ class Transition:
         self.given_up: list[str] = []
         """Why actions have failed without an abort."""
         self.pools = Pools(self.limits, node_limits or {})
-        self._for_absent = held_actions(graph, absent)
+        self._for_absent = held_actions(graph, absent, rivals=rivals)
         self._staying = staying
         self._failing = failing
         synapses = graph.synapses

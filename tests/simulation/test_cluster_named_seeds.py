@@ -136,6 +136,7 @@ FOUND_WITH_EDITS = {
     "a probe replaces the stop after a live migration, whose target is fenced": 2981082006,
     "a connection is refreshed on a member in maintenance, while a ticket is missing": 2981086773,
     "a node boots into a frozen part of the cluster, whose only other node is fenced": 2981088527,
+    "a crm stands still during a split, and finds its node cut off from the storage": 2981091130,
     "a clone is refreshed and renamed while its reload hangs on a node that shuts down": 1054729518,
 }
 

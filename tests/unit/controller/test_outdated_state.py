@@ -85,3 +85,17 @@ def test_a_node_that_owes_a_result_leaves_only_with_a_later_order(number: int) -
     plans.append(leave)
     world.perform(dc, dc.controller.on_configuration_changed("the result has come", world.now_ms))
     assert node.controller.leaving
+
+
+@pytest.mark.parametrize("in_view", [False, True], ids=["its messaging is gone", "only its crm is gone"])
+def test_no_node_is_unfenced_while_an_awaited_one_may_be_beyond_a_split(in_view: bool) -> None:
+    world = two()
+    one = world.nodes[1]
+    world.policy = lambda _: graph((crm_event(1, "stonith", 1, stonith_action="on"), ()))
+    if in_view:
+        world.install(1, 2, group=[1])
+    else:
+        world.install(1, abrupt=True)
+    assert [each.action for each in one.fences] == (["on"] if in_view else [])
+    world.pass_time(CRM_RESTART_GRACE_MS + 1)
+    assert [each.action for each in one.fences] == ["on"]
