@@ -179,6 +179,7 @@ def _view_document(view: View) -> dict[str, Any]:
         "graceful": sorted(view.graceful),
         "fences_later": view.fences_later,
         "unsaved": view.unsaved,
+        "dead": sorted(view.dead),
     }
 
 
@@ -194,6 +195,7 @@ def _read_view(document: dict[str, Any]) -> View:
         graceful=frozenset(document["graceful"]),
         fences_later=bool(document.get("fences_later", False)),
         unsaved=bool(document.get("unsaved", False)),
+        dead=frozenset(document.get("dead", ())),
     )
 
 

@@ -126,6 +126,7 @@ class Membership:
         self._dispute_due_ms: int | None = None
         self._dispute_over = False
         self._penalties = Penalties()
+        self._dead: set[int] = set()
         self._goodbyes: dict[int, int] = {}
 
     # --- interface
@@ -216,6 +217,10 @@ class Membership:
             self.view is None or row.node_id not in self.view.member_ids
         ):
             del self._goodbyes[row.node_id]
+
+    def note_dead(self, node_id: int) -> None:
+        """Remember for the next view that a node has been silent for deadtime."""
+        self._dead.add(node_id)
 
     def _graceful(self) -> tuple[int, ...]:
         """Return the members of the installed view that have said goodbye, or whose crm has.
@@ -573,6 +578,8 @@ class Membership:
             view = replace(view, fences_later=True)
         if self._numbers.is_unsaved(view.view_id.sequence):
             view = replace(view, unsaved=True)
+        if self._dead:
+            view, self._dead = replace(view, dead=frozenset(self._dead - view.member_ids)), set()
         if self.view is None or self.view.members != view.members:
             self.voters.begin_window(now_ms)
         self.view = view

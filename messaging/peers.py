@@ -219,6 +219,7 @@ class Peers:
                 self._out.report(Level.INFO, f"node {name} is back in time after {change.silent_ms} ms")
                 self._out.notify(PeerBack(change.peer))
             case Liveness.DEAD:
+                self._membership.note_dead(change.peer)
                 self._lose(change.peer, f"is dead: silent for {change.silent_ms} ms")
 
     def _lose(self, peer_id: int, why: str, *, replaced: bool = False) -> None:

@@ -63,6 +63,8 @@ class View:
     """True if another part of the cluster may also have quorum. That part may fence first."""
     unsaved: bool = False
     """True if this node's disk lacks the number of the view. After a restart, the node may join a lower one."""
+    dead: frozenset[int] = frozenset()
+    """The absent nodes that this node has found silent for deadtime since its previous view."""
 
     def summary(self) -> dict[str, object]:
         """Return the view as JSON, for `query("status")`."""

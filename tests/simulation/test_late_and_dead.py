@@ -10,7 +10,7 @@ import pytest
 from messaging_world import TIMERS, World
 
 from messaging.config import Timers
-from messaging.types import PeerBack, PeerDeaf, PeerLate
+from messaging.types import PeerBack, PeerDeaf, PeerLate, View
 
 FAST = Timers(keepalive_ms=40, warntime_ms=100, deadtime_ms=200, initdead_ms=2200, vouch_ms=3000)
 
@@ -85,6 +85,8 @@ def test_crm_learns_of_a_late_node_before_the_view_without_it() -> None:
     assert isinstance(first, PeerLate)
     assert first.node_id == 2
     assert TIMERS.warntime_ms <= first.silent_ms < TIMERS.deadtime_ms
+    assert isinstance(told[1], View)
+    assert told[1].dead == {2}
 
 
 @pytest.mark.parametrize("seed", range(5))

@@ -31,6 +31,7 @@ EVENTS: list[MessagingEvent] = [
     PeerBack(32),
     RisksChanged(("the tie-breaker does not answer", "zwei-ü cannot join")),
     View(ViewId(4, 2), (N1, N2), frozenset({1}), True, "majority", (N2,), (N1,), frozenset({1})),
+    View(ViewId(5, 2), (N2,), frozenset({2}), False, "1 of 2", (), (N1,), dead=frozenset({1})),
 ]
 
 
