@@ -341,7 +341,7 @@ def _alone(question: _Question, state: ClusterState) -> Answer:
 
 def _to_end(waits: Sequence[Waiting]) -> tuple[Proposal, ...]:
     """Return the commands that a person must type so that the cluster need not wait any longer."""
-    return tuple(Proposal(Kind.REPAIR, each.command, each.condition) for each in waits)
+    return tuple(dict.fromkeys(Proposal(Kind.REPAIR, each.command, each.condition) for each in waits))
 
 
 def _fencing_after(question: _Question, way: Way) -> tuple[Waiting, ...]:

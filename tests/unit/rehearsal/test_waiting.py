@@ -99,6 +99,19 @@ def test_why_does_not_promise_a_fencing_that_cannot_happen() -> None:
     assert "web moves from b to a as soon as b has been fenced" in "\n".join(answer(lost("a b"), NOW, "web").lines())
 
 
+def test_why_names_one_command_once_although_several_nodes_wait_for_it() -> None:
+    stopped = '<meta_attributes id="m"><nvpair id="m-r" name="target-role" value="Stopped"/></meta_attributes>'
+    device = DEVICE.format("a b c d e").replace("</primitive>", f"{stopped}</primitive>")
+    cib = cluster("a b c d e", primitive("web") + device, '<rsc_location id="l" rsc="web" node="b" score="50"/>')
+    fence = cib.find("configuration/resources/primitive[@id='fence']")
+    fence.getparent().remove(fence)
+    rest(cib, NOW, frozenset())
+    for node in "bc":
+        inject.node_fail(cib, node)
+    assert len(waits(cib)) == 2
+    assert answer(cib, NOW, "web").lines().count("  crm resource start power") == 1
+
+
 def test_why_names_unblock_where_quorum_waits_for_a_node_that_never_came() -> None:
     about = {"quorum": {"reason": "1 of 2 votes; wait_for_all: 1 not seen since this start"}}
     text = "\n".join(answer(lost("a b", quorate=False), NOW, "web", None, about).lines())
