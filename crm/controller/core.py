@@ -481,6 +481,8 @@ class Controller:
         if any(isinstance(update, NodeState | EraseNode) for update in effective):
             effects += self._last_member.keep(self._cib.document, self.view)
         effects += self._attributes.keep() if message.words else []
+        if remotes := remote.connected_or_gone(message):
+            self._memory.forget_orders(remotes)
         for result in message.results:
             self._orders.forget(result.transition_key)
             self._memory.forget(result.transition_key)  # This node may have ordered it as an earlier DC.

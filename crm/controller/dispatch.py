@@ -20,7 +20,7 @@ from lxml import etree
 from crm.controller import remote, results_of_dc, status
 from crm.controller.effects import CibPort, Effect, Record
 from crm.controller.graph import Action, ActionKind
-from crm.controller.memory import Memory
+from crm.controller.memory import Memory, Ordered
 from crm.controller.messages import Changes, Order, Orders, Result
 from crm.controller.status import ForgetResource, NodeState, Update
 from crm.controller.transition import Run, Transition
@@ -148,10 +148,6 @@ class Dispatch:
         return [record] if lost is None else [record, *self.hands.publish(lost)]
 
 
-def _known_as(action: Action) -> tuple[str, str]:
-    """Return the key under which a running operation is stored.
-
-    It contains the remote node, because one member may run the same operation on several remote nodes.
-    """
-    place = f" on {action.node}" if action.router else ""
-    return action.executed_on or "", f"{action.history_key}{place}"
+def _known_as(action: Action) -> Ordered:
+    """Return the key under which a running operation is stored."""
+    return Ordered(action.executed_on or "", action.history_key, (action.node or "") if action.router else "")

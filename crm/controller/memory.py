@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, NamedTuple
 
 from crm.controller import remote
 from crm.controller.election import Facts
@@ -18,6 +18,16 @@ from messaging.types import View
 ENDED_LIMIT: Final = 1000
 
 
+class Ordered(NamedTuple):
+    """Identifies a running operation."""
+
+    member: str
+    """The member that executes the order, or passes it on."""
+    operation: str
+    remote: str = ""
+    """The remote node on which the operation runs. One member may run the same operation on several of them."""
+
+
 @dataclass(slots=True)
 class Memory:
     """The data that a DC keeps across views: counters, and orders without a result."""
@@ -25,9 +35,8 @@ class Memory:
     uuid: str
     name: str = ""
     transitions: int = 0
-    ordered: dict[tuple[str, str], str] = field(default_factory=dict)
-    """Running orders: (member that executes it, operation key) -> transition key. For an operation on a remote node,
-    the operation key also has the node's name."""
+    ordered: dict[Ordered, str] = field(default_factory=dict)
+    """The transition keys of the orders that have no result yet."""
     startup_until_ms: int | None = None
     """Until when the DC waits for the other nodes after a cold start. None if it need not wait."""
     absent_since: dict[int, int] = field(default_factory=dict)
@@ -56,9 +65,9 @@ class Memory:
     def stops_run(self) -> bool:
         """Whether members are stopping resources. A transition does not always wait for that (`SLOW_STOP_MS`).
 
-        Stops on remote nodes do not count, because an order may stay here without a result after its node was lost.
+        Stops on remote nodes do not count, because an order stays here while its node is lost and not yet fenced.
         """
-        return any(operation.endswith("_stop_0") for _, operation in self.ordered)
+        return any(each.operation.endswith("_stop_0") and not each.remote for each in self.ordered)
 
     def on_view(self, view: View, now_ms: int) -> None:
         """Note which nodes left with this view, and which are back.
@@ -79,11 +88,11 @@ class Memory:
 
         Every member does this, not only the DC.
         """
-        self.forget_orders({name for name, _ in self.ordered} - {each.name for each in facts if not each.cold})
+        self.forget_orders({each.member for each in self.ordered} - {each.name for each in facts if not each.cold})
 
     def forget_orders(self, nodes: Collection[str]) -> None:
-        """Forget the orders to these nodes. The status section still records their operations as pending."""
-        for known in [known for known in self.ordered if known[0] in nodes]:
+        """Forget the orders to these members or remote nodes. The status section says which ones are still pending."""
+        for known in [known for known in self.ordered if known.member in nodes or known.remote in nodes]:
             del self.ordered[known]
 
     def new_cause(self, kind: str) -> str:

@@ -180,6 +180,14 @@ def connected(changes: Changes) -> bool:
     )
 
 
+def connected_or_gone(changes: Changes) -> set[str]:
+    """Return the remote nodes that these changes report as connected, released or fenced.
+
+    Orders of an earlier connection may never get a result. The history of the node has those that still run.
+    """
+    return {each.uname for each in changes.updates if isinstance(each, NodeState) and each.remote}
+
+
 def started(changes: Changes) -> Collection[str]:
     """Return the remote nodes that have started again, according to these changes."""
     up = {each.node_id for each in changes.updates if isinstance(each, NodeState) and each.remote and each.in_ccm}

@@ -137,6 +137,7 @@ FOUND_WITH_EDITS = {
     "a connection is refreshed on a member in maintenance, while a ticket is missing": 2981086773,
     "a node boots into a frozen part of the cluster, whose only other node is fenced": 2981088527,
     "a crm stands still during a split, and finds its node cut off from the storage": 2981091130,
+    "a guest dies during a start and a stop, and its connection is stopped before it times out": 2981098502,
     "a clone is refreshed and renamed while its reload hangs on a node that shuts down": 1054729518,
 }
 

@@ -99,7 +99,7 @@ def test_a_disconnected_dc_forgets_its_open_orders() -> None:
     coordinator = world.nodes[1].controller.coordinator
     assert coordinator is not None
     memory = coordinator.memory
-    assert list(memory.ordered) == [("n2", "web_monitor_0")]
+    assert list(memory.ordered) == [("n2", "web_monitor_0", "")]
     world.nodes[1].controller.on_disconnected(world.now_ms)  # its messaging restarts; the crm keeps running
     assert not memory.ordered
 
