@@ -82,6 +82,8 @@ class Box:
     """Whether the resources can use their storage. A fence device can cut it off, while the machine continues."""
     cut_in: int = 0
     """The incarnation of messaging in which the storage was last cut off."""
+    cut_by: int = 0
+    """The member that has last cut the storage off."""
     let_go: set[str] | None = None
     """Resources that were not managed when the DC sent the order to leave. Maintenance may end meanwhile."""
     left_running: frozenset[str] = frozenset()

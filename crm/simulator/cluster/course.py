@@ -262,6 +262,7 @@ class Course:
                 self.clients.settle(self.lasting.survivors[0])
             if world.now - confirmed > CONFIRM_MS:
                 confirmed = world.now
+                self.lasting.restart_after_duel()
                 self.lasting.confirm_unreachable()
             if world.now - began > LIVENESS_MS:
                 raise Violation(f"liveness: not settled within {LIVENESS_MS} ms: {pending or 'it goes on changing'}")

@@ -110,6 +110,17 @@ class Lasting:
                 cut.update((other, box.node_id) for other in others)
                 cut.update((box.node_id, other) for other in others if self._damage is not Damage.DEAF)
 
+    def restart_after_duel(self) -> None:
+        """Restart a member that has cut a victim off from the storage, and was cut off by it at the same time.
+
+        Only the victim knows of that. So the services of the member fail until an administrator sees why.
+        """
+        for box in self.survivors:
+            rivals = (each for each in self.victims if (each.cut_by, box.cut_by) == (box.node_id, each.node_id))
+            if box.powered and not box.storage and any(not each.storage for each in rivals):
+                box.cut_by = 0
+                self._world.cut_power(box.node_id)
+
     def confirm_unreachable(self) -> None:
         """Switch a member off by hand if the DC has no way to fence it. Confirm that for a lost member."""
         world = self._world

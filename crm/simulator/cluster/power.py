@@ -113,6 +113,7 @@ class Power:
             self.world.note(f"{target.name} loses its storage with {' '.join(sorted(target.running)) or 'nothing'}")
             target.running.clear()
             target.guests.clear()
+            target.cut_by = box.node_id
             target.cut_in = self.world.machines[target.node_id].incarnation
             self.world.moment(Moment.SHOT, box)
         self.end(box, job, target, OcfCode.OK)
