@@ -60,7 +60,7 @@ from crm.controller.messages import (
     decode,
 )
 from crm.controller.node_attributes import NodeAttributes
-from crm.controller.orders import LocalOrders
+from crm.controller.orders import LocalOrders, about_targets
 from crm.controller.outbox import Outbox
 from crm.controller.promises import Promises
 from crm.controller.shutdown import Shutdown
@@ -499,14 +499,14 @@ class Controller:
         return effects
 
     def _about_me(self, sender: int, message: Changes, effective: Sequence[Update]) -> list[Effect]:
-        """Pass changes made by other members to the local executor.
+        """Pass changes to the executors of this node and of the remote nodes that are connected to it.
 
-        These are changes of this node, and of remote nodes that are connected to it. The executor already knows its own
-        reports.
+        An executor already knows its own reports. It does not know what this member does as the DC (`expected`).
         """
         mine = str(self.me.node_id)
-        reported = sender == self.me.node_id and bool(message.results)
-        effects: list[Effect] = [] if reported else [*self._orders.forgotten(effective)]
+        reported = sender == self.me.node_id and bool(message.results) and not message.expected
+        news = about_targets(message, effective) if reported else effective
+        effects: list[Effect] = [*self._orders.forgotten(news)]
         if any(isinstance(update, Attributes | EraseNode) and update.node_id == mine for update in effective):
             effects += [KeepAttributes(), *self._repeat_shutdown()]
         return effects

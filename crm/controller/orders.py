@@ -261,6 +261,17 @@ class LocalOrders:
         return Attributes(identity, name, wanted)
 
 
+def about_targets(reports: Changes, effective: Iterable[Update]) -> list[Update]:
+    """Return the updates with which reports of live migrations delete the history on their targets.
+
+    One member can speak for both ends of a migration, if at least one of them is a remote node.
+    """
+    operations = (each for each in reports.updates if isinstance(each, Operation))
+    sources = {each.resource.id: each.node_id for each in operations if each.entry.get("operation") == "migrate_to"}
+    deleted = (each for each in effective if isinstance(each, ForgetResource))
+    return [each for each in deleted if sources.get(each.resource_id, each.node_id) != each.node_id]
+
+
 def _resource_of(order: Order) -> str:
     return order.action.resource.id if order.action.resource else ""
 

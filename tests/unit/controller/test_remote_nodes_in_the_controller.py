@@ -12,6 +12,9 @@ from test_interlock_in_the_controller import Whims, order, refusals
 from crm.cib import xml
 from crm.cib.live_migrations import SOURCE
 from crm.controller import remote, status
+from crm.controller.effects import Forget
+from crm.controller.graph import ResourceDefinition
+from crm.controller.types import OperationReport
 
 CONNECTION: Final = '<primitive id="r1" class="ocf" provider="pacemaker" type="remote"/>'
 NOTHING_THERE: Final = '<lrm id="r1"><lrm_resources/></lrm>'
@@ -164,6 +167,22 @@ def test_a_resource_migrated_to_a_disconnected_remote_node_is_probed_there() -> 
     assert known is not None and len(known) == 0 and known.get(SOURCE) == "n1", "the resource will be probed"
     order(world, rsc_op(1, "start", "db", 2))
     assert refusals(world.nodes[2]) == ["the interlock refuses it: db may be active on r1 already"]
+
+
+@pytest.mark.parametrize(("source", "target"), [("n1", "r1"), ("r1", "n1")])
+def test_the_target_of_a_migration_forgets_its_probe_if_one_member_speaks_for_both_ends(
+    source: str, target: str
+) -> None:
+    world = connected()
+    node, probe = world.nodes[1], rsc_op(1, "monitor", "db", 1, op_target_rc=7)
+    for each in (probe, on_remote(probe, 1, "r1")):
+        order(world, each)
+        world.finish(node, node.run("db_monitor_0"))
+    entry = {"id": "db_last_0", "operation": "migrate_to", "call-id": "8", "rc-code": "0", "migrate_target": target}
+    resource = ResourceDefinition("db", None, "ocf", "vigil", "Dummy")
+    report = OperationReport("migrate_to", resource, 0, 0, 0, 0, "1:9:0:x", entry)
+    world.perform(node, node.controller.on_operation(report, world.epoch_s, world.now_ms, source.replace("n1", "")))
+    assert [each for each in node.told if isinstance(each, Forget)] == [Forget("db", None, target.replace("n1", ""))]
 
 
 def test_a_remote_node_that_reconnects_during_a_migration_does_not_deny_the_arrival() -> None:
