@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 from calm_cluster import Story, fence_device, play, primitive, seed_for, set_role
 
+from crm.cib.operations import Kind, Operation
 from crm.simulator.cluster import course
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
@@ -81,6 +82,33 @@ def test_a_guest_that_cannot_be_connected_again_ends(meanwhile: Story) -> None:
         assert not guest.powered or guest.boots > boots
         assert sum("p0" in box.running for box in run.world.places) == 1
         set_role(run, "primitive", "vm-r1", "Started")
+
+    assert play(story, cluster_with("guest"), remotes=1).failure == "", f"seed {seed_for(3)}"
+
+
+@pytest.mark.parametrize("outage_ms", [20_000, 200_000], ids=["short", "long"])
+def test_a_guest_loses_its_connection_while_its_machine_is_in_maintenance(outage_ms: int) -> None:
+    def story(run: Course) -> None:
+        world = run.world
+        guest = next(iter(world.remotes.boxes.values()))
+
+        def maintenance(value: str) -> None:
+            pair = f'<meta_attributes id="g"><nvpair id="g2" name="maintenance" value="{value}"/></meta_attributes>'
+            text = f'<primitive id="vm-r1">{pair}</primitive>'
+            edit = Operation(Kind.MODIFY, xml=text, scope="resources", allow_create=True)
+            run.clients.ask(world.boxes[1], lambda node: node.cib.request(edit))
+            world.run_for(5_000)
+
+        before = world.watch.counts.starts, guest.boots
+        maintenance("true")
+        guest.cut_until = world.now + outage_ms
+        world.run_for(90_000)
+        assert (world.watch.counts.starts, guest.boots) == before
+        guest.cut_until = 0
+        maintenance("false")
+        world.run_for(20_000)
+        assert sum("p0" in box.running for box in world.places) == 1
+        assert ((world.watch.counts.starts, guest.boots) == before) is (outage_ms < 90_000)
 
     assert play(story, cluster_with("guest"), remotes=1).failure == "", f"seed {seed_for(3)}"
 

@@ -3,7 +3,7 @@
 Theory of operation. In maintenance nothing restores a connection. Afterwards the guest is offline and has active
 resources, for which Pacemaker restarts its container. A running DC first connects again. Until then the guest counts as
 in maintenance, so its resources stay and start nowhere else. If the connection fails, the container restarts after all.
-While the container itself is unmanaged, nothing can reach the guest or restart it. So it stays in maintenance.
+While the container itself is unmanaged, nothing can restart the guest. So it stays in maintenance while it is offline.
 """
 
 from __future__ import annotations
@@ -20,11 +20,12 @@ def await_connection(state: ClusterState, guest: Node) -> bool:
     if container is None or container.failed or len(container.active_nodes) != 1:
         return False
     host = container.active_nodes[0]
-    if not host.online or host.unclean or not isinstance(connection, Primitive) or connection.failed:
+    if not host.online or host.unclean or not isinstance(connection, Primitive):
         return False
     if container.managed:
         history = connection.history.get(host)
-        if guest.name in state.given_up or (history is not None and _is_given_up(history.entries)):
+        failed = connection.failed or (history is not None and _is_given_up(history.entries))
+        if failed or guest.name in state.given_up:
             return False
         state.spared_remotes.append(guest)
     guest.maintenance = True
