@@ -83,7 +83,7 @@ def _read_resource(reader: Reader, node: Node, element: _Element) -> None:
     arrived = reader.may_have_arrived(element)
     plain = not arrived and is_plain_probe(element)
     empty = not arrived and not plain and element.find("lrm_rsc_op") is None
-    if arrived or (empty and element.get("shutdown-lock") is None):
+    if arrived or empty:  # A shutdown lock proves nothing: it is set when the stop is ordered.
         _note_unseen(state, node, name)
     lost = empty and element.get("shutdown-lock") is None and _is_stopped_unseen(reader, node, element)
     if empty and not lost and not state.options.shutdown_lock:

@@ -12,11 +12,15 @@ AGENT = 'class="ocf" provider="vigil" type="Dummy"'
 WEB = f'<primitive id="web" {AGENT}/>'
 
 
-def _planned(resources: str, there: str, probes: str = "false", *, waits: bool = False) -> list[str]:
-    """Return what is planned, as OPERATION on NODE. `there` is what n1 knows. `waits`: the start follows a probe."""
+def _planned(resources: str, there: str, probes: str = "false", *, waits: bool = False, lock: str = "") -> list[str]:
+    """Return what is planned, as OPERATION on NODE. `there` is what n1 knows. `waits`: the start follows a probe.
+
+    `lock` switches shutdown locks on, with this limit.
+    """
+    locks = {"shutdown-lock": "true", "shutdown-lock-limit": lock} if lock else {}
     options = "".join(
         f'<nvpair id="{name}" name="{name}" value="{value}"/>'
-        for name, value in {"enable-startup-probes": probes, "stonith-enabled": "false"}.items()
+        for name, value in {"enable-startup-probes": probes, "stonith-enabled": "false", **locks}.items()
     )
     up = 'crmd="online" join="member" expected="member" in_ccm="true"'
     states = "".join(
@@ -60,7 +64,9 @@ def test_a_forgotten_instance_of_a_clone_is_probed(known: str) -> None:
     assert [each for each in planned if "monitor" in each] == ["web:0_monitor_0 on n1"]
 
 
-def test_a_resource_that_waits_for_its_node_is_known_to_be_stopped() -> None:
-    """A shutdown lock leaves an empty history, too."""
+@pytest.mark.parametrize("limit", ["0", "5s", ""], ids=["in force", "expired", "switched off"])
+def test_a_shutdown_lock_does_not_prove_that_its_resource_has_stopped(limit: str) -> None:
+    """The crm may have crashed before the stop ran. It then reports no result, and the lock stays."""
     locked = f'<lrm_resource id="web" {AGENT} shutdown-lock="100"/>'
-    assert [each for each in _planned(WEB, locked) if "monitor" in each] == []
+    planned = _planned(WEB, locked, waits=True, lock=limit)
+    assert [each for each in planned if "monitor" in each] == ["web_monitor_0 on n1"]
