@@ -30,6 +30,7 @@ from crm.cib.store import CibStore
 from crm.controller import status
 from crm.controller.graph import ActionKind, parse
 from crm.daemon import clock as daemon_clock
+from crm.daemon.deciding import PANIC
 from crm.daemon.documents import Documents
 from crm.daemon.node import Node
 from crm.daemon.worker import OK, decide
@@ -342,7 +343,7 @@ class Course:
         asked = (dc.crm_id, str(dc.cib.version))
         if asked == self._last_asked:
             return ""
-        verdict, text = decide(xml.to_bytes(dc.cib.document), daemon_clock.epoch_s(), Documents())
+        verdict, text = decide(_present_question(dc), daemon_clock.epoch_s(), Documents())
         if verdict != OK:
             return f"the policy engine fails: {text.decode()}"
         actions = [each for each in _actions(text) if not self._looks_for_arrival(dc, *each[:2])]
@@ -461,6 +462,16 @@ def _abandoned(box: Box, node: Node) -> frozenset[str]:
 def _is_blocked(document: etree._Element, name: str) -> bool:
     rsc = unpack(document, daemon_clock.epoch_s()).by_id.get(name)
     return rsc is not None and rsc.blocked
+
+
+def _present_question(dc: Node) -> bytes:
+    """Return the DC's CIB as an input of the policy engine, which must know whether the DC has lost quorum.
+
+    With `no-quorum-policy=fence`, such nodes wait for their fencing and are not probed. In maintenance, that lasts.
+    """
+    document = xml.to_bytes(dc.cib.document)
+    panic = f' {PANIC}="1"'.encode()
+    return document.replace(b"<cib", b"<cib" + panic, 1) if panic in dc.deciding.last.document else document
 
 
 def _decided_after(document: bytes, epoch_s: int) -> bytes:
