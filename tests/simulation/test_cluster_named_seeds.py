@@ -142,6 +142,7 @@ FOUND_WITH_EDITS = {
     "the failure of a connection expires on the DC, while its guest is in maintenance": 2981101625,
     "a crm crashes before it stops a locked resource, which is never probed on that node": 2981109061,
     "a node returns in maintenance to a part that has lost quorum, and would fence itself": 2981111115,
+    "a frozen node is cut off from a storage whose device has changed": 2981112098,
     "a clone is refreshed and renamed while its reload hangs on a node that shuts down": 1054729518,
 }
 

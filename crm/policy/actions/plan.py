@@ -347,6 +347,11 @@ class Plan(ActionStore):
             return True
         return all(self.online[other.index] for other in self.tables[node.connection.index])
 
+    @property
+    def may_unfence(self) -> bool:
+        """Whether this part of the cluster may give a node its storage back (spec: Unfencing)."""
+        return not self.for_dc or self.state.quorate or self.options.no_quorum_policy == "ignore"
+
     def fence_op(self, node: Node, task: str | None, optional: bool, reason: str | None) -> Action:
         """Find or create the fencing (or unfencing) operation of a node.
 
@@ -403,7 +408,7 @@ class Plan(ActionStore):
             everything.insert(0, f"{device.id}:{device.type}:{digests.main},")
             secure.insert(0, f"{device.id}:{device.type}:{digests.secure or digests.main},")
             stored = node.attributes.get("#digests-all"), node.attributes.get("#digests-secure")
-            if due and _differs(stored, everything[0], secure[0]):
+            if due and self.may_unfence and _differs(stored, everything[0], secure[0]):
                 action.flags &= ~OPTIONAL
                 self.give_reason(action, f"Unfencing node {node.name} because the definition of {device.id} changed")
         action.set_meta("digests-all", "".join(everything))

@@ -1,11 +1,12 @@
 """Orders unfencing before the resources that require it (spec: Unfencing).
 
-Unfencing gives a node access to shared storage again.
+Unfencing gives a node access to shared storage again. That undoes a fencing by a storage device. So a running DC
+without quorum unfences no node: the part with quorum may have cut it off, and may run its services.
 """
 
 from __future__ import annotations
 
-from crm.policy.actions.model import ORD, THENREQ, Action
+from crm.policy.actions.model import BLOCK, ORD, RUNNABLE, THENREQ, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.model import Needs, Node, Primitive, Resource
 
@@ -34,6 +35,10 @@ def _order(plan: Plan, rsc: Primitive, node: Node | None, action: Action, bits: 
     if node is None or not plan.state.unfencing_in_use or not applies_to(plan, rsc):
         return
     unfence = plan.fence_op(node, "on", optional=True, reason=None)
+    if never_unfenced(node) and not plan.may_unfence:
+        unfence.flags &= ~RUNNABLE
+        if node not in rsc.active_nodes or plan.failed[rsc.index]:  # A blocked start would stop a healthy service.
+            bits |= BLOCK
     plan.relate(unfence, action, bits)
     if never_unfenced(node) and plan.clean(node) and not plan.shutdown[node.index]:
         require(plan, node, f"required by {rsc.id} {action.task}")
@@ -44,8 +49,9 @@ def never_unfenced(node: Node) -> bool:
 
 
 def require(plan: Plan, node: Node, reason: str) -> None:
-    """Require the unfencing of a node."""
-    plan.fence_op(node, "on", optional=False, reason=reason)
+    """Require the unfencing of a node, unless it has to wait for quorum."""
+    if plan.may_unfence:
+        plan.fence_op(node, "on", optional=False, reason=reason)
 
 
 def note_unfenceable(plan: Plan, rsc: Primitive, node: Node) -> None:
