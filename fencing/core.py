@@ -36,7 +36,7 @@ from fencing import sbd
 from fencing.devices import Device, HostCheck
 from fencing.history import HISTORY_LIMIT, History
 from fencing.jobs import Call, DeviceCalls, Job
-from fencing.plan import WATCHDOG, Step, repeated, rounds_for
+from fencing.plan import WATCHDOG, Round, Step, repeated, rounds_for
 from fencing.reach import LIST_VALID_MS, Reach, parse_list
 from fencing.topology import Level, levels_for
 from fencing.types import (
@@ -372,6 +372,7 @@ class Fencer:
         job.current = job.rounds.popleft()
         job.position, job.tries, job.step_deadline_ms = 0, 0, 0
         job.unfenced = (job.target, FenceAction.ON) in self._jobs and job.action is not FenceAction.ON
+        job.overtaken = False
         job.by.clear()
         if not job.delayed:
             job.delayed = True
@@ -477,11 +478,22 @@ class Fencer:
         if job.unfenced and not self._ended_incarnation(job):
             job.errors.append(f"{job.target} was being unfenced at the same time")
             return self._begin_round(job, now_ms, epoch_s)
+        if job.action is FenceAction.ON:
+            for other in self._jobs.values():
+                other.overtaken = True
+        elif job.overtaken and job.rounds is not None and self._cuts_off_only(job.current):
+            # The target may have cut this side off in between. The side that unfences last must also fence last.
+            job.rounds.appendleft(job.current)
+            return self._begin_round(job, now_ms, epoch_s)
         after = job.current.after
         names = ", ".join(dict.fromkeys(step.device for step in job.current.steps))
         done = "unfenced" if job.action is FenceAction.ON else "fenced"
         effects = self._finish(job, True, names, f"{job.target} was {done} by {names}", now_ms, epoch_s)
         return effects + [effect for step in after for effect in self._afterwards(step, job)]
+
+    def _cuts_off_only(self, round_: Round) -> bool:
+        devices = (self._devices.get(step.device) for step in round_.steps)
+        return all(device is not None and device.unfences for device in devices)
 
     def _afterwards(self, step: Step, job: Job) -> list[Effect]:
         device = self._devices.get(step.device)

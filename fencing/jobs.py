@@ -55,6 +55,8 @@ class Job:
     """Members on which the agents of this round ran."""
     unfenced: bool = False
     """Whether a request to unfence the target has begun since this round began."""
+    overtaken: bool = False
+    """Whether any node was unfenced since this round began."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -38,6 +38,7 @@ from crm.controller.effects import (
 from crm.controller.election import Facts
 from crm.controller.fencing import (
     FencingRequests,
+    changes_when_alive,
     changes_when_cut_off,
     changes_when_let_in,
     changes_when_off,
@@ -259,7 +260,7 @@ class Controller:
         }
         effects: list[Effect] = [Record("view", fields, causal.of_view(view.view_id)), ChangesAllowed(False)]
         effects += cancelled
-        if known := self._last_member.restored(view) + self._unrecorded.on_view(self._cib.document, view):
+        if known := self._last_member.on_view(view) + self._unrecorded.on_view(self._cib.document, view):
             self._cib.apply_status(known)
         effects += self._last_member.keep(self._cib.document, view)
         if self.me.node_id not in view.group:
@@ -702,6 +703,19 @@ class Controller:
         `alive`: absent nodes that were cut off as well, but may use the storage again.
         """
         return self.publish(changes_when_cut_off(self._cib.document, self.me, why, alive))
+
+    def on_alive(self, why: str, alive: Iterable[str]) -> list[Effect]:
+        """Publish that these absent nodes have to be fenced again, because they may have taken their storage back."""
+        return self.publish(changes_when_alive(self._cib.document, why, alive))
+
+    def note_fencing(self, target: str, *, runs_on: bool) -> None:
+        """Note whether a successful fencing has only cut its target off from the storage. Its result follows."""
+        self._last_member.note_fencing(target, runs_on=runs_on)
+
+    @property
+    def may_have_rival(self) -> bool:
+        """Whether the absent nodes may have quorum, too."""
+        return self.view is not None and self._fencing.may_have_rival(self.view)
 
     # --- from the daemon ---------------------------------------------------------------------------------------------
 

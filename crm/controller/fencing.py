@@ -184,16 +184,15 @@ class FencingRequests:
         Both halves may be quorate, and would fence each other at the same moment. So the half without the lowest node
         id waits. If the other half is alive, it fences in that time.
         """
+        if view is None or any(member.name == target for member in view.members) or not self.may_have_rival(view):
+            return 0
+        return FENCE_HOLD_BACK_MS if view.fences_later or min(self._settings.votes) not in view.member_ids else 0
+
+    def may_have_rival(self, view: View) -> bool:
+        """Return whether the absent nodes may have quorum, too."""
         votes = self._settings.votes
-        if view is None or any(member.name == target for member in view.members):
-            return 0
-        if view.fences_later:
-            return FENCE_HOLD_BACK_MS
-        if not votes:
-            return 0
         present = sum(votes.get(node_id, 0) for node_id in view.member_ids)
-        even = 2 * present == self._settings.expected_votes
-        return FENCE_HOLD_BACK_MS if even and min(votes) not in view.member_ids else 0
+        return view.fences_later or (bool(votes) and 2 * present == self._settings.expected_votes)
 
 
 def priority_delay_ms(action: Action) -> int:
@@ -252,11 +251,16 @@ def changes_when_cut_off(document: etree._Element, me: Identity, why: str, alive
 
     Nodes that may have cut this one off count as lost and are fenced again.
     """
-    updates: list[Update] = [Attributes(str(me.node_id), me.name, {UNFENCED: None})]
-    for name in alive:
-        identity = membership.id_of(document, None, name)
-        updates += [NodeState(identity, name, False, "offline", "down", "member")] if identity else []
-    return Changes(tuple(updates), (), why)
+    lost = changes_when_alive(document, why, alive).updates
+    return Changes((Attributes(str(me.node_id), me.name, {UNFENCED: None}), *lost), (), why)
+
+
+def changes_when_alive(document: etree._Element, why: str, alive: Iterable[str]) -> Changes:
+    """Return the changes after which fenced nodes count as lost again, because they may use their storage."""
+    known = ((membership.id_of(document, None, name), name) for name in alive)
+    return Changes(
+        tuple(NodeState(id_, name, False, "offline", "down", "member") for id_, name in known if id_), (), why
+    )
 
 
 def still_true(changes: Changes, view: View, ended: Mapping[str, int | None]) -> Changes:

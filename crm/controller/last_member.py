@@ -6,11 +6,14 @@ fenced. That resets a machine on which somebody works. If the device cannot reac
 
 So a member that has quorum alone stores these nodes with its view. The next crm believes this only if it has missed no
 view, except the one that says that the crm was gone. Then none of these nodes can have been back.
+
+A node that was only cut off from its storage is not stored. It still runs and may take its storage back. Only the
+fencing history knows that, and the next crm does not have it.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from typing import Any
 
 from lxml import etree
@@ -28,9 +31,15 @@ class LastMember:
     def __init__(self, saved: Mapping[str, Any]) -> None:
         self._saved = saved
         self._is_new = True
+        self._running: set[str] = set()
 
-    def restored(self, view: View) -> list[Update]:
+    def note_fencing(self, name: str, *, runs_on: bool) -> None:
+        """Note whether the last fencing of a node has only cut it off from its storage."""
+        self._running = self._running | {name} if runs_on else self._running - {name}
+
+    def on_view(self, view: View) -> list[Update]:
         """Return the states of the nodes that are still off, if this is the first view of this crm."""
+        self._running -= {each.name for each in view.joined}
         saved, is_new, self._is_new = self._saved, self._is_new, False
         sequence, off = saved.get("view"), saved.get("off")
         if not (is_new and _is_alone(view) and isinstance(off, dict)):
@@ -45,7 +54,7 @@ class LastMember:
     def keep(self, document: etree._Element, view: View | None) -> list[KeepOff]:
         """Store the nodes that are off now, if the list or the view has changed."""
         now: dict[str, Any] = {}
-        if view is not None and _is_alone(view) and (off := _off(document)):
+        if view is not None and _is_alone(view) and (off := _off(document, self._running)):
             now = {"view": view.view_id.sequence, "incarnation": view.members[0].incarnation, "off": off}
         if now == self._saved:
             return []
@@ -57,12 +66,13 @@ def _is_alone(view: View) -> bool:
     return view.quorate and len(view.members) == 1
 
 
-def _off(document: etree._Element) -> dict[str, str]:
-    """Return the names of the members that have left or were fenced, and on which nothing can run, by id."""
+def _off(document: etree._Element, running: Container[str]) -> dict[str, str]:
+    """Return the names of the members that have left or were switched off, and on which nothing can run, by id."""
     return {
         identity: state.get("uname", "")
         for state in node_states(document)
         if (identity := state.get("id", "")).isdecimal()
         and (state.get("in_ccm"), state.get("expected")) == ("false", "down")
+        and state.get("uname") not in running
         and not clearing.may_run_on(document, identity)
     }

@@ -41,6 +41,10 @@ class FencingHost(Protocol):
     def unfenced(self) -> bool:
         """Whether a node attribute says that this node was unfenced."""
 
+    @property
+    def may_have_rival(self) -> bool:
+        """Whether the absent nodes may have quorum, too."""
+
     def chance(self) -> float:
         """Return a random number from 0 up to 1, for random delays."""
 
@@ -73,6 +77,12 @@ class FencingHost(Protocol):
 
         The nodes in `alive` may have done this. Record that they are not off.
         """
+
+    def not_off(self, why: str, alive: Collection[str]) -> None:
+        """Record that these absent nodes have to be fenced again."""
+
+    def note_fencing(self, target: str, *, runs_on: bool) -> None:
+        """Note whether a successful fencing has only cut its target off from the storage."""
 
     def decide_again(self, reason: str) -> None:
         """Start a new decision, if this node is the DC."""
@@ -136,6 +146,16 @@ class NodeHost:
 
     def cut_off(self, why: str, alive: Collection[str]) -> None:
         self._node.perform(self._node.controller.on_cut_off(why, alive))
+
+    def not_off(self, why: str, alive: Collection[str]) -> None:
+        self._node.perform(self._node.controller.on_alive(why, alive))
+
+    def note_fencing(self, target: str, *, runs_on: bool) -> None:
+        self._node.controller.note_fencing(target, runs_on=runs_on)
+
+    @property
+    def may_have_rival(self) -> bool:
+        return self._node.controller.may_have_rival
 
     def decide_again(self, reason: str) -> None:
         self._node.perform(self._node.controller.on_configuration_changed(reason, now_ms()))

@@ -501,6 +501,8 @@ class Fencing:
                 event = replace(event, life=self._ends.get(event.target, 0), alive=alive)
                 self.core.past.complete(event)
         self.news.spread(event)
+        for work in self.storage.on_success(event) if event.outcome is Outcome.DONE else ():
+            self._tasks.start(work)
 
     def _due(self, name: str) -> None:
         self._perform(self.core.on_timer(name, now_ms(), epoch_s()))

@@ -232,7 +232,9 @@ class FenceNews:
         return sorted(
             target
             for target, event in last.items()
-            if event.action is not FenceAction.ON and event.device in devices and self._evidence.member(target) is None
+            if event.action is not FenceAction.ON
+            and used_only(event, devices)
+            and self._evidence.member(target) is None
         )
 
     async def doubt(self, target: str) -> None:
@@ -246,3 +248,8 @@ class FenceNews:
             if event.outcome is Outcome.DONE and event.action is not FenceAction.ON:
                 self._past.disprove(event, DOUBTED)
         return {}
+
+
+def used_only(event: Event, devices: Collection[str]) -> bool:
+    """Return whether a fencing has used none but these devices. A level of the topology may have several."""
+    return all(name in devices for name in event.device.split(", "))

@@ -93,6 +93,13 @@ class Host:
     def cut_off(self, why: str, alive: Collection[str]) -> None:
         self.unfenced, self.alive = False, list(alive)
 
+    def note_fencing(self, target: str, *, runs_on: bool) -> None:
+        pass
+
+    @property
+    def may_have_rival(self) -> bool:
+        return False
+
     def decide_again(self, reason: str) -> None:
         self.cluster.decisions.append(reason)
 

@@ -500,6 +500,21 @@ def test_a_node_unfences_itself_and_only_with_devices_that_need_it() -> None:
     assert room.answers[0].confirmed and not room.runs
 
 
+@pytest.mark.parametrize(("used", "again"), [("scsi", [("scsi", "off")]), ("power", [])])
+def test_a_node_is_cut_off_again_if_another_one_was_unfenced_meanwhile(used: str, again: list[tuple[str, str]]) -> None:
+    """In an even split, the absent node may have done the same. A node without power cannot."""
+    room = Room(device("scsi", SCSI, pcmk_action_limit="2"), device("power"), levels=[Level(1, (used,), target="n2")])
+    room.fence("n1", action="on")
+    room.fence("n2", action="off")
+    assert room.at_work() == [("scsi", "on"), (used, "off")]
+    room.done()
+    room.done()
+    assert room.at_work() == again
+    while room.runs:
+        room.done()
+    assert [(answer.target, answer.confirmed) for answer in room.answers] == [("n1", True), ("n2", True)]
+
+
 def test_an_absent_node_cannot_be_unfenced() -> None:
     room = Room(device("scsi", SCSI))
     room.fence(action="on")
