@@ -37,11 +37,20 @@ def _order(plan: Plan, rsc: Primitive, node: Node | None, action: Action, bits: 
     unfence = plan.fence_op(node, "on", optional=True, reason=None)
     if never_unfenced(node) and not plan.may_unfence:
         unfence.flags &= ~RUNNABLE
-        if node not in rsc.active_nodes or plan.failed[rsc.index]:  # A blocked start would stop a healthy service.
-            bits |= BLOCK
+        bits |= 0 if _goes_ahead(plan, rsc, node, action) else BLOCK
     plan.relate(unfence, action, bits)
     if never_unfenced(node) and plan.clean(node) and not plan.shutdown[node.index]:
         require(plan, node, f"required by {rsc.id} {action.task}")
+
+
+def _goes_ahead(plan: Plan, rsc: Primitive, node: Node, action: Action) -> bool:
+    """Return whether a probe or a start does not wait for an unfencing that cannot happen.
+
+    A service that may run unseen has to be found, so that it can stop. A blocked start would stop a healthy service.
+    """
+    if action.task == "monitor" and rsc.config_id in plan.state.unseen.get(node, ()):
+        return True
+    return node in rsc.active_nodes and not plan.failed[rsc.index]
 
 
 def never_unfenced(node: Node) -> bool:

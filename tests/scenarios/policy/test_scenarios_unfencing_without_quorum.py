@@ -58,3 +58,7 @@ def test_the_loss_of_quorum_still_stops_a_service(member: str) -> None:
 
 def test_no_probe_runs_without_the_storage() -> None:
     assert planned(state(), "stop").real == []
+
+
+def test_a_refreshed_service_is_still_looked_for() -> None:
+    assert planned(state(history("A")), "stop").real == ["monitor A on n1"]
