@@ -83,3 +83,13 @@ def test_each_node_unfences_itself_and_loses_the_disk_before_its_power(
     assert plugs.journal == ["off n2", "on n2"]
     fencing = [(name, action) for name, action, _ in room.results[2:]]
     assert fencing == [("scsi", "off"), ("strip", "off"), ("strip", "on")]
+
+
+@pytest.mark.parametrize("agent", AGENTS)
+def test_a_node_that_is_cut_off_can_be_cut_off_again(agent: str, disk: str, paths: AgentPaths) -> None:
+    """The cluster repeats such a fencing after it has unfenced another node."""
+    room = Room([device("scsi", agent, devices=disk, **AGENTS[agent])], [], paths)
+    for node, action in [("n1", "on"), ("n2", "on"), ("n2", "off"), ("n1", "on"), ("n2", "off")]:
+        answer = room.fence(node, action)
+        assert answer.confirmed, (answer.text, room.results)
+    assert [action for _, action, _ in room.results if action != "status"] == ["on", "on", "off", "on", "off"]
