@@ -8,7 +8,7 @@ status section gets the devices that did it. Otherwise the next decision would r
 
 A confirmation is about the incarnation that the node had when the device began to act (`acts`). It also ends all
 earlier incarnations, but no later one. So a node that returned after this moment and was lost again has not been
-fenced.
+fenced. Neither has one whose new crm has joined and gone. Before its crm joins, a new incarnation runs nothing.
 """
 
 from __future__ import annotations
@@ -42,7 +42,8 @@ class FencingJob:
     """A request that this node's fencer is executing.
 
     `incarnation`: the target's incarnation when a device last began to act, or at the time of the request. None if the
-    target was in no view. `outlived`: a later incarnation of the target has been seen since.
+    target was in no view. `outlived`: a later incarnation of the target has been seen since. `rejoined`: the crm of
+    such an incarnation has been in the group.
     """
 
     token: int
@@ -52,6 +53,7 @@ class FencingJob:
     incarnation: int | None
     cause: str = ""
     outlived: bool = False
+    rejoined: bool = False
     devices: Mapping[str, str] = field(default_factory=dict)
     """For unfencing only: the node attributes to write, which describe the devices."""
 
@@ -61,6 +63,8 @@ class FencingJob:
 
     def is_outdated(self, document: etree._Element, view: View | None) -> bool:
         """Return whether the target has come back after the device acted, and has gone again. It is not fenced then."""
+        if self.rejoined:
+            return not (self.lets_in or _is_in_group(view, self.target))
         here = incarnation_in(view, self.target) is not None or remote.is_up(document, self.target)
         return self.outlived and not (self.lets_in or here)
 
@@ -119,12 +123,14 @@ class FencingRequests:
         incarnation = incarnation_in(view, target)
         job = self._jobs.get((target, False))
         if job is not None:
-            job.incarnation, job.outlived = incarnation, False
+            job.incarnation, job.outlived, job.rejoined = incarnation, False, False
         return incarnation
 
     def on_view(self, view: View) -> None:
         for job in self._jobs.values():
-            job.outlived |= incarnation_in(view, job.target) not in (None, job.incarnation)
+            if incarnation_in(view, job.target) not in (None, job.incarnation):
+                job.outlived = True
+                job.rejoined |= _is_in_group(view, job.target)
 
     def on_started(self, machines: Iterable[str]) -> None:
         """Note that these remote nodes have started again since their fencing was requested."""
@@ -229,6 +235,7 @@ def changes_when_off(
     resources.
 
     `outlived`: a later incarnation of the node has been seen. A remote node has then reported everything that it runs.
+    A member has not joined the group since, unless it is in the group now (`FencingJob.is_outdated`).
     """
     results = (Result(transition_key, True),) if transition_key else ()
     identity = membership.id_of(document, view, target)
@@ -238,10 +245,9 @@ def changes_when_off(
         updates = [] if outlived else list(remote.changes_when_off(target))
         return Changes(tuple(updates), results, f"{target} was fenced", bool(transition_key), causes=causes)
     # If the node came back but has not reported yet, the recorded resources are of its old incarnation, and have ended.
-    speaks = view is not None and identity.isdecimal() and int(identity) in view.group
-    if action != "on" and identity and not (came_back and speaks):
+    if action != "on" and identity and not (came_back and _is_in_group(view, target)):
         updates = [EraseNode(identity, target)]
-        if not came_back:
+        if outlived or not came_back:
             updates.insert(0, NodeState(identity, target, False, "offline", "down", "down"))
     return Changes(tuple(updates), results, f"{target} was fenced", bool(transition_key), causes=causes)
 
@@ -289,3 +295,7 @@ def incarnation_in(view: View | None, name: str) -> int | None:
     if view is None:
         return None
     return next((member.incarnation for member in view.members if member.name == name), None)
+
+
+def _is_in_group(view: View | None, name: str) -> bool:
+    return view is not None and any(member.name == name and member.node_id in view.group for member in view.members)

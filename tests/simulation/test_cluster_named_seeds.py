@@ -143,6 +143,7 @@ FOUND_WITH_EDITS = {
     "a crm crashes before it stops a locked resource, which is never probed on that node": 2981109061,
     "a node returns in maintenance to a part that has lost quorum, and would fence itself": 2981111115,
     "a frozen node is cut off from a storage whose device has changed": 2981112098,
+    "a node is back without a crm before its fencing is confirmed": 2981114031,
     "a clone is refreshed and renamed while its reload hangs on a node that shuts down": 1054729518,
 }
 

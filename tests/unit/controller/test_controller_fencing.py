@@ -28,6 +28,22 @@ def test_a_confirmation_does_not_cover_a_later_incarnation() -> None:
     assert len(world.nodes[1].fences) == 2  # the second incarnation needs its own fencing
 
 
+@pytest.mark.parametrize("joined", [False, True])
+def test_a_confirmation_covers_a_node_that_is_back_without_a_crm_unless_that_had_joined(joined: bool) -> None:
+    world = two(fence_then_start)
+    world.install(1)
+    dc = world.nodes[1]
+    (fence,) = dc.fences
+    dc.controller.on_fencing_acts("n2")
+    world.nodes[2].incarnation = 2
+    if joined:
+        world.install(1, 2)
+    world.install(1, 2, group=[1])
+    world.perform(dc, dc.controller.on_fenced(fence.token, True, "off and on", world.now_ms))
+    assert status_of(dc, "n2")["expected"] == ("member" if joined else "down")
+    assert ("fence_failed" if joined else "fenced") in [each.name for each in dc.records]
+
+
 def test_a_node_that_is_back_before_the_device_acts_is_fenced_once() -> None:
     world = two(fence_then_start)
     world.install(1)
