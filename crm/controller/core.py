@@ -714,8 +714,9 @@ class Controller:
 
     @property
     def may_have_rival(self) -> bool:
-        """Whether the absent nodes may have quorum, too."""
-        return self.view is not None and self._fencing.may_have_rival(self.view)
+        """Whether the absent nodes may go on, too, because they may have quorum or need none."""
+        even = self.view is not None and self._fencing.may_have_rival(self.view)
+        return even or properties.ignores_quorum(self._cib.document)
 
     # --- from the daemon ---------------------------------------------------------------------------------------------
 

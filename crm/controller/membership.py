@@ -100,9 +100,8 @@ def _may_have_rivals(document: etree._Element, view: View, facts: Mapping[int, F
     With `no-quorum-policy=ignore`, two partitions may each have fenced the other. Each may go on with a node that has
     booted meanwhile, and that the other one takes for off. So such a node fences the absent ones, as if it were alone.
     """
-    ignores = (properties.option(document, "no-quorum-policy") or "").lower() == "ignore"
     booted = any(not each.same_boot for each in facts.values())
-    return ignores and booted and not view.quorate and properties.fences_unseen(document)
+    return properties.ignores_quorum(document) and booted and not view.quorate and properties.fences_unseen(document)
 
 
 def never_quorate(document: etree._Element, view: View, facts: Iterable[Facts]) -> tuple[str, ...]:

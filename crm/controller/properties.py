@@ -141,6 +141,11 @@ def probes_at_startup(document: etree._Element) -> bool:
     return not limited and (option(document, "enable-startup-probes") or "true").lower() not in FALSE
 
 
+def ignores_quorum(document: etree._Element) -> bool:
+    """Return whether a part of the cluster goes on without quorum."""
+    return (option(document, "no-quorum-policy") or "").lower() == "ignore"
+
+
 def shutdown_lock(document: etree._Element) -> bool:
     """Return whether resources wait for a node that was shut down cleanly."""
     return (option(document, "shutdown-lock") or "false").lower() not in FALSE

@@ -96,3 +96,20 @@ def test_two_nodes_with_quorum_never_both_get_the_storage_back(
     assert play(story, configuration, size=2).failure == "", f"seed {seed_for(2)}"
     assert seen[0] == [], "each has cut the other one off"
     assert len(seen[1]) <= 1, seen
+
+
+@pytest.mark.parametrize("reason", REASONS[:2])
+def test_parts_that_ignore_quorum_never_both_get_the_storage_back(reason: str) -> None:
+    seen: list[list[str]] = []
+
+    def story(run: Course) -> None:
+        split(run)
+        seen.append(with_storage(run))
+        for node_id in (1, 2):
+            happen(run, reason, node_id)
+            run.world.run_for(40_000)
+        seen.append(with_storage(run))
+
+    assert play(story, cluster("ignore", {"n2": 100})).failure == "", f"seed {seed_for(3)}"
+    assert seen[0] == [], "each part has cut the other one off"
+    assert seen[1] == ["n1"] or "n1" not in seen[1], seen

@@ -43,7 +43,7 @@ class FencingHost(Protocol):
 
     @property
     def may_have_rival(self) -> bool:
-        """Whether the absent nodes may have quorum, too."""
+        """Whether the absent nodes may go on, too, because they may have quorum or need none."""
 
     def chance(self) -> float:
         """Return a random number from 0 up to 1, for random delays."""

@@ -12,7 +12,7 @@ The node that did this may still be running. If it is gone, and was itself only 
 itself, fence this side in turn, and run the same resources. So it no longer counts as off, and is fenced again before
 any of its resources start.
 
-If both sides may have quorum, the same holds after each unfencing on this side, whatever its reason. Each side then
+If both sides may have quorum or ignore it, the same holds after each unfencing on this side. Each side then
 gets its storage first, and cuts the other one off afterwards. So they cannot both end up with the storage.
 """
 
