@@ -12,6 +12,9 @@ its results, and orders that never reached it are sent again. If the machine doe
 the machine answers while its vigil-remote is starting, it gets the time-out of the connection's monitor. Then that
 monitor runs at once and fails, and the policy engine decides what follows.
 
+An order that a restart of vigil-remote has interrupted is not sent again, because it may have had its effect. A second
+live migration, for example, would fail. The machine probes the resource, and the DC decides again.
+
 After a restart of this crm, the first monitor resumes the connection of the previous process. The modules for
 connections are loaded only when one is needed.
 """
@@ -315,6 +318,7 @@ class Remotes:
 
     def _on_knowledge(self, held: Held, told: Mapping[str, Any]) -> None:
         history, heard = told.get("history"), _heard(told)
+        interrupted = [held.orders.pop(key) for key in told.get("interrupted", ()) if key in held.orders]
         effects = self._node.controller.on_remote_up(
             held.name,
             None if history is None else str(history),
@@ -323,6 +327,9 @@ class Remotes:
             on_their_way=[order for key, order in held.orders.items() if key not in heard],
         )
         self._node.perform(effects)
+        for order in interrupted:
+            held.sent.discard(order.transition_key)
+            self._publish(held.name, _cancelled(order, f"vigil-remote on {held.name} has restarted"))
 
     def _send_again(self, held: Held, told: Mapping[str, Any]) -> None:
         """Send the orders that never reached the machine."""
@@ -445,19 +452,8 @@ class Remotes:
         if held is not None:
             held.orders.pop(order.transition_key, None)
             held.sent.discard(order.transition_key)
-        text = f"{action.node} is not connected to {self._node.settings.node_name}"
-        report = OperationReport(
-            action.task,
-            action.resource,
-            action.interval_ms,
-            int(OcfCode.UNKNOWN_ERROR),
-            action.target_rc,
-            int(ExecStatus.CANCELLED),
-            order.transition_key,
-            text=text,
-            sent=sent,
-            unheard=sent and action.task in ACTIVATING,
-        )
+        report = _cancelled(order, f"{action.node} is not connected to {self._node.settings.node_name}")
+        report = replace(report, sent=sent, unheard=sent and action.task in ACTIVATING)
         if action.task == "notify":
             # Nothing may depend on a notification. It is not ordered with a move of the connection, so it may miss it.
             report = replace(report, rc=action.target_rc, op_status=int(ExecStatus.DONE))
@@ -563,6 +559,21 @@ def _heard(told: Mapping[str, Any]) -> dict[str | None, str | None]:
     history = told.get("history")
     entries = () if history is None else etree.fromstring(history).iter("lrm_rsc_op")
     return {entry.get("transition-key"): entry.get("op-status") for entry in entries}
+
+
+def _cancelled(order: Order, text: str) -> OperationReport:
+    """Return the report that an order will have no result."""
+    action = order.action
+    return OperationReport(
+        action.task,
+        action.resource,
+        action.interval_ms,
+        int(OcfCode.UNKNOWN_ERROR),
+        action.target_rc,
+        int(ExecStatus.CANCELLED),
+        order.transition_key,
+        text=text,
+    )
 
 
 def _held(operation: Operation) -> Held:

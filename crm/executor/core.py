@@ -83,6 +83,8 @@ class Executor:
         self._by_call: dict[int, Resource] = {}
         self._last_call = 0
         self._traits: dict[AgentId, AgentTraits] = {}
+        self.interrupted: list[str] = []
+        """Transition keys of the operations during which the previous executor ended. They will have no report."""
 
     # --- state -------------------------------------------------------------------------------------------------------
 
@@ -279,6 +281,8 @@ class Executor:
                 resource.role_rc, resource.proven = saved.role_rc, saved.proven
             elif saved.former is not None:  # The interrupted operation may have meant another service.
                 resource.definition, resource.proven = saved.former, saved.proven
+            if saved.in_flight and saved.definition is not None:
+                self.interrupted.append(saved.definition.transition_key)
             if saved.in_flight or (saved.active and not saved.entries and not saved.left):
                 # The state is unknown, so the resource counts as active until a probe finds otherwise.
                 resource.active, resource.definition = True, resource.definition or saved.definition

@@ -196,7 +196,7 @@ class Machine:
 
     def _knowledge(self) -> Frame:
         core = self.executing.core
-        return {"history": core.history(), "active": core.active_resources()}
+        return {"history": core.history(), "active": core.active_resources(), "interrupted": core.interrupted}
 
     def _on_report(self, report: OperationReport) -> None:
         self._open.discard(report.transition_key)

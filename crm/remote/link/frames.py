@@ -14,7 +14,8 @@ Theory of operation. Each object has a `do`. A member sends:
 
 The remote machine sends:
 
-    taken      its data: history (an `<lrm>` element), active resources, and whether it was booted since the last member
+    taken      its data: history (an `<lrm>` element), active resources, the orders that a restart of vigil-remote has
+               interrupted, and whether it was booted since the last member
     refused    reason
     report     the result of an operation
     call       a request of a tool on the machine to the cluster: id, method, params
