@@ -20,7 +20,8 @@ does not work, or was removed.
 
 A node can leave while a refresh is on its way. So each member looks again at the nodes of the view when it receives the
 changes (`without_absent`). If a member has asked to shut down, its order to leave may already be on its way. So only
-failed resources are cleared there: they can block the shutdown.
+failed resources are cleared there. Others can block the shutdown, too, for example an unmanaged member of a group. The
+member keeps their history, and checks them by itself (`kept_on`).
 """
 
 from __future__ import annotations
@@ -111,6 +112,15 @@ def without_absent(updates: Iterable[Update], document: etree._Element, group: C
                 continue
         kept.append(update)
     return kept
+
+
+def kept_on(node_id: str, asked: Iterable[Update], applied: Iterable[Update]) -> list[str]:
+    """Return the ids of the resources whose history on a node was to be deleted, but stays (`without_absent`)."""
+
+    def forgotten(updates: Iterable[Update]) -> set[str]:
+        return {each.resource_id for each in updates if isinstance(each, ForgetResource) and each.node_id == node_id}
+
+    return sorted(forgotten(asked) - forgotten(applied))
 
 
 def _left_running(document: etree._Element, node_id: str, group: Collection[int]) -> frozenset[str]:

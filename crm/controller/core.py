@@ -32,6 +32,7 @@ from crm.controller.effects import (
     KeepAttributes,
     KeepPlaces,
     Leave,
+    LookAgain,
     Record,
     Resign,
 )
@@ -490,6 +491,8 @@ class Controller:
             self._memory.ended.append(result.transition_key)
         effects += self._open_if_allowed(message.opens)
         effects += self._about_me(sender, message, effective)
+        if self.shutting_down and not self.leaving:
+            effects += map(LookAgain, clearing.kept_on(str(self.me.node_id), message.updates, updates))
         if message.number and sender != self.me.node_id:
             effects.append(Acknowledge(sender, message.number))
         if sender == self.me.node_id and not message.results and not message.expected:

@@ -106,6 +106,13 @@ class Forget:
 
 
 @dataclass(frozen=True, slots=True)
+class LookAgain:
+    """Check the state of a resource on this node now, and keep its history."""
+
+    resource: str
+
+
+@dataclass(frozen=True, slots=True)
 class KeepAttributes:
     """Store this node's transient attributes (`Controller.own_attributes`), so that they survive a restart of crm, but
     no reboot.
@@ -209,6 +216,7 @@ Effect = (
     | Resign
     | ChangesAllowed
     | Forget
+    | LookAgain
     | KeepAttributes
     | KeepTable
     | KeepOff

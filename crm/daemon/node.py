@@ -38,6 +38,7 @@ from crm.controller.effects import (
     Forget,
     Joined,
     Leave,
+    LookAgain,
     Record,
     Resign,
     UseFeatures,
@@ -367,6 +368,8 @@ class Node:
                 self.remotes.forget(remote, resource, entry_id)
             case Forget(resource, entry_id):
                 self.executing.forget(resource, entry_id)
+            case LookAgain(resource):
+                self.executing.look_now(resource)
             case Resign(reason) if self.cib.writable.is_set():  # With a full disk, the node could not join again.
                 self.group.withdraw(reason)
             case Leave(reason, released):

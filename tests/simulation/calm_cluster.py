@@ -41,7 +41,13 @@ def fence_device(hosts: str) -> str:
 
 def set_role(run: course.Course, tag: str, top: str, role: str, at: int = 1) -> None:
     """Set the target role of a resource, as a client of node `at`."""
-    pair = f'<meta_attributes id="{top}-wish"><nvpair id="{top}-role" name="target-role" value="{role}"/></meta_attributes>'
+    set_meta(run, tag, top, "target-role", role, at)
+
+
+def set_meta(run: course.Course, tag: str, top: str, name: str, value: str, at: int = 1) -> None:
+    """Set a meta-attribute of a resource, as a client of node `at`."""
+    suffix = name.removeprefix("target-")  # The simulator's clients use the same id for the target role.
+    pair = f'<meta_attributes id="{top}-wish"><nvpair id="{top}-{suffix}" name="{name}" value="{value}"/></meta_attributes>'
 
     async def change(node: Node) -> None:
         text = f'<{tag} id="{top}">{pair}</{tag}>'

@@ -144,6 +144,8 @@ FOUND_WITH_EDITS = {
     "a node returns in maintenance to a part that has lost quorum, and would fence itself": 2981111115,
     "a frozen node is cut off from a storage whose device has changed": 2981112098,
     "a node is back without a crm before its fencing is confirmed": 2981114031,
+    "vigil-remote restarts during the stop of a group member": 2981117971,
+    "a service that has died blocks a shutdown, and is refreshed": 2981118019,
     "a clone is refreshed and renamed while its reload hangs on a node that shuts down": 1054729518,
 }
 
