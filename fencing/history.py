@@ -14,7 +14,7 @@ Ages refer to this node's own clock, since the clocks of others may be wrong by 
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from dataclasses import replace
 from typing import Final
 
@@ -32,7 +32,7 @@ class History:
         self._entries: dict[tuple[str, int, int], tuple[Event, int]] = {}
         """Entries, each with the time at which it ended or began on this node's monotonic clock."""
         self._forgotten: dict[str | None, int] = {}
-        """Second of the wall clock up to which the entries of a target (None: of all) are cleared."""
+        """Time at which the entries of a target (None: of all) were last cleared."""
         self._returned: dict[str, int] = {}
         """Time at which each target last joined the group or was being unfenced. Older successes have expired."""
 
@@ -41,8 +41,8 @@ class History:
         known = self._entries.get(event.key)
         if known is not None and (known[0] == event or not _open(known[0])):
             return False
-        until = max(self._forgotten.get(event.target, -1), self._forgotten.get(None, -1))
-        if known is None and event.ended and event.ended <= until:
+        cleared = (self._forgotten.get(each, at_ms) > at_ms for each in (event.target, None))
+        if known is None and event.outcome is not Outcome.PENDING and any(cleared):
             return False
         # this includes failed ones, since a device may act before it reports an error
         if event.action is FenceAction.ON:
@@ -74,11 +74,12 @@ class History:
         """Return the current requests of all members, oldest first."""
         return [event for event in self._of(target) if event.outcome is Outcome.PENDING]
 
-    def forget(self, target: str | None, epoch_s: int) -> None:
-        """Clear the finished requests of one target, or of all."""
-        self._forgotten[target] = epoch_s
+    def forget(self, target: str | None, now_ms: int, keep: Container[Event] = ()) -> None:
+        """Clear the finished requests of one target, or of all. Those in `keep` stay."""
+        self._forgotten[target] = now_ms
         for event in self.finished(target):
-            del self._entries[event.key]
+            if event not in keep:
+                del self._entries[event.key]
 
     def done_since(self, target: str, action: FenceAction, since_ms: int) -> Event | None:
         """Return the last success of this action on the target that ended at `since_ms` or later, whether it has

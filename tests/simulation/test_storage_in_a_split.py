@@ -98,6 +98,26 @@ def test_two_nodes_with_quorum_never_both_get_the_storage_back(
     assert len(seen[1]) <= 1, seen
 
 
+@pytest.mark.parametrize("target", [None, "other"])
+def test_a_cleared_fencing_history_still_knows_who_was_only_cut_off(target: str | None) -> None:
+    seen: list[list[str]] = []
+
+    async def clear(node: Node) -> None:
+        await node.fencing.forget(target and ("n2" if node.settings.node_id == 1 else "n1"))
+
+    def story(run: Course) -> None:
+        split(run)
+        for node_id in (1, 2):
+            run.clients.ask(run.world.boxes[node_id], clear)
+            run.world.run_for(1_000)
+            happen(run, "device is edited", node_id)
+            run.world.run_for(40_000)
+        seen.append(with_storage(run))
+
+    assert play(story, cluster("stop", {"n2": 100}), size=2).failure == "", f"seed {seed_for(2)}"
+    assert len(seen[0]) <= 1, seen
+
+
 @pytest.mark.parametrize("reason", REASONS[:2])
 def test_parts_that_ignore_quorum_never_both_get_the_storage_back(reason: str) -> None:
     seen: list[list[str]] = []

@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Callable, Collection, Coroutine
+from collections.abc import Callable, Coroutine
 from dataclasses import asdict, fields
 from typing import Any, Final
 
@@ -24,7 +24,7 @@ from crm.daemon.fencing.evidence import Evidence
 from crm.daemon.fencing.host import FencingHost, rest_of_group
 from crm.daemon.peers import Peers
 from fencing.budget import Budget
-from fencing.history import History
+from fencing.history import LOST, History
 from fencing.types import Event, FenceAction, Outcome
 from messaging.types import View
 
@@ -55,6 +55,8 @@ class FenceNews:
         """Whether this node resets itself when it learns that it was fenced. Otherwise it leaves the cluster."""
         self.lives: dict[str, tuple[int, int]] = {}
         """Last seen incarnation of each node, and the time at which it was first seen."""
+        self.storage_devices: frozenset[str] = frozenset()
+        """The names of the devices that only cut nodes off from their storage."""
         self._host = host
         self._evidence = evidence
         self._past = past
@@ -139,13 +141,13 @@ class FenceNews:
         self._check_myself(event)
 
     async def forget(self, target: str | None) -> None:
-        """Clear the history at all members."""
+        """Clear the history at all members. The entries stay which say that an absent node may still run."""
         await self._forget({"target": target})
         calls = (self._peers.call(member, "fence_forget", {"target": target}) for member in rest_of_group(self._host))
         await asyncio.gather(*calls, return_exceptions=True)
 
     async def _forget(self, params: dict[str, Any]) -> dict[str, Any]:
-        self._past.forget(params.get("target"), epoch_s())
+        self._past.forget(params.get("target"), now_ms(), keep=self._last_cuts())
         return {}
 
     def _told_of(self, event: Event) -> dict[str, Any]:
@@ -163,6 +165,9 @@ class FenceNews:
         values = {name: value for name, value in params.items() if name in names}
         values |= {"action": FenceAction(values["action"]), "outcome": Outcome(values["outcome"])}
         event = Event(**values)
+        own = (each.key for each in self._past.pending() if each.origin == self._host.name)
+        if event.text == LOST and event.key in own:
+            return {}  # The sender gave it up in a split, but this node's fencer is still at work.
         at_ms = now_ms() - max(0, int(params.get("ago_ms", 0)))
         if self._past.note(event, at_ms):
             doubtful = event.outcome is Outcome.DONE and not event.final
@@ -219,23 +224,23 @@ class FenceNews:
         if not (self.panics and await self._evidence.reset(why)):
             self._host.leave(why)
 
-    def cut_off_only(self, devices: Collection[str]) -> list[str]:
-        """Return absent nodes that were last fenced by one of these devices.
+    def leaves_running(self, event: Event) -> bool:
+        """Return whether a fencing has used none but storage devices. A level of the topology may have several."""
+        return all(name in self.storage_devices for name in event.device.split(", "))
 
-        The devices only cut nodes off from their storage, so these nodes may still run.
-        """
+    def cut_off_only(self) -> list[str]:
+        """Return the absent nodes that were only cut off from their storage, and so may still run."""
+        return sorted(event.target for event in self._last_cuts())
+
+    def _last_cuts(self) -> list[Event]:
+        """Return the last fencing of each absent node, if it only cut the node off from its storage."""
         last = {
             event.target: event
             for event in self._past.finished()
             if event.outcome is Outcome.DONE or event.text == DOUBTED
         }
-        return sorted(
-            target
-            for target, event in last.items()
-            if event.action is not FenceAction.ON
-            and used_only(event, devices)
-            and self._evidence.member(target) is None
-        )
+        absent = (event for target, event in last.items() if self._evidence.member(target) is None)
+        return [event for event in absent if event.action is not FenceAction.ON and self.leaves_running(event)]
 
     async def doubt(self, target: str) -> None:
         """Mark all successes for the target as doubtful at all members, so that they answer no further request."""
@@ -248,8 +253,3 @@ class FenceNews:
             if event.outcome is Outcome.DONE and event.action is not FenceAction.ON:
                 self._past.disprove(event, DOUBTED)
         return {}
-
-
-def used_only(event: Event, devices: Collection[str]) -> bool:
-    """Return whether a fencing has used none but these devices. A level of the topology may have several."""
-    return all(name in devices for name in event.device.split(", "))

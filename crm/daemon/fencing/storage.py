@@ -26,7 +26,7 @@ from typing import Any, Final
 from agents.types import OperationResult
 from crm.api.errors import ApiError
 from crm.daemon.fencing.host import FencingHost
-from crm.daemon.fencing.shared_history import FenceNews, used_only
+from crm.daemon.fencing.shared_history import FenceNews
 from crm.daemon.peers import Peers
 from fencing.core import STATUS_OFF
 from fencing.devices import Device
@@ -54,13 +54,11 @@ class Storage:
         """Running checks. The result says whether this node is cut off."""
         self._cut_off_by: Device | None = None
         """The device that has said that this node is cut off, until it says otherwise."""
-        self._unfencing: frozenset[str] = frozenset()
-        """The names of the devices that only cut nodes off from their storage."""
         peers.handler("fence_look", self._look_again)
 
     def on_devices(self, devices: Collection[Device]) -> None:
         """Use the present definition of the device that has cut this node off. A removed one prevents no start."""
-        self._unfencing = frozenset(each.id for each in devices if each.unfences)
+        self._news.storage_devices = frozenset(each.id for each in devices if each.unfences)
         name = None if self._cut_off_by is None else self._cut_off_by.id
         self._cut_off_by = next((each for each in devices if each.id == name and each.unfences), None)
 
@@ -82,9 +80,9 @@ class Storage:
     def on_success(self, event: Event) -> list[Coroutine[Any, Any, None]]:
         """Take note of a fencing or unfencing by this node, before its result is reported. Return the work to start."""
         if event.action is not FenceAction.ON:
-            self._host.note_fencing(event.target, runs_on=used_only(event, self._unfencing))
+            self._host.note_fencing(event.target, runs_on=self._news.leaves_running(event))
             return []
-        alive = self._news.cut_off_only(self._unfencing) if self._host.may_have_rival else []
+        alive = self._news.cut_off_only() if self._host.may_have_rival else []
         if alive:
             self._host.not_off(f"{event.target} was unfenced, and the absent nodes may have done the same", alive)
         return [self._news.doubt(target) for target in alive]
@@ -134,7 +132,7 @@ class Storage:
                 result = await self._ask(device, "status", self._host.name)
                 if cut_off := result.rc == STATUS_OFF and self._host.unfenced:
                     self._cut_off_by = device
-                    alive = self._news.cut_off_only(self._unfencing)
+                    alive = self._news.cut_off_only()
                     for target in alive:
                         await self._news.doubt(target)
                     self._host.cut_off(f"{device.id} says that {self._host.name} is cut off", alive)

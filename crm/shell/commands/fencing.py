@@ -98,7 +98,7 @@ def history(
     context: typer.Context,
     node: Annotated[str | None, typer.Argument(metavar="[NODE]", help="Only the fencing of this node.")] = None,
     clear: Annotated[
-        bool, typer.Option("--clear", help="Delete the history on all nodes instead of showing it.")
+        bool, typer.Option("--clear", help="Delete the history on all nodes. Storage fencings of absent nodes stay.")
     ] = False,
 ) -> None:
     """Show current and past fencing: when, by which device, why, and how long it took."""

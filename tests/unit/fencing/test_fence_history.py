@@ -49,9 +49,16 @@ def test_cleared_records_are_not_learnt_again_but_later_ones_are() -> None:
     past.note(event(1), 0)
     past.forget("n2", 200)
     assert not past.note(event(1), 0)
-    assert past.note(event(2, "n3"), 0) and past.note(event(3, ended=201), 0)
+    assert past.note(event(2, "n3"), 0) and past.note(event(3), 201)
     past.forget(None, 300)
     assert past.finished() == []
+
+
+@pytest.mark.parametrize("ended", [1, 200, 10**10], ids=["slow-clock", "same-number", "fast-clock"])
+def test_the_clock_of_another_member_does_not_decide_what_is_cleared(ended: int) -> None:
+    past = History()
+    past.forget(None, 200)
+    assert [past.note(event(at_ms, ended=ended), at_ms) for at_ms in (199, 200, 201)] == [False, True, True]
 
 
 def test_the_history_is_bounded() -> None:
