@@ -7,7 +7,8 @@ after a while.
 
 One broken part must not affect the others. A *sound* seed tests that: nothing else breaks, and no machine may be
 fenced. The unit of a machine is not restarted there while one of its agents or their programs is missing. Otherwise a
-node would leave with a resource that nobody can stop, and fencing it would be right.
+node would leave with a resource that nobody can stop, and fencing it would be right. For the same reason, messaging
+never has to start on a read-only disk there: it could not record its new incarnation.
 
 An operator waits until something is in progress (`Moment`), and then gives any command. Or the operator works on a node
 in maintenance: its resources continue while its daemons are stopped, and other nodes get commands meanwhile.
@@ -164,6 +165,8 @@ class Parts:
                 pass
             case Part.UNIT | Part.SUPERVISOR if self._sound and self._others_would_end_themselves(box):
                 pass
+            case Part.DISK | Part.SUPERVISOR if self._sound and self._would_stay_down(part, box):
+                pass
             case Part.AGENT:
                 self._remove(box, box.missing.agents, rng.choice(AGENT_TYPES), "agent")
             case Part.PROGRAM:
@@ -194,6 +197,12 @@ class Parts:
                 self._work_on(box, rng.randint(0, HASTE_MS))
             case _:
                 pass
+
+    def _would_stay_down(self, part: Part, box: Box) -> bool:
+        """Return whether this fault would leave a member with a read-only disk and without messaging."""
+        if box.node_id not in self._world.boxes:
+            return False
+        return box.read_only_disk if part is Part.SUPERVISOR else box.node_id not in self._world.up()
 
     def _others_would_end_themselves(self, box: Box) -> bool:
         """Return whether the other members would lose quorum without this one, with `no-quorum-policy=suicide`."""
