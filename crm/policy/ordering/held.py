@@ -3,7 +3,7 @@
 Theory of operation. A blocked resource may still run, because its stop has failed. The propagation blocks only the stop
 that follows its own directly. It misses the rest of a chain, and orderings with a group or clone. So the storage below
 the resource could stop and move. A running DC follows the mandatory orderings to their end, and blocks each stop and
-demotion on the way.
+demotion on the way. The same holds for an unmanaged member of a group, if the members before it have to stop.
 
 Without quorum or without a ticket nothing is added, because the other side or site may start what still runs here.
 """
@@ -28,7 +28,7 @@ def hold_below_blocked(plan: Plan, changes: Changes) -> bool:
     Return whether an action has changed.
     """
     lacks_ticket = any(ticket.standby or not ticket.granted for ticket in plan.state.tickets.values())
-    if not plan.state.quorate or lacks_ticket or not any(plan.blocked):
+    if not plan.state.quorate or lacks_ticket or all(plan.managed):
         return False
     before = plan.clock
     seen: set[tuple[Action, Node]] = set()
@@ -59,7 +59,11 @@ def _hold(plan: Plan, changes: Changes, action: Action, origin: Action) -> None:
 
 
 def _is_origin(plan: Plan, action: Action) -> bool:
-    return isinstance(action.rsc, Primitive) and plan.is_blocked_stop(action, action.flags)
+    """Return whether an action is a stop that cannot run, because the cluster leaves its resource alone."""
+    rsc = action.rsc
+    if not isinstance(rsc, Primitive) or action.task != "stop" or plan.managed[rsc.index]:
+        return False
+    return plan.is_blocked_stop(action, action.flags) or not action.flags & (OPTIONAL | RUNNABLE)
 
 
 def _next(plan: Plan, action: Action) -> Iterator[Action]:
