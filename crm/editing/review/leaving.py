@@ -12,7 +12,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection
 from copy import deepcopy
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from crm.cib import connections
 from crm.editing.review import plan, unwatched
@@ -28,6 +28,8 @@ if TYPE_CHECKING:
 
     from crm.verbs.target import Target
 
+ESCALATION: Final = "The shutdown waits for that until shutdown-escalation, and the node then counts as lost."
+
 
 def cost(target: Target, leaving: Collection[str], *, power: bool = False) -> str:
     """Return sentences about what is lost when these nodes leave the cluster. `power`: they are switched off or reset.
@@ -37,7 +39,8 @@ def cost(target: Target, leaving: Collection[str], *, power: bool = False) -> st
     answer, cib = quorum.messaging(target, "quorum"), read(target)
     dying = left_alone(cib, leaving, power=True) if power else ""
     no_quorum = quorum.lost_without(answer, cib, leaving)
-    found = (no_quorum, lost_services(cib, leaving), dying, "" if no_quorum else lost_fencing(cib, leaving))
+    services = lost_services(cib, leaving, power=power)
+    found = (no_quorum, services, dying, "" if no_quorum else lost_fencing(cib, leaving))
     return " ".join(filter(None, found))
 
 
@@ -59,12 +62,12 @@ def left_alone(cib: etree._Element, leaving: Collection[str], *, power: bool = F
     return unwatched.sentence(state, held, power=power) if held else ""
 
 
-def lost_services(cib: etree._Element, leaving: Collection[str], *, standby: bool = False) -> str:
+def lost_services(cib: etree._Element, leaving: Collection[str], *, standby: bool = False, power: bool = False) -> str:
     """Return sentences about services of these nodes that would stop everywhere, or would lose data. Empty if none.
 
     If the last online nodes leave, the result is empty, because this is how a cluster is stopped. `standby`: the nodes
     do not leave, but go on standby. Then the last online nodes are treated like others, except in a cluster of one
-    node.
+    node. `power`: the nodes are switched off or reset, so no service can delay that.
     """
     left = deepcopy(cib)
     known = {str(node.get("uname")) for node in cib.iterfind("configuration/nodes/node")}
@@ -76,8 +79,11 @@ def lost_services(cib: etree._Element, leaving: Collection[str], *, standby: boo
     found = plan.of(cib, left, limit=None) if others else None
     if found is None:
         return ""
-    ending = [each.name for each in found.disturbed if each.ends]
-    return " ".join(filter(None, (_stopping("No other node", ending), found.unwatched, data_loss.of(cib, found.steps))))
+    ending = [each.name for each in found.disturbed if each.ends and (power or not found.holds(each.name))]
+    held = [] if power else [str(each) for each in found.held if each.node in leaving]
+    late = ESCALATION if held and not standby else ""
+    texts = (_stopping("No other node", ending), *held, late, found.unwatched, data_loss.of(cib, found.steps))
+    return " ".join(filter(None, texts))
 
 
 def ended_by(cib: etree._Element, verb: Callable[[DocumentTarget], object]) -> str:
@@ -90,7 +96,7 @@ def ended_by(cib: etree._Element, verb: Callable[[DocumentTarget], object]) -> s
     found = plan.of(cib, changed, limit=None)
     if found is None:
         return ""
-    ending = [each.name for each in found.disturbed if each.ends and not each.meant]
+    ending = [each.name for each in found.disturbed if each.ends and not each.meant and not found.holds(each.name)]
     return " ".join(filter(None, (_stopping("After this change no node", ending), found.unwatched)))
 
 

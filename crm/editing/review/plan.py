@@ -22,6 +22,7 @@ from crm.cib import connections
 from crm.editing.review import unwatched
 from crm.editing.review.following import following
 from crm.policy.model import Clone, Primitive, Role
+from crm.policy.reasons.held_up import HeldUp, held_up
 from crm.policy.render.summary import Change
 from crm.policy.schedule import Transition, schedule
 from crm.verbs import data_loss
@@ -76,6 +77,8 @@ class Plan:
     """Sentences about services that the cluster leaves alone, and whose remote node ends."""
     notes: tuple[str, ...] = ()
     """Sentences about what the edit asks for, and the cluster puts off."""
+    held: tuple[HeldUp, ...] = ()
+    """Services that have to stop, but wait for a resource that the cluster leaves alone."""
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -99,7 +102,11 @@ class Plan:
         """Return the named resources that would run nowhere, although the edit does not stop them."""
         wanted = set(named)
         found = (each.name for each in self.disturbed if each.ends and not each.meant and each.within & wanted)
-        return tuple(dict.fromkeys(found))
+        return tuple(name for name in dict.fromkeys(found) if not self.holds(name))
+
+    def holds(self, service: str) -> bool:
+        """Return whether a service keeps running for now, because its stop has to wait."""
+        return any(service in each.services for each in self.held)
 
 
 def of(base: etree._Element, root: etree._Element, *, limit: int | None = MAX_RESOURCES) -> Plan | None:
@@ -115,7 +122,8 @@ def of(base: etree._Element, root: etree._Element, *, limit: int | None = MAX_RE
         return Plan((), (), notes=notes)
     anyway = schedule(base, now_s, masked=False, for_dc=True)
     transitions = [first, *following(root, first, now_s, masked=False)]
-    before = [each.summary for each in (anyway, *following(base, anyway, now_s, masked=False))]
+    base_transitions = [anyway, *following(base, anyway, now_s, masked=False)]
+    before = [each.summary for each in base_transitions]
     after = [each.summary for each in transitions]
     known = {_key(each) for summary in before for each in summary.changes}
     fresh = list(
@@ -126,7 +134,10 @@ def of(base: etree._Element, root: etree._Element, *, limit: int | None = MAX_RE
     new = {node.name for node in first.state.nodes if node.is_remote} - {node.name for node in anyway.state.nodes}
     fenced = [line for each in after for line in each.fencing if line not in planned and _target(line) not in new]
     lines = [f"  * {line}" for line in fenced]
-    lines += [f"  * {each.change} {each.resource.id} ({each.details.strip()})" for each in fresh]
+    held = tuple(held_up(transitions[-1]))
+    lines += [_line(each, held) for each in fresh]
+    waiting_anyway = held_up(base_transitions[-1]) if held else []
+    notes += tuple(str(each) for each in held if each not in waiting_anyway)
     roles = _roles_after(transitions[-1])
     disturbed = [
         _disturbed(each, roles) for each in fresh if each.change in _DISTURBING and each.resource.standard != "stonith"
@@ -134,7 +145,12 @@ def of(base: etree._Element, root: etree._Element, *, limit: int | None = MAX_RE
     steps = [Step("Fence", _target(line), "") for line in fenced]
     steps += [Step(each.change, each.resource.id, each.details.strip()) for each in fresh]
     left = " ".join(unwatched.on_remote_nodes(first.state, {(each.change, each.what) for each in steps}))
-    return Plan(tuple(lines), (*(Disturbed(line) for line in fenced), *disturbed), tuple(steps), left, notes)
+    return Plan(tuple(lines), (*(Disturbed(line) for line in fenced), *disturbed), tuple(steps), left, notes, held)
+
+
+def _line(change: Change, held: Collection[HeldUp]) -> str:
+    waits = change.reason.endswith("(blocked)") and any(change.resource.config_id in each.services for each in held)
+    return f"  * {change.change} {change.resource.id} ({change.details.strip()}){' blocked' if waits else ''}"
 
 
 def _target(line: str) -> str:

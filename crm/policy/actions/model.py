@@ -68,6 +68,7 @@ class Action:
     """One possible action. `id` is its place in the order of creation, from 1."""
 
     __slots__ = (
+        "blocker",
         "cause",
         "count",
         "extra",
@@ -111,6 +112,7 @@ class Action:
         self.needs = ""  # "", "quorum" or "fencing"
         self.reason: str | None = None
         self.cause: Action | None = None  # the action that the reason names, if one does
+        self.blocker: Action | None = None  # the action because of which it cannot run, whatever its reason says
         self.priority = 0
         self.minimum = 0  # runnable predecessors needed; 0: an ordinary action
         self.count = 0

@@ -37,6 +37,8 @@ class Changes:
         if not action.flags & flag:
             return
         action.flags &= ~flag
+        if flag == RUNNABLE:
+            action.blocker = cause
         if action.reason is None and (cause.rsc is None or cause.rsc is not action.rsc):
             word = "required" if flag == OPTIONAL else "unrunnable" if flag == RUNNABLE else "unmigrateable"
             action.reason = f"{word} {cause.rsc.id} {cause.task}" if cause.rsc is not None else f"{word} {cause.task}"

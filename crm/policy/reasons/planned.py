@@ -62,10 +62,12 @@ class PlannedAction:
     @classmethod
     def of(cls, action: Action) -> PlannedAction:
         node = action.node.name if action.node is not None else ""
-        reason = action.reason
+        reason, cause = action.reason, action.cause
+        if action.task == "stop" and cause is None and action.blocker is not None and reason in _SAYS_NOTHING:
+            reason, cause = "unrunnable", action.blocker
         if reason is None and action.task in ("start", "promote") and not action.runnable:
             reason = _unanswered_probe(action)
-        return cls(action.task, node, not action.optional, action.runnable, reason, action.cause)
+        return cls(action.task, node, not action.optional, action.runnable, reason, cause)
 
 
 class PlannedActions:
@@ -226,6 +228,8 @@ class PlannedActions:
             words = last_words(self.state, rsc)
             reason = why_hands_off(self.state, rsc).partition("; `")[0].replace("it is", f"{rsc.id} is", 1)
             return reason + (f" ({words})" if words else "")
+        if depth and action.task == "stop" and isinstance(rsc, Primitive) and not rsc.managed and rsc.active_nodes:
+            return why_hands_off(self.state, rsc)  # Its recorded reason is the stop that waits for it.
         if text is None or text in _SAYS_NOTHING:
             task = ELEMENTARY.get(action.task, action.task)
             return self._why_nowhere(rsc) if depth and task in ("start", "promote") else None

@@ -14,6 +14,7 @@ from crm.policy.model import ClusterState, Kind, Primitive
 from crm.policy.reasons.facts import last_words
 from crm.policy.reasons.words import listed
 from crm.verbs import fence_reach, replication, ticket_users
+from crm.verbs.hands_off import left_alone_on
 from crm.verbs.status import spare, waiting
 from crm.verbs.status.given_reason import given_reason
 from crm.verbs.status.model import BETWEEN, MAKE_SURE, REJOINING, REPAIR_FENCING, WAITS, Effect, Level, Notice
@@ -45,6 +46,7 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     found.extend(Notice(Level.WARNING, text) for text in ticket_users.warnings(state).values())
     found.extend(_standbys(state))
     found.extend(_slow_stops(state))
+    found.extend(_held_up(state))
     found.extend(spare.read(state))
     found.extend(_switched_off(state))
     if live and not about.get("dc"):
@@ -325,6 +327,29 @@ def _slow_stops(state: ClusterState) -> list[Notice]:
             )
             found.append(Notice(Level.WARNING, took, hint))
     return found
+
+
+def _held_up(state: ClusterState) -> list[Notice]:
+    """Return notices about services that cannot leave a node which shuts down or is in standby.
+
+    This needs a decision of the policy engine, which is made only if such a node runs an unmanaged resource.
+    """
+    emptied = {node.name: node for node in state.nodes if node.online and (node.shutdown or node.standby)}
+    if not any(left_alone_on(node) for node in emptied.values()):
+        return []
+    from crm.policy.reasons.held_up import held_up
+    from crm.policy.schedule import schedule
+
+    return [
+        Notice(
+            Level.WARNING,
+            f"The {'shutdown' if emptied[each.node].shutdown else 'standby'} of {each.node} waits. {each}",
+            f"Let the cluster manage it again, or stop it by hand and type:  crm resource refresh {each.holder}",
+            about=(each.node,),
+        )
+        for each in held_up(schedule(state.cib, state.now, for_dc=True))
+        if each.node in emptied
+    ]
 
 
 def _until(state: ClusterState) -> str:
