@@ -38,6 +38,19 @@ def reason(cib: _Element, resource: str, node: str | None = None) -> str:
     return ""
 
 
+def holds_up(cib: _Element, resource: str) -> str:
+    """Return a sentence if the due stop of a resource waits for another one that the cluster leaves alone; else ""."""
+    state = unpack(cib, int(time.time()))
+    if not any(left_alone_on(node) for node in state.nodes):
+        return ""
+    from crm.policy.reasons.held_up import held_up
+    from crm.policy.schedule import schedule
+
+    own = {leaf.config_id for leaf in _leaves(state, resource)}
+    found = held_up(schedule(cib, state.now, for_dc=True))
+    return next((str(each) for each in found if own.intersection(each.services)), "")
+
+
 def starts_nothing(cib: _Element) -> str:
     """Return the reason why a running resource would not survive a restart. The text is empty if it would.
 

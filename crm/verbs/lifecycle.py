@@ -16,6 +16,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
+from copy import deepcopy
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
@@ -293,8 +294,11 @@ def restart(
         )
     if not force and (reason := hands_off.starts_nothing(read(target))):
         raise VerbError(UNSAFE, f"{owner.id} would stop and not start again: {reason}", subject="resource")
+    where_banned = node if owner.tag in _BANNED else None
+    if reason := _why_held_up(read(target), owner.id, where_banned):
+        raise VerbError(NOT_SO, f"{owner.id} cannot be restarted. {reason}", subject="resource")
     deadline = time.monotonic() + limit_s
-    ban = TemporaryBan(target, owner.id, node if owner.tag in _BANNED else None)
+    ban = TemporaryBan(target, owner.id, where_banned)
     with ended_as_interrupted(), _held(ban.renew, ban.remove):
         while not _idle_by(target, min(deadline, ban.renewal)) or active():
             if time.monotonic() >= deadline:
@@ -305,6 +309,15 @@ def restart(
                 time.sleep(_LOOK_AGAIN_S)
     _settle(target, deadline)
     return active()
+
+
+def _why_held_up(cib: _Element, resource: str, node: str | None) -> str:
+    """Return why a resource would not stop after a ban from a node, or from all. Empty if it would."""
+    from crm.verbs.documents import DocumentTarget
+
+    banned = deepcopy(cib)
+    TemporaryBan(DocumentTarget(banned, check=False), resource, node).renew()
+    return hands_off.holds_up(banned, resource)
 
 
 class TemporaryBan:

@@ -11,6 +11,9 @@ from crm.editing.review import plan
 from crm.editing.review.leaving import ESCALATION, lost_services
 from crm.policy.explain import Explanation
 from crm.policy.schedule import schedule
+from crm.verbs import lifecycle
+from crm.verbs.documents import DocumentTarget
+from crm.verbs.problems import VerbError
 
 APP = "primitive app ocf:vigil:Dummy"
 SERVICES = f"primitive fs ocf:vigil:Dummy\nprimitive ip ocf:vigil:Dummy\n{APP}"
@@ -76,3 +79,12 @@ def test_the_explanation_ends_at_the_unmanaged_member(layout: str) -> None:
     text = " ".join(explanation.why_restarts(explanation.resource("c" if layout == "clone" else "fs")))
     assert text.count("until app stops") == 1, text
     assert "because app is unmanaged (meta-attribute is-managed)." in text
+
+
+@pytest.mark.parametrize("layout", LAYOUTS)
+def test_a_restart_is_refused_before_anything_changes(layout: str) -> None:
+    cib = unmanaged(layout)
+    before = etree.tostring(cib)
+    with pytest.raises(VerbError, match=f"cannot be restarted. {WAITS}"):
+        lifecycle.restart(DocumentTarget(cib, check=False), "fs")
+    assert etree.tostring(cib) == before
