@@ -148,6 +148,7 @@ FOUND_WITH_EDITS = {
     "a service that has died blocks a shutdown, and is refreshed": 2981118019,
     "the fencing history is cleared during a fencing that began before a split": 2981121375,
     "a supervisor would die on a read-only disk, where nothing else may break": 2981122106,
+    "the source of a live migration stays cut off, and fencing is disabled": 2981123650,
     "a clone is refreshed and renamed while its reload hangs on a node that shuts down": 1054729518,
 }
 

@@ -356,11 +356,12 @@ class Course:
         return f"the policy engine wants {', '.join(key for key, _, _ in actions[:8])}" if actions else ""
 
     def _looks_for_arrival(self, dc: Node, key: str, node: str | None) -> bool:
-        """Return whether this probes the target of a live migration whose source is lost for good.
+        """Return whether this probes the target of a live migration whose source is still lost.
 
-        Each decision repeats that probe until the source is fenced. In maintenance, nobody fences it.
+        Each decision repeats that probe until the source is fenced. In maintenance or without fencing, nobody does so.
         """
-        lost = {box.name for box in self.world.boxes.values() if box.burnt_out}
+        group = () if dc.controller.view is None else dc.controller.view.group
+        lost = {box.name for box in self.world.boxes.values() if box.burnt_out or box.node_id not in group}
         histories = dc.cib.document.iterfind(f"status/node_state[@uname='{node}']/lrm/*/*") if lost else ()
         return any(each.get(SOURCE) in lost and key == f"{each.get('id')}_monitor_0" for each in histories)
 
