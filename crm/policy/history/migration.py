@@ -157,6 +157,10 @@ def migrated_to(reader: Reader, rsc: Primitive, node: Node, entry: HistoryEntry)
         if rsc.unique and move.source_node is not None and move.source_node.online:
             rsc.partial_migration_source = move.source_node
             rsc.partial_migration_target = target
+    elif not source_newer and rsc.is_connection and reader.state.given_up is not None:
+        # The source of a connection gives nothing up, so nothing has failed. A start there finds the connection or
+        # takes it back. A recovery would fence the healthy remote node.
+        rsc.start_pending = True
     elif not source_newer:
         move.recover()
 

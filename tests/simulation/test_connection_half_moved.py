@@ -1,0 +1,66 @@
+"""Something happens between the two halves of the move of a connection. The remote node is healthy."""
+
+from __future__ import annotations
+
+import pytest
+from calm_cluster import Story, play, seed_for
+from test_guest_in_maintenance import cluster_with
+
+from agents.types import Operation, OperationResult
+from crm.cib.operations import Kind
+from crm.cib.operations import Operation as Change
+from crm.daemon.node import Node
+from crm.daemon.remotes import Remotes
+from crm.simulator.cluster.course import Course
+
+TARGET = 3
+
+
+def cut_off(run: Course, node_id: int) -> None:
+    run.world.network.cut = {
+        (a, b) for a in run.world.boxes for b in run.world.boxes if (a == node_id) != (b == node_id)
+    }
+
+
+FAULTS: dict[str, Story] = {
+    "refresh": lambda run: run.clients.cleanup(run.world.boxes[2]),
+    "crm-crashes": lambda run: run.world.kill_crm(TARGET),
+    "power-cut": lambda run: run.world.cut_power(TARGET),
+    "target-cut-off": lambda run: cut_off(run, TARGET),
+    "source-cut-off": lambda run: cut_off(run, 1),
+    "source-power-cut": lambda run: run.world.cut_power(1),
+    "shutdown": lambda run: run.world.restart_unit(run.world.boxes[TARGET], away_ms=20_000),
+}
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize("during", ["migrate_to", "migrate_from"])
+def test_the_remote_node_is_not_fenced(during: str, fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    configuration = cluster_with("machine")
+    configuration.constraints.append('<rsc_location id="from" rsc="r1" node="n1" score="5"/>')
+    operate, struck = Remotes.run, []
+
+    async def move(node: Node) -> None:
+        text = f'<rsc_location id="to" rsc="r1" node="n{TARGET}" score="500"/>'
+        await node.cib.request(Change(Kind.CREATE, xml=text, scope="constraints"))
+
+    def story(run: Course) -> None:
+        world = run.world
+
+        async def with_fault(self: Remotes, operation: Operation) -> OperationResult:
+            if operation.action == during and not struck:
+                struck.append(fault)
+                world.clock.after(0, FAULTS[fault], run)
+            return await operate(self, operation)
+
+        monkeypatch.setattr(Remotes, "run", with_fault)
+        (remote,) = world.remotes.boxes.values()
+        starts, boots = world.watch.counts.starts, remote.boots
+        run.clients.ask(world.boxes[2], move)
+        world.run_for(60_000)
+        assert struck == [fault]
+        assert (remote.boots, set(remote.running)) == (boots, {"p0"})
+        # A member that holds the connection without quorum stops the service.
+        assert world.watch.counts.starts == starts or fault.endswith("cut-off")
+
+    assert play(story, configuration, remotes=1).failure == "", f"seed {seed_for(3)}"
