@@ -42,6 +42,8 @@ FEATURES: Final = "crm_feature_set"
 """The attribute of `<cib>` with the feature set of all members. Nodes with an older feature set can no longer join."""
 
 CONFIGURATION: Final = "configuration"
+ORIGIN: Final = "vigil"
+"""The `crm-debug-origin` of what Vigil writes into the status section."""
 STATUS: Final = "status"
 SECTIONS: Final = (
     "crm_config",

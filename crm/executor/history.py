@@ -17,10 +17,9 @@ from lxml import etree
 
 from agents.types import AgentId, ExecStatus, OcfCode, OperationResult
 from crm.cib.digest import digested_parameters, only, operation_digest, without
-from crm.cib.xml import FEATURE_SET
+from crm.cib.xml import FEATURE_SET, ORIGIN
 from crm.executor.types import RELOAD, Order
 
-ORIGIN: Final = "vigil"
 MIGRATIONS: Final = frozenset(("migrate_to", "migrate_from"))
 _FOUND: Final = frozenset(
     (OcfCode.OK, OcfCode.NOT_RUNNING, OcfCode.RUNNING_PROMOTED, OcfCode.DEGRADED, OcfCode.DEGRADED_PROMOTED)

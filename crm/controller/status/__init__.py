@@ -28,7 +28,6 @@ from crm.controller.status.reading import (
 from crm.controller.status.updates import (
     DECLARED,
     LOCK,
-    ORIGIN,
     PENDING_RC,
     PENDING_STATUS,
     Attributes,
@@ -50,7 +49,6 @@ from crm.controller.status.updates import (
 )
 
 __all__ = [
-    "ORIGIN",
     "PENDING_RC",
     "PENDING_STATUS",
     "UNSEEING",

@@ -16,13 +16,13 @@ from typing import Final, cast
 from lxml import etree
 
 from crm.cib import live_migrations
+from crm.cib.xml import ORIGIN
 from crm.controller.status.elements import drop_entry, ensure_histories, ensure_state, set_attributes, set_values
 from crm.controller.status.histories import replace_history
 from crm.controller.status.migrations import follow_migration
 from crm.controller.status.reading import entry_of, found_inactive, lrm_resource, node_state, node_states
 from crm.controller.status.updates import (
     LOCK,
-    ORIGIN,
     PENDING_STATUS,
     Attributes,
     EraseNode,

@@ -13,9 +13,9 @@ from typing import Any, Final
 from lxml import etree
 
 from crm.cib.digest import digested_parameters, operation_digest
+from crm.cib.xml import ORIGIN
 from crm.controller.graph import Action, ResourceDefinition
 
-ORIGIN: Final = "vigil"
 PENDING_RC: Final = 193
 PENDING_STATUS: Final = -1
 LOCK: Final = "shutdown-lock"

@@ -158,7 +158,7 @@ def _failure(history: etree._Element, node: str, now: int, crm_id: str) -> dict[
         "id": f"{resource}_last_failure_0",
         "operation_key": f"{resource}_{status.DECLARED}_0",
         "operation": status.DECLARED,
-        "crm-debug-origin": status.ORIGIN,
+        "crm-debug-origin": xml.ORIGIN,
         "crm_feature_set": xml.FEATURE_SET,
         "transition-key": key,
         "transition-magic": f"0:1;{key}",

@@ -209,6 +209,11 @@ class Interpreter:
         if status == DONE:
             self._succeed(entry, rc)
             return
+        if entry.operation == "migrate_from" and migration.stays_connected(self.rsc, entry):
+            self._record(entry)
+            self._ban(entry, entry.operation)
+            self.rsc.role = Role.STOPPED
+            return
         reaction = on_fail(self.state, self.rsc, self.node, entry)
         if rc == 9 and status in (TIMED_OUT, NOT_INSTALLED):
             # The agent has not answered. The executor knows that the instance was promoted before.

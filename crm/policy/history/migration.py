@@ -13,9 +13,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from crm.cib.xml import ORIGIN
 from crm.policy.history.activity import add_active_node
 from crm.policy.history.entries import DONE, PENDING, compare
-from crm.policy.model import HistoryEntry, Node, Primitive, Role
+from crm.policy.model import HistoryEntry, Node, NodeKind, Primitive, Role
 from crm.policy.nodes import find_node
 
 if TYPE_CHECKING:
@@ -120,6 +121,16 @@ class _Migration:
         self.rsc.not_migratable = True
 
 
+def stays_connected(rsc: Primitive, entry: HistoryEntry) -> bool:
+    """Return whether an entry belongs to a connection that Vigil has moved, and that leads to a remote machine.
+
+    Its source gives nothing up in a migration. So if the target does not take over, a start on the source finds the
+    connection or takes it back. A recovery would fence the healthy machine.
+    """
+    remote = rsc.remote_node
+    return remote is not None and remote.kind is NodeKind.REMOTE and entry.xml.get("crm-debug-origin") == ORIGIN
+
+
 def migrated_to(reader: Reader, rsc: Primitive, node: Node, entry: HistoryEntry) -> None:
     """Apply a `migrate_to` that succeeded on this node (spec: Success of migrate_to)."""
     names = sides(entry, node)
@@ -143,7 +154,9 @@ def migrated_to(reader: Reader, rsc: Primitive, node: Node, entry: HistoryEntry)
     target_online = target is not None and target.online
     active_on_target = target_online and not target_newer
     if came is not None and came.status != PENDING:
-        if active_on_target:
+        if stays_connected(rsc, entry):
+            rsc.start_pending = True
+        elif active_on_target:
             move.add_active(target, failed=True)
         else:
             move.recover()
@@ -157,9 +170,7 @@ def migrated_to(reader: Reader, rsc: Primitive, node: Node, entry: HistoryEntry)
         if rsc.unique and move.source_node is not None and move.source_node.online:
             rsc.partial_migration_source = move.source_node
             rsc.partial_migration_target = target
-    elif not source_newer and rsc.is_connection and reader.state.given_up is not None:
-        # The source of a connection gives nothing up, so nothing has failed. A start there finds the connection or
-        # takes it back. A recovery would fence the healthy remote node.
+    elif not source_newer and stays_connected(rsc, entry):
         rsc.start_pending = True
     elif not source_newer:
         move.recover()
