@@ -220,10 +220,15 @@ class _Simulation:
     def _renew_remote_node(self, rsc: Primitive) -> None:
         """Remove the history of a remote node whose connection starts or stops.
 
-        Its resources are probed when it is back.
+        Its resources are probed when it is back. The history stays if the connection only moves or restarts while
+        services run on there.
         """
-        if rsc.remote_node is not None:
-            self.status.forget_all(rsc.remote_node.name, rsc.remote_node.id)
+        node, plan = rsc.remote_node, self.transition.plan
+        if node is None:
+            return
+        staying = (each for each in node.running if all(stop.optional for stop in plan.by_task(each, "stop")))
+        if plan.node[rsc.index] is None or plan.unclean[node.index] or not any(plan.managed[e.index] for e in staying):
+            self.status.forget_all(node.name, node.id)
 
     def _record(
         self, action: Action, name: str, attributes: Mapping[str, str], digest: str, rc: int, outcome: int

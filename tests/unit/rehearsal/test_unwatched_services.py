@@ -122,3 +122,12 @@ def test_crm_why_proposes_nothing_for_a_removed_resource_that_is_about_to_stop()
     found = answer(without_connection(serving(REMOTE, setting="is-managed=true")), NOW, "far")
     assert (found.ways, found.hints) == ((), ())
     assert found.lines()[-1].endswith("stops on a.")
+
+
+@pytest.mark.parametrize(
+    ("edit", "change"),
+    [("location go far inf: b", "Migrate"), ("primitive far ocf:pacemaker:remote params port=3122", "Restart")],
+)
+def test_a_service_is_not_announced_to_start_when_only_its_connection_changes(edit: str, change: str) -> None:
+    steps = planned(serving(REMOTE, setting="is-managed=true"), edit).steps
+    assert [(each.change, each.what) for each in steps if each.what in ("far", "web")] == [(change, "far")]
