@@ -526,14 +526,17 @@ class Controller:
         self._cib.apply_status(message.updates)
         refused = {} if self.view is None else self._guard.on_orders(message, self._cib.document, self.view)
         effects = self._keep_places()
+        overtaking = self._orders.overtaking(message.orders)
         for order in message.orders:
             if order.action.executed_on != self.me.name:
                 continue
             if order.transition_key in refused:
                 record, changes = self._orders.refused(order, refused[order.transition_key])
                 effects += [record, *self.publish(changes)]
-                continue
-            if order.action.kind is ActionKind.CLUSTER and order.action.task == "do_shutdown":
+            elif order.transition_key in overtaking:
+                record, changes = self._orders.cancelled(order, f"{order.action.node} has just told its history")
+                effects += [record, *self.publish(replace(changes, withdrawn=(order.transition_key,)))]
+            elif order.action.kind is ActionKind.CLUSTER and order.action.task == "do_shutdown":
                 effects += self._send_last_message(now_ms)
             elif self._orders.needs_confirmation(order):
                 ticket, asking = self.promise(Changes(reason="an order needs confirmation", expected=True))
@@ -575,7 +578,8 @@ class Controller:
         changes = remote.changes_when_up(
             self._cib.document, name, lrm, holder=self.me.name, fresh=fresh, epoch_s=epoch_s
         )
-        pending = [status.pending(order.action, order.transition_key) for order in on_their_way]
+        later = (*on_their_way, *self._orders.waiting_for(name))
+        pending = [status.pending(order.action, order.transition_key) for order in later]
         return self.publish(replace(changes, updates=(*changes.updates, *(each for each in pending if each))))
 
     def on_remote_gone(self, name: str, *, left: bool, taken_over: bool = False) -> list[Effect]:

@@ -10,6 +10,10 @@ Otherwise a source that is cut off could send a resource to a node where the res
 The first start on a remote machine after a new connection waits in the same way. The other members would otherwise take
 the machine for off, and its services would outlive the fencing of this member.
 
+The whole history of a remote node replaces its pending operations. So an order to that node is not carried out if it
+arrives while such a history is on its way. The cluster would forget the operation, and might start its resource
+elsewhere.
+
 Each message wakes the daemons of all members. So in a large transition, expected results wait a moment for the next
 ones. The first results of a transition never wait, so a failover takes no longer.
 """
@@ -95,6 +99,22 @@ class LocalOrders:
         self._held[ticket] = order
         return [record]
 
+    def waiting_for(self, node: str) -> list[Order]:
+        """Return the orders to a node that wait until every member has them."""
+        return [order for order in self._held.values() if order.action.node == node]
+
+    def overtaking(self, orders: Iterable[Order]) -> set[str]:
+        """Return the transition keys of the orders that a history on its way would erase from the status section."""
+        routed = [order for order in orders if order.action.router == self._me.name]
+        told = self._outbox.histories() if routed else ()
+        affected = (order for order in routed if order.action.node in told)
+        return {each.transition_key for each in affected if status.pending(each.action, each.transition_key)}
+
+    def cancelled(self, order: Order, why: str) -> tuple[Record, Changes]:
+        """Return a log record and the changes that end an order which has not begun. The DC then decides again."""
+        fields = {"operation": order.action.task, "resource": _resource_of(order), "text": why}
+        return Record("action_cancelled", fields, order.cause), self._not_begun(order, why)
+
     def confirmed(self, tickets: Iterable[int]) -> list[Effect]:
         """Execute the orders that have waited for these tickets."""
         orders = [self._held.pop(ticket) for ticket in tickets if ticket in self._held]
@@ -108,8 +128,7 @@ class LocalOrders:
             if node in (None, order.action.node):
                 del self._held[ticket]
                 self.forget(order.transition_key)
-                fields = {"operation": order.action.task, "resource": _resource_of(order), "text": why}
-                reports[ticket] = Record("action_cancelled", fields, order.cause), self._not_begun(order, why)
+                reports[ticket] = self.cancelled(order, why)
         return reports
 
     def may_wait_until_ms(self, report: OperationReport, now_ms: int) -> int | None:

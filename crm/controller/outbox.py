@@ -17,7 +17,7 @@ from typing import Final
 from crm.attributes.messages import Wish
 from crm.controller.effects import Effect, Multicast
 from crm.controller.messages import Changes, Message
-from crm.controller.status import Attributes, EraseNode, NodeState, Update
+from crm.controller.status import Attributes, EraseNode, History, NodeState, Update
 from crm.events.causes import joined
 
 MAX_IN_AIR: Final = 4
@@ -53,6 +53,12 @@ class Outbox:
         return bool(self._waiting or self._overtaken) or any(
             isinstance(message, Changes) for message in self._in_air.values()
         )
+
+    def histories(self) -> set[str]:
+        """Return the ids of the nodes whose whole history waits or is on its way."""
+        messages = (*self._overtaken, *self._waiting, *self._in_air.values())
+        updates = (update for each in messages if isinstance(each, Changes) for update in each.updates)
+        return {update.node_id for update in updates if isinstance(update, History)}
 
     def with_waiting(self, node_id: str, attributes: Mapping[str, str]) -> dict[str, str]:
         """Return the transient attributes of a node, including changes that are not sent yet.

@@ -150,6 +150,7 @@ FOUND_WITH_EDITS = {
     "a supervisor would die on a read-only disk, where nothing else may break": 2981122106,
     "the source of a live migration stays cut off, and fencing is disabled": 2981123650,
     "the target of a connection is refreshed between the halves of its move": 2981124081,
+    "a start on a guest overtakes the history of its resumed connection": 2981130385,
     "a clone is refreshed and renamed while its reload hangs on a node that shuts down": 1054729518,
 }
 

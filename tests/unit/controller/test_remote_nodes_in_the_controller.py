@@ -333,3 +333,29 @@ def test_an_order_that_a_remote_node_has_not_received_yet_stays_in_its_history(f
     world.install(1, 2)
     order(world, rsc_op(1, "start", "db", 2))
     assert refusals(world.nodes[2]) == ["the interlock refuses it: db may be active on r1 already"]
+
+
+def decide_on(world: World, task: str) -> None:
+    """Let the DC send an order for db on r1. Deliver nothing."""
+    assert isinstance(world.policy, Whims)
+    world.policy.wanted = [graph((on_remote(rsc_op(1, task, "db", 1), 1, "r1"), ()))]
+    dc = world.dc()
+    world.effects(dc, dc.controller.on_configuration_changed("a test wants it", world.now_ms))
+
+
+@pytest.mark.parametrize("task", ["start", "promote", "stop"])
+@pytest.mark.parametrize("delivered", [0, 1], ids=["order-on-its-way", "order-has-arrived"])
+def test_no_operation_runs_on_a_remote_node_that_its_history_has_erased(task: str, delivered: int) -> None:
+    """The history is composed after the DC has sent the order, and arrives after it."""
+    world, ran_before = connected(history("monitor", 7)), task != "start"
+    holder = world.nodes[1]
+    decide_on(world, task)
+    world.deliver(delivered)
+    sent = list(holder.orders)
+    told = history("start") if ran_before else history("monitor", 7)
+    world.perform(holder, holder.controller.on_remote_up("r1", told, fresh=False, epoch_s=1, on_their_way=sent))
+    for each in world.nodes.values():
+        known = status.lrm_resource(each.replica.document, "r1", "db")
+        assert known is not None
+        pending = [entry.get("operation") for entry in known if entry.get("op-status") == "-1"]
+        assert pending == [each.action.task for each in holder.orders] == [task] * delivered
