@@ -151,6 +151,7 @@ FOUND_WITH_EDITS = {
     "the source of a live migration stays cut off, and fencing is disabled": 2981123650,
     "the target of a connection is refreshed between the halves of its move": 2981124081,
     "a start on a guest overtakes the history of its resumed connection": 2981130385,
+    "a member shuts down after a live migration to a guest whose connection is awaited": 2981131179,
     "a clone is refreshed and renamed while its reload hangs on a node that shuts down": 1054729518,
 }
 

@@ -202,10 +202,14 @@ def _shut_down(plan: Plan, node: Node) -> Action:
         rsc = action.rsc
         if action.task != "stop" or rsc is None or action.node is not node:
             continue
-        if rsc.maintenance or node.maintenance:
-            continue
-        if not plan.managed[rsc.index] and not plan.blocked[rsc.index]:
+        unmanaged = rsc.maintenance or not (plan.managed[rsc.index] or plan.blocked[rsc.index])
+        if node.maintenance or (unmanaged and not _awaits_guest(plan, rsc)):
             continue
         action.flags &= ~OPTIONAL
         plan.declare_actions(action, down, ORD | BLOCK)
     return down
+
+
+def _awaits_guest(plan: Plan, rsc: Resource) -> bool:
+    """Return whether a resource is left alone only until one of its guests is connected again (`history.guests`)."""
+    return any(node.is_guest and node.maintenance and node in rsc.active_nodes for node in plan.state.spared_remotes)

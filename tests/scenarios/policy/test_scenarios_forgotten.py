@@ -275,3 +275,17 @@ def test_a_service_of_a_guest_waits_until_it_is_probed_or_the_guest_has_ended(
     for name in (each for each in plan.real if each.startswith(f"{action} A")):
         assert any(plan.before(proof, name) for proof in proofs), plan.real
     assert plan.transition.contradictions == []
+
+
+@pytest.mark.parametrize("also_on_member", [True, False])
+def test_a_member_does_not_leave_with_a_service_that_waits_for_a_guest(also_on_member: bool) -> None:
+    """The guest counts as in maintenance until it is connected again. That is no reason to leave a service behind."""
+    running = history("A", entry("start"))
+    host = state(history("vm", entry("start")))
+    leaving = state(*[running] * also_on_member, transient={"shutdown": "1"})
+    resources = [dummy("vm", meta={"remote-node": "r1"}), dummy("A")]
+    states = [host, leaving, state(running, remote="r1", in_ccm="true")]
+    cib = text([*resources, DEVICE], states, options=FENCING)
+    real = Planned(cib, for_dc=True).real
+    assert "start r1 on n1" in real
+    assert ("do_shutdown on n2" in real) is not also_on_member
