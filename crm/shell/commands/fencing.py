@@ -103,15 +103,26 @@ def history(
 ) -> None:
     """Show current and past fencing: when, by which device, why, and how long it took."""
     shell = shell_of(context)
+    found = verbs.history(_live(shell), node)
+    if node and not found:
+        _warn_if_unknown(shell, node)
     if clear:
         verbs.forget(_live(shell), node)
         shell.say(f"the fencing history{f' of {node}' if node else ''} is cleared")
         return
-    found = verbs.history(_live(shell), node)
     for entry in found:
         shell.say(sentence(entry), COLOURS)
     if not found:
         shell.say(f"{node or 'no node'} was {'never ' if node else ''}fenced, as far as is known")
+
+
+def _warn_if_unknown(shell: Shell, node: str) -> None:
+    """Warn about a name that no node has. That is no error, because a script may ask about a node that it removed."""
+    from crm.verbs.resources import state_in
+
+    known = sorted(each.name for each in state_in(shell.live.query_cib()).nodes)
+    if node not in known:
+        shell.warn(f"there is no node {node}; there are {', '.join(known)}")
 
 
 @app.command()

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Any
 
 import pytest
+from lxml import etree
 from typer.testing import CliRunner, Result
 
 from crm.shell.commands import fencing
+from crm.shell.session import LiveSession
 from crm.shell.shell import Shell
 
 CIB = """<cib crm_feature_set="3.16.2" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration><crm_config/>
@@ -58,6 +61,31 @@ def test_commands_that_need_a_cluster_refuse_a_file(cib: Path, words: tuple[str,
 
     assert result.exit_code == 1
     assert "needs a running cluster" in str(result.exception)
+
+
+class WithHistory(LiveSession):
+    """Knows n1, n2 and the remote node r1. Its history has one fencing of a node that was removed since."""
+
+    def query_cib(self) -> etree._Element:
+        remote = '<primitive id="r1" class="ocf" provider="pacemaker" type="remote"/>'
+        return etree.fromstring(CIB.format(devices=remote))
+
+    def call(self, method: str, /, **params: Any) -> Any:
+        entry = {"target": "removed", "action": "off", "outcome": "done", "began": 0, "device": "pdu"}
+        return {"history": [{**entry, "reason": "", "text": ""}] if params["target"] == "removed" else []}
+
+
+@pytest.mark.parametrize("options", [(), ("--clear",)])
+@pytest.mark.parametrize(("name", "warns"), [("n2", False), ("r1", False), ("removed", False), ("n22", True)])
+def test_the_history_warns_about_a_name_that_nobody_knows(name: str, warns: bool, options: tuple[str, ...]) -> None:
+    shell = Shell()
+    shell.use(WithHistory())
+
+    result = CliRunner().invoke(fencing.app, ["history", name, *options], obj=shell)
+
+    assert result.exit_code == 0
+    assert name in result.stdout
+    assert result.stderr == (f"there is no node {name}; there are n1, n2, r1\n" if warns else "")
 
 
 def test_an_entry_of_the_history_is_a_sentence() -> None:
