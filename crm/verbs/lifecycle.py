@@ -46,8 +46,11 @@ LIMIT_S: Final = 3600.0
 _LOOK_AGAIN_S: Final = 0.1
 RESTART: Final = "-restart"
 """End of the id of the ban that restarts a resource. `ended_restarts` finds the ban by it."""
-BAN_S: Final = 60.0
-"""Initial duration in seconds of the temporary ban that restarts a resource."""
+BAN_S: Final = 20.0
+"""Initial duration in seconds of the temporary ban that restarts a resource.
+
+The resource stays stopped this long if the command's node dies. Half of it must suffice for a renewal on a busy node.
+"""
 _ENDS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 _BANNED: Final = ("clone", "master", "bundle")
 """Kinds of resources that can be restarted on one of their nodes."""

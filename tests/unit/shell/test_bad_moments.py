@@ -9,6 +9,7 @@ import signal
 import subprocess
 import sys
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -17,6 +18,7 @@ from crm.api import errors
 from crm.api.client import Client
 from crm.api.errors import ApiError
 from crm.cib import xml
+from crm.policy.dates import parse_date
 from crm.shell import changes, text_editor
 from crm.shell.cluster.init_and_join import in_use
 from crm.shell.cluster.setup import make_quorum_disk
@@ -96,6 +98,35 @@ def test_an_edit_that_the_cluster_refuses_is_not_lost(monkeypatch: pytest.Monkey
     kept = Path(dropped.value.message.rpartition(" ")[2])
     assert kept.read_text().endswith("# an hour of work\n")
     assert kept.stat().st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize("stop_s", [1, 9, 25, 200, 3000])
+def test_the_ban_of_a_restart_outlasts_the_stop_and_ends_soon_without_its_command(
+    stop_s: int, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The time that is left of the ban is the outage if the command's node dies."""
+    cib, began = xml.parse(CIB), 1_800_000_000
+    clock = SimpleNamespace(now=began, monotonic=lambda: clock.now, time=lambda: clock.now)
+    monkeypatch.setattr(lifecycle, "time", clock)
+    left_s: dict[int, int] = {}
+
+    class Slow(DocumentTarget):
+        def call(self, method: str, /, **params: Any) -> Any:
+            if method != "wait":
+                return super().call(method, **params)
+            give_up = clock.now + params["timeout_ms"] // 1000
+            while clock.now < began + stop_s:
+                if clock.now >= give_up:
+                    raise ApiError(errors.TIMEOUT, "busy")
+                end = parse_date(cib.find(".//date_expression").get("end"), clock.now)
+                left_s[clock.now - began] = end - clock.now
+                clock.now += 1
+            cib.find("status/node_state/lrm").clear()
+            return {}
+
+    lifecycle.restart(Slow(cib, check=False), "web")
+    assert list(left_s) == list(range(stop_s))
+    assert {at_s: left for at_s, left in left_s.items() if not 10 <= left <= 20 + 2 * at_s} == {}
 
 
 @pytest.mark.parametrize(("code", "restarts"), [(errors.UNSAVED, True), (errors.UNAVAILABLE, False)])
