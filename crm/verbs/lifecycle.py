@@ -291,17 +291,11 @@ def restart(
     if not active():
         where = f"on {node}" if node is not None else "anywhere"
         raise VerbError(NOT_SO, f"{owner.id} is not running {where} and so cannot be restarted", subject="resource")
-    if reason := hands_off.reason(read(target), owner.id, node):
-        raise VerbError(
-            NOT_SO, f"{reason}: the cluster does not stop it, so it cannot be restarted", subject="resource"
-        )
+    check_stops_for_restart(target, owner.id, node)
     if not force and (reason := hands_off.starts_nothing(read(target))):
         raise VerbError(UNSAFE, f"{owner.id} would stop and not start again: {reason}", subject="resource")
-    where_banned = node if owner.tag in _BANNED else None
-    if reason := _why_held_up(read(target), owner.id, where_banned):
-        raise VerbError(NOT_SO, f"{owner.id} cannot be restarted. {reason}", subject="resource")
     deadline = time.monotonic() + limit_s
-    ban = TemporaryBan(target, owner.id, where_banned)
+    ban = TemporaryBan(target, owner.id, node if owner.tag in _BANNED else None)
     with ended_as_interrupted(), _held(ban.renew, ban.remove):
         while not _idle_by(target, min(deadline, ban.renewal)) or active():
             if time.monotonic() >= deadline:
@@ -312,6 +306,19 @@ def restart(
                 time.sleep(_LOOK_AGAIN_S)
     _settle(target, deadline)
     return active()
+
+
+def check_stops_for_restart(target: Target, resource: str, node: str | None = None) -> None:
+    """Raise VerbError (not-so) if the cluster would not stop a resource for its restart."""
+    owner = values.find(target, resource)
+    owner = owner.clone or owner
+    cib = read(target)
+    if reason := hands_off.reason(cib, owner.id, node):
+        raise VerbError(
+            NOT_SO, f"{reason}: the cluster does not stop it, so it cannot be restarted", subject="resource"
+        )
+    if reason := _why_held_up(cib, owner.id, node if owner.tag in _BANNED else None):
+        raise VerbError(NOT_SO, f"{owner.id} cannot be restarted. {reason}", subject="resource")
 
 
 def _why_held_up(cib: _Element, resource: str, node: str | None) -> str:

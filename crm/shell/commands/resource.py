@@ -109,6 +109,8 @@ def restart(context: typer.Context, resources: Resources, wait: Wait = False) ->
             raise ShellError(f"{name} is not running; crm resource start {name} starts it")
         if shell.preview:
             _set_roles(context, [name], "Stopped", "stop", False)
+        # The refusal comes first. Otherwise the operator would confirm a restart that cannot happen.
+        lifecycle.check_stops_for_restart(session, name)
         stopped = Configuration(session.query_cib())
         lifecycle.set_one(stopped.root, name, lifecycle.TARGET_ROLE, "Stopped")
         changes.tell_plan(shell, stopped, named=[name])

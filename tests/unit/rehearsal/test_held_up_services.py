@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
 from lxml import etree
 from test_fence_reach import EACH_ITS_OWN, edited, notices, site
 from test_rehearsal import NOW
+from typer.testing import CliRunner
 
 from crm.editing.review import plan
 from crm.editing.review.leaving import ESCALATION, lost_services
 from crm.policy.explain import Explanation
 from crm.policy.schedule import schedule
+from crm.shell.commands import resource
+from crm.shell.session import LiveSession
+from crm.shell.shell import Shell
 from crm.verbs import lifecycle
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.problems import VerbError
@@ -88,3 +94,23 @@ def test_a_restart_is_refused_before_anything_changes(layout: str) -> None:
     with pytest.raises(VerbError, match=f"cannot be restarted. {WAITS}"):
         lifecycle.restart(DocumentTarget(cib, check=False), "fs")
     assert etree.tostring(cib) == before
+
+
+class OnDocument(LiveSession):
+    def __init__(self, cib: etree._Element) -> None:
+        super().__init__()
+        self._document = DocumentTarget(cib, check=False)
+
+    def call(self, method: str, /, **parameters: Any) -> Any:
+        return {} if method == "status" else self._document.call(method, **parameters)
+
+
+@pytest.mark.parametrize("name", ["fs", "app", "g"])
+def test_the_shell_refuses_a_restart_before_it_forecasts_or_asks(name: str) -> None:
+    shell = Shell()
+    shell.use(OnDocument(unmanaged("group")))
+
+    result = CliRunner().invoke(resource.app, ["restart", name], obj=shell)
+
+    assert "cannot be restarted" in str(result.exception)
+    assert result.stderr == ""
