@@ -244,13 +244,28 @@ def _records(cluster: Cluster) -> list[dict[str, Any]]:
     return list(cluster.call("status")["fencing"]["history"])
 
 
+def _records_of(cluster: Cluster, node: str, given: Given) -> list[dict[str, Any]]:
+    """Return the history of one node. Warn if neither the history nor the cluster knows the name.
+
+    That is no error, because a script may ask about a node that it removed.
+    """
+    found = [record for record in _records(cluster) if record["target"] == node]
+    if not found and not given.has("quiet"):
+        from crm.verbs.nodes import why_unknown
+        from crm.verbs.target import read
+
+        if unknown := why_unknown(read(cluster), node):
+            print(f"{NAME}: warning: {unknown}", file=sys.stderr)
+    return found
+
+
 def _last(cluster: Cluster, node: str, by_id: bool, given: Given) -> None:
     if by_id:
         names = {each["id"]: each["name"] for each in cluster.call("membership")["nodes"]}
         if node not in names:
             raise Failure(f"no node has the id {node}", exits.NOSUCH)
         node = names[node]
-    done = [each["ended"] for each in _records(cluster) if each["target"] == node and _ended_life(each)]
+    done = [each["ended"] for each in _records_of(cluster, node, given) if _ended_life(each)]
     when = _when(max(done)) if done else "never"
     print(f"Node {node} last fenced at: {when}")
     given.answer(element("last-fenced", {"target": node, "when": when}))
@@ -262,12 +277,12 @@ def _ended_life(record: Mapping[str, Any]) -> bool:
 
 def _history(cluster: Cluster, wanted: str, given: Given) -> None:
     everybody, quiet = wanted in ("*", ""), given.has("quiet")
+    records = _records(cluster) if everybody else _records_of(cluster, wanted, given)
     if given.has("cleanup"):
         cluster.call("fencing.forget", **({} if everybody else {"target": wanted}))
         if not quiet:
             print(f"cleaning up fencing-history{'' if everybody else f' for node {wanted}'}")
         return
-    records = [record for record in _records(cluster) if everybody or record["target"] == wanted]
     if not given.has("verbose"):
         last = {record["target"]: record for record in records if record["outcome"] == "done"}
         records = [record for record in records if record is last.get(record["target"])]

@@ -41,6 +41,17 @@ def name_of(target: Target, node: str | None) -> str:
     return node if node in remote_nodes(cib) else node_in(cib, node).get("uname", node)
 
 
+def why_unknown(cib: _Element, name: str) -> str:
+    """Return a sentence if no member, remote node or guest has this name. Otherwise the text is empty.
+
+    The text is also empty if access control lists hide the members from the user.
+    """
+    members = {str(each.get("uname")) for each in cib.iterfind("configuration/nodes/node[@uname]")}
+    with_state = {str(each.get("uname")) for each in cib.iterfind("status/node_state[@uname]")}
+    known = sorted({*members, *with_state, *remote_nodes(cib)})
+    return f"there is no node {name}; there are {', '.join(known)}" if members and name not in known else ""
+
+
 def node_in(cib: _Element, name: str) -> _Element:
     """Return the element of a node by its name or id. Raise VerbError if there is none."""
     nodes = list(xml.elements(xml.section(cib, "nodes"), "node"))

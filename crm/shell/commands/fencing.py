@@ -12,6 +12,7 @@ from crm.shell.commandline.level import make_level
 from crm.shell.session import FileSession, ShellError
 from crm.shell.shell import Shell, shell_of
 from crm.verbs import fencing as verbs
+from crm.verbs import nodes
 from crm.verbs.documents import FileTarget
 
 if TYPE_CHECKING:
@@ -104,8 +105,13 @@ def history(
     """Show current and past fencing: when, by which device, why, and how long it took."""
     shell = shell_of(context)
     found = verbs.history(_live(shell), node)
-    if node and not found:
-        _warn_if_unknown(shell, node)
+    # An unknown name is no error, because a script may ask about a node that it removed.
+    unknown = nodes.why_unknown(shell.live.query_cib(), node) if node and not found else ""
+    if unknown:
+        shell.warn(unknown)
+    if clear and unknown:
+        shell.say(f"the fencing history has no entry for {node}")
+        return
     if clear:
         verbs.forget(_live(shell), node)
         shell.say(f"the fencing history{f' of {node}' if node else ''} is cleared")
@@ -114,15 +120,6 @@ def history(
         shell.say(sentence(entry), COLOURS)
     if not found:
         shell.say(f"{node or 'no node'} was {'never ' if node else ''}fenced, as far as is known")
-
-
-def _warn_if_unknown(shell: Shell, node: str) -> None:
-    """Warn about a name that no node has. That is no error, because a script may ask about a node that it removed."""
-    from crm.verbs.resources import state_in
-
-    known = sorted(each.name for each in state_in(shell.live.query_cib()).nodes)
-    if node not in known:
-        shell.warn(f"there is no node {node}; there are {', '.join(known)}")
 
 
 @app.command()

@@ -85,6 +85,7 @@ def test_the_history_warns_about_a_name_that_nobody_knows(name: str, warns: bool
 
     assert result.exit_code == 0
     assert name in result.stdout
+    assert ("is cleared" in result.stdout) == (bool(options) and not warns)
     assert result.stderr == (f"there is no node {name}; there are n1, n2, r1\n" if warns else "")
 
 

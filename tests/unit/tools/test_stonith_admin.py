@@ -22,12 +22,15 @@ HISTORY = [
     {**ENTRY, "target": "n3", "outcome": "pending", "ended": 0},
     {**ENTRY, "target": "n2", "outcome": "done", "ended": 300},
 ]
+CIB = """<cib><configuration><crm_config/><nodes><node id="1" uname="n1"/><node id="2" uname="n2"/></nodes><resources>
+<primitive id="r1" class="ocf" provider="pacemaker" type="remote"/></resources><constraints/></configuration><status/></cib>"""
 DEVICES = [{"id": "power", "check": "static-list", "hosts": ["n1", "n2"]}]
 
 
 class Daemon:
     def __init__(self) -> None:
         self.calls: list[tuple[str, dict[str, Any]]] = []
+        self.cib = CIB
 
     def call(self, method: str, /, **params: Any) -> Any:
         self.calls.append((method, params))
@@ -35,6 +38,7 @@ class Daemon:
             raise ApiError("not-found", "no node nx")
         return {
             "status": {"fencing": {"history": HISTORY}},
+            "cib.query": {"xml": self.cib},
             "membership": {"nodes": [{"id": "2", "name": "n2"}]},
             "fencing.devices": {"devices": DEVICES},
             "fencing.ask": {"ok": params.get("device") == "power", "text": "no answer", "hosts": ["n1"]},
@@ -84,7 +88,24 @@ def xml_of(text: str) -> etree._Element:
 )
 def test_each_command_asks_the_daemon(daemon: Daemon, words: str, method: str, params: dict[str, Any]) -> None:
     assert stonith_admin.main(words.split()) == exits.OK
-    assert daemon.calls == [(method, params)]
+    assert [call for call in daemon.calls if call[0] != "status"] == [(method, params)]
+
+
+@pytest.mark.parametrize("words", ["-H {}", "-H {} --cleanup", "-h {}", "-H {} -q"])
+@pytest.mark.parametrize(("name", "unknown"), [("n1", False), ("r1", False), ("n3", False), ("N2", True)])
+def test_the_history_warns_about_a_name_that_nobody_knows(
+    daemon: Daemon, capsys: pytest.CaptureFixture[str], words: str, name: str, unknown: bool
+) -> None:
+    """Only the history knows n3."""
+    assert stonith_admin.main(words.format(name).split()) == exits.OK
+    warning = f"stonith_admin: warning: there is no node {name}; there are n1, n2, r1\n"
+    assert capsys.readouterr().err == (warning if unknown and "-q" not in words else "")
+
+
+def test_a_user_who_may_not_read_the_nodes_gets_no_warning(daemon: Daemon, capsys: pytest.CaptureFixture[str]) -> None:
+    daemon.cib = "<cib/>"
+    assert stonith_admin.main(["-H", "n1"]) == exits.OK
+    assert capsys.readouterr().err == ""
 
 
 @pytest.mark.parametrize(
