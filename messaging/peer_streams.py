@@ -3,6 +3,10 @@
 A peer is *reached* if it is heard and there is a stream to its present incarnation. The node with the lower id opens
 the stream, and opens a new one if it breaks. The peer still counts as reached for a deadtime after the break. Messages
 that the peer did not receive before the break are sent again on the next stream.
+
+Heartbeats and streams can overtake each other. So a late heartbeat of an ended incarnation may arrive after the stream
+of the next one has opened. The channel to the newer incarnation is then set aside, and used again later. A new channel
+would number its messages from 1, and the peer would drop them as repetitions.
 """
 
 from __future__ import annotations
@@ -20,6 +24,9 @@ from messaging.types import View
 
 SETTLING = 4
 """A stream that is younger than the deadtime divided by this number may still be unknown to the peer."""
+
+MAX_SET_ASIDE = 4
+"""How many other incarnations of a peer keep their channel."""
 
 
 @dataclass(slots=True)
@@ -48,6 +55,8 @@ class PeerStreams:
         self._deadtime_ms = deadtime_ms
         self._out = out
         self._peers: dict[int, PeerState] = {}
+        self._set_aside: dict[int, dict[int, PeerState]] = {}
+        """The states of other incarnations, by peer and incarnation."""
 
     def retime(self, deadtime_ms: int) -> None:
         self._deadtime_ms = deadtime_ms
@@ -85,7 +94,7 @@ class PeerStreams:
         for peer_id, peer in alive.items():
             state = self._peers.get(peer_id)
             if state is None or state.incarnation != peer.incarnation:
-                state = self._peers[peer_id] = PeerState(peer.incarnation)
+                state = self._turn_to(peer_id, peer.incarnation)
             if not state.channel.open and not state.dialing and self._me < peer_id:
                 state.dialing = True
                 self._out.add(OpenStream(peer_id))
@@ -112,13 +121,26 @@ class PeerStreams:
     def opened(self, peer_id: int, incarnation: int, now_ms: int) -> None:
         """Note that a stream to a peer is open, and begin to use it for the peer's messages."""
         if self.is_new(peer_id, incarnation):
-            self._peers[peer_id] = PeerState(incarnation)
+            self._turn_to(peer_id, incarnation)
         state = self._peers[peer_id]
         state.dialing = False
         state.lost_ms = None
         state.opened_ms = now_ms
         for payload in state.channel.opened():
             self._out.add(SendStream(peer_id, payload))
+
+    def _turn_to(self, peer_id: int, incarnation: int) -> PeerState:
+        """Make another incarnation of a peer the present one, and return its state."""
+        others = self._set_aside.setdefault(peer_id, {})
+        before = self._peers.get(peer_id)
+        state = self._peers[peer_id] = others.pop(incarnation, PeerState(incarnation))
+        if before is not None:
+            before.channel.closed()
+            before.dialing, before.lost_ms = False, None
+            others[before.incarnation] = before
+            if len(others) > MAX_SET_ASIDE:
+                del others[min(others)]
+        return state
 
     def closed(self, peer_id: int, now_ms: int) -> bool:
         """Note that a stream has closed. Return whether it was open."""
@@ -163,6 +185,7 @@ class PeerStreams:
     def forget(self, peer_id: int) -> None:
         """Drop a peer that is not listed any more."""
         self._peers.pop(peer_id, None)
+        self._set_aside.pop(peer_id, None)
 
     def installed(self, view: View) -> None:
         """Forget the messages for nodes that are not in the new view."""
@@ -171,6 +194,12 @@ class PeerStreams:
             if state is not None and member.node_id not in view.member_ids:
                 state.channel.forget()
                 state.given_up = False
+        for peer_id, others in self._set_aside.items():
+            present = view.member(peer_id)
+            for state in others.values():
+                if present is None or present.incarnation != state.incarnation:
+                    state.channel.forget()
+                    state.given_up = False
 
     # --- what goes over them
 

@@ -13,6 +13,9 @@ from messaging.types import Member, ViewId
 SEQUENCE_RESERVE = 1000
 """How many view numbers are reserved on disk at once, so that a view change need not wait for a disk."""
 
+HIGHEST_LEADER = 255
+"""The highest node id that a ballot can name."""
+
 
 class ViewNumbers:
     """The view numbers of one node.
@@ -23,7 +26,8 @@ class ViewNumbers:
 
     def __init__(self, me: Member, durable: Durable) -> None:
         self.ceiling = durable.sequence_ceiling
-        self.promised = ViewId(durable.sequence_ceiling, 0)
+        # The range includes its end. The last incarnation may have accepted that number from any leader.
+        self.promised = ViewId(durable.sequence_ceiling, HIGHEST_LEADER)
         self.first_ms: int | None = None
         """Time of this node's first decision, shortly after `me.incarnation` was taken from the clock."""
         self._me = me
