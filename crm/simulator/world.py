@@ -54,7 +54,10 @@ from messaging.persist import StateStore
 from messaging.types import View
 
 GLANCE_MS = 10_000
-"""Maximum time until a node notices a change of its network. `messaging.witness_probe` has the same interval."""
+"""Maximum time until a node notices the loss of its network. `messaging.witness_probe` has the same interval."""
+
+DARK_GLANCE_MS = 1_000
+"""Maximum time until a node notices the return of its network. The probe asks more often while nothing answers."""
 
 LINK_CHECK_MS = 1000
 """Interval of the check for silent links, as in `messaging.daemon`."""
@@ -310,7 +313,10 @@ class World:
             machine.dark_since = self.clock.now
             self.note(f"n{node_id} {'has its network again' if machine.outside else 'has lost its network'}")
             if self.swarm.witnesses:
-                self.clock.after(self._chance.randint(1, GLANCE_MS), self._glance, machine, machine.life)
+                delay_ms = self._chance.randint(1, GLANCE_MS)
+                if machine.outside:
+                    delay_ms = max(1, delay_ms * DARK_GLANCE_MS // GLANCE_MS)
+                self.clock.after(delay_ms, self._glance, machine, machine.life)
         if not any(machine.outside for machine in self.machines.values()):
             self.checkers.all_dark_ms = None
         elif self.checkers.all_dark_ms is None:

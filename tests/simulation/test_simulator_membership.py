@@ -14,7 +14,8 @@ import pytest
 from crm.simulator.__main__ import main, parse, seeds
 from crm.simulator.course import Course, run
 from crm.simulator.swarm import draw
-from crm.simulator.world import World
+from crm.simulator.world import DARK_GLANCE_MS, GLANCE_MS, World
+from messaging import witness_probe
 
 
 @pytest.mark.parametrize("block", range(12))
@@ -65,10 +66,11 @@ def test_a_node_that_is_leaving_when_the_faults_end_is_restarted_first(seed: int
     assert world.up() == sorted(everybody)
 
 
-def test_a_view_that_is_replaced_at_once_is_still_observed() -> None:
+def test_a_view_that_is_replaced_at_once_is_still_observed(monkeypatch: pytest.MonkeyPatch) -> None:
     """Seed 5626086: the leader of the first view is about to leave. Its peer installs that view and the next one within
     the same event.
     """
+    monkeypatch.setattr("crm.simulator.world.DARK_GLANCE_MS", GLANCE_MS)  # This rare course needs a slow probe.
     outcome = run(5626086, trace=True)
     assert not outcome.failure
     views = [line.split(maxsplit=2) for line in outcome.log if "   view " in line]
@@ -176,3 +178,18 @@ def test_the_simulator_ends_silently_when_its_output_is_closed() -> None:
     done = subprocess.run(command, stdout=writer, stderr=subprocess.PIPE, text=True, check=False)
     os.close(writer)
     assert done.stderr == ""
+
+
+@pytest.mark.parametrize(
+    "seed",
+    [
+        pytest.param(2961011463, id="late heartbeats of an ended incarnation"),
+        pytest.param(2961011920, id="the other cable fails soon after the first is back"),
+    ],
+)
+def test_a_seed_that_found_a_fault_passes(seed: int) -> None:
+    assert not run(seed).failure
+
+
+def test_a_simulated_node_asks_its_witnesses_as_often_as_a_real_one() -> None:
+    assert (GLANCE_MS / 1000, DARK_GLANCE_MS / 1000) == (witness_probe.REST_S, witness_probe.DARK_REST_S)

@@ -31,16 +31,16 @@ FOUND = {
     "accept-replays": (127, "replayed"),
     "accept-old-lives": (188, "replayed"),
     "trust-everybody": (38, "nobody sent this"),
-    "one-copy": (13, "liveness"),
+    "one-copy": (20, "liveness"),
     "begin-at-one": (869104392, "ballot used twice"),
-    "any-boot": (8, "quorum before all nodes were seen"),
+    "any-boot": (17, "quorum before all nodes were seen"),
     "evidence-for-ever": (14, "two quorate views without a common member"),
     "disk-without-tko": (6, "two masters on the quorum disk"),
     "disk-without-reading": (6, "two masters on the quorum disk"),
-    "one-step": (30, "two quorate views without a common member"),
+    "one-step": (40, "two quorate views without a common member"),
     "old-rows": (18, "which nothing has happened to"),
     "broken-promise": (18, "a view of the others: not within"),
-    "no-patience": (3, "which nothing has happened to"),
+    "no-patience": (11, "which nothing has happened to"),
 }
 """By mutant: a seed that finds it, and the expected finding."""
 
