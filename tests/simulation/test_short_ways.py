@@ -8,7 +8,7 @@ import pytest
 
 from crm.simulator import world
 from crm.simulator.course import run
-from messaging.effects import DatagramReceived, Effect, Event
+from messaging.effects import DatagramReceived, Durable, Effect, Event
 from messaging.node import Node
 from messaging.tiebreak import Surroundings
 
@@ -51,6 +51,10 @@ class Both(Node):
             assert self.long.handle(event, now_ms) == []
             self.long.due_ms = self.due_ms
         return again
+
+    def disk_has(self, stored: Durable | None) -> None:
+        super().disk_has(stored)
+        self.long.disk_has(stored)
 
     def _everyday(self, event: Event, now_ms: int) -> list[Effect] | None:
         effects = super()._everyday(event, now_ms)
