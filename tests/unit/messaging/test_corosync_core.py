@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 
 from messaging.config import Endpoint, LinkConfig, LinkMode, MessagingConfig, NodeConfig, QuorumConfig, Timers
+from messaging.corosync import core
 from messaging.corosync.core import Core, Effect, Event, Send
 from messaging.corosync.events import Arrived, Change, GroupChanged, Process, QuorumChanged, Reason, Ring, RingChanged
 from messaging.corosync.words import Multicast, State, ToOne, decode, encode
@@ -241,6 +242,29 @@ def test_promises_hold_whatever_happens(seed: int) -> None:
     world.heal()
     assert all(any(isinstance(event, Delivered) for event in other.heard[-2:]) for other in world.nodes.values())
     assert [each.me for each in world.nodes.values() if Direct(1, b"only you") in each.heard] == [2]
+
+
+@pytest.mark.parametrize("reserve", [2, 4, core.CEILING_STEP])
+@pytest.mark.parametrize("seed", range(4))
+def test_ids_of_views_grow_across_restarts(seed: int, reserve: int, monkeypatch: pytest.MonkeyPatch) -> None:
+    # With a small reserve, nodes restart at the end of their range. The number of the ring must not hide a fault.
+    monkeypatch.setattr(core, "CEILING_STEP", reserve)
+    monkeypatch.setattr(core, "VIEWS_OF_A_RING", 0)
+    world = World(seed)
+    for _ in range(10):
+        world.heal()
+        world.die(world.nodes[world.dice.randint(1, NODES)])
+        for _ in range(100):
+            world.step()
+    for node in world.nodes.values():
+        node.start()
+    world.form([{each} for each in world.nodes], joins=set(world.nodes))
+    world.heal()
+
+    for node in world.nodes.values():
+        ids = [event.view_id for life in node.lives for event in life if isinstance(event, View)]
+        assert ids == sorted(set(ids))
+        assert node.view is not None
 
 
 def test_a_crm_that_does_not_vouch_leaves_the_group() -> None:
