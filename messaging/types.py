@@ -19,6 +19,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+MAX_NODE_ID = 255
+"""The highest id of a node. Messages store an id in one byte."""
+
 MAX_PAYLOAD_BYTES = 60 * 1024
 """Limit of a message. With all headers, it still fits into one record of a stream."""
 

@@ -8,13 +8,10 @@ written, the numbers come from the clock.
 from __future__ import annotations
 
 from messaging.effects import Durable
-from messaging.types import Member, ViewId
+from messaging.types import MAX_NODE_ID, Member, ViewId
 
 SEQUENCE_RESERVE = 1000
 """How many view numbers are reserved on disk at once, so that a view change need not wait for a disk."""
-
-HIGHEST_LEADER = 255
-"""The highest node id that a ballot can name."""
 
 
 class ViewNumbers:
@@ -27,7 +24,7 @@ class ViewNumbers:
     def __init__(self, me: Member, durable: Durable) -> None:
         self.ceiling = durable.sequence_ceiling
         # The range includes its end. The last incarnation may have accepted that number from any leader.
-        self.promised = ViewId(durable.sequence_ceiling, HIGHEST_LEADER)
+        self.promised = ViewId(durable.sequence_ceiling, MAX_NODE_ID)
         self.first_ms: int | None = None
         """Time of this node's first decision, shortly after `me.incarnation` was taken from the clock."""
         self._me = me

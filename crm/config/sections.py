@@ -10,6 +10,7 @@ from typing import Any, Literal
 from pydantic import BaseModel, ConfigDict, Field, TypeAdapter, field_validator
 
 from crm.config.model import DEFAULT_PORT, MAX_LINKS
+from messaging.types import MAX_NODE_ID
 
 
 class Section(BaseModel):
@@ -29,7 +30,7 @@ class ThisNodeSection(Section):
 
 class NodeSection(Section):
     name: str = Field(min_length=1, max_length=64)
-    id: int = Field(ge=1, le=255)
+    id: int = Field(ge=1, le=MAX_NODE_ID)
     addresses: list[str] = Field(min_length=1, max_length=MAX_LINKS)
     votes: int = Field(default=1, ge=0, le=255)
 

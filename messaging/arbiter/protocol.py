@@ -12,11 +12,11 @@ from typing import Any
 
 from messaging.errors import Malformed
 from messaging.tiebreak.preference import Prefer
+from messaging.types import MAX_NODE_ID
 
 VERSION = 1
 DEFAULT_PORT = 5413
 MAX_FRAME_BYTES = 16_384
-MAX_NODE_ID = 255
 MAX_TIME_MS = 3_600_000
 _LENGTH = struct.Struct(">I")
 

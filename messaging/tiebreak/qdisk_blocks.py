@@ -21,6 +21,7 @@ from typing import Any
 
 BLOCK_SIZE = 4096
 MAX_NODE_ID = 255
+"""Part of the disk's format: the places of the blocks depend on it. So it does not follow `messaging.types`."""
 BLOCKS = 1 + 2 * MAX_NODE_ID
 DISK_SIZE = BLOCKS * BLOCK_SIZE
 VERSION = 1

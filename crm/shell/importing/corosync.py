@@ -16,13 +16,13 @@ from crm.config import MAX_NODES
 from crm.shell.importing.found import Found, FoundNode, Note, NotUnderstoodError, Place, Source
 from crm.shell.importing.keywords import Remainder
 from crm.shell.importing.tables.corosync import COROSYNC
+from messaging.types import MAX_NODE_ID
 
 TRUE: Final = frozenset(("yes", "1", "on", "true"))
 DEFAULT_TOKEN_MS: Final = 3000  # of corosync 3
 OLD_TOKEN_MS: Final = 1000  # of corosync 1
 TOKEN_COEFFICIENT_MS: Final = 650
 MAX_DEPTH: Final = 8
-MAX_ID: Final = 255
 MAX_LINKS: Final = 8
 MAX_PRIORITY: Final = 255
 HEURISTICS_MS: Final = 30_000
@@ -197,14 +197,14 @@ class _Conf:
         """Return the nodes with valid ids for Vigil, in the order of the old ids, and the new id for each old one."""
         if len(nodes) > MAX_NODES:
             raise NotUnderstoodError(f"{self.source.name}: {len(nodes)} nodes; a Vigil cluster has at most {MAX_NODES}")
-        if all(node.id <= MAX_ID for node in nodes):
+        if all(node.id <= MAX_NODE_ID for node in nodes):
             return tuple(nodes), {node.id: node.id for node in nodes}
         order = sorted(nodes, key=lambda node: (node.id == 0, node.id))
         ids = {node.id: number for number, node in enumerate(order, start=1) if node.id}
-        place = next(node.place for node in nodes if node.id > MAX_ID) or Place(self.source.name)
+        place = next(node.place for node in nodes if node.id > MAX_NODE_ID) or Place(self.source.name)
         self.note(
             place,
-            f"nodeid: Vigil's ids go up to {MAX_ID}; the nodes become "
+            f"nodeid: Vigil's ids go up to {MAX_NODE_ID}; the nodes become "
             f"{', '.join(f'{new} (was {old})' for old, new in ids.items())}. The CIB's nodes are found by their names",
         )
         return tuple(replace(node, id=ids.get(node.id, 0)) for node in nodes), ids
