@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import warnings
 
 import pytest
 
@@ -13,7 +14,7 @@ from crm.simulator.cluster.course import run
 
 LIMIT = 200
 FOUND = {
-    "fence-on-request": 2,
+    "fence-on-request": 5,
     "believe-failed-fencing": 5,
     "never-fence": 24,
     "let-go-of-lost": 71,
@@ -30,13 +31,14 @@ FOUND = {
     "ignore-inputs": 16,
     "ignore-abort": 1,
     "leave-orphans": 10,
-    "trust-in-flight": 6,
-    "forget-absent": 189,
+    "trust-in-flight": 7,
+    "forget-absent": 75,
     "no-goodbye": 4,
 }
 """By mutant: a seed that finds it."""
 
 
+@pytest.mark.filterwarnings("default:The recorded seed")
 @pytest.mark.parametrize("name", sorted(FOUND))
 def test_a_rule_broken_on_purpose_is_found(name: str) -> None:
     """The recorded seed is tried first. If a change of the daemon has changed that run, other seeds are tried.
@@ -49,8 +51,11 @@ def test_a_rule_broken_on_purpose_is_found(name: str) -> None:
             outcome = run(seed)
         return bool(outcome.failure or (outcome.refused and not run(seed).refused))
 
-    found = any(map(finds, itertools.chain([FOUND[name]], range(1, LIMIT + 1))))
+    found = next(filter(finds, itertools.chain([FOUND[name]], range(1, LIMIT + 1))), None)
     assert found, f"not found by any of {LIMIT} seeds: python -m crm.simulator --scope cluster --mutant {name}"
+    if found != FOUND[name]:
+        # The search can take minutes, and every run would repeat it.
+        warnings.warn(f"The recorded seed no longer finds {name}. Write {found} into FOUND.", stacklevel=1)
 
 
 def test_every_mutant_is_looked_for() -> None:
