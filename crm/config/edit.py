@@ -21,6 +21,7 @@ from crm.config.places import key_lines
 from crm.config.problems import ConfigError, Problem
 from crm.config.quorum import automatic_two_node, automatic_wait_for_all
 from crm.config.sections import SECTIONS, NodeSection, QuorumSection
+from messaging.types import MAX_NODE_ID
 
 _HEADER = re.compile(r"\s*\[")
 
@@ -108,7 +109,7 @@ def _added(text: str, change: Add, where: str) -> str:
     lines = text.splitlines()
     _, end = _block(lines, text, lambda place, blocks: place == len(blocks) - 1, where)
     taken = {node.id for node in loads(text, where).nodes}
-    node_id = change.id or next(number for number in range(1, 256) if number not in taken)
+    node_id = change.id or next(number for number in range(1, MAX_NODE_ID + 1) if number not in taken)
     block = [
         "",
         "[[nodes]]",
