@@ -81,9 +81,14 @@ def test_a_bundle_serves_and_is_recovered(
     # vigil-remote is the container's first process, and reaps the orphans of its agents.
     inside = [str(command), "exec", f"web-{engine}-0", "ps", "-eo", "stat,args"]
     (host,) = room.places(f"web-{engine}-0")
-    processes = cluster.run(room.lab, host, inside, capture_output=True, text=True).stdout.splitlines()[1:]
-    assert "vigil-remote" in processes[0]
-    assert not [line for line in processes if line.startswith("Z")]
+
+    def has_no_zombie() -> bool:
+        processes = cluster.run(room.lab, host, inside, capture_output=True, text=True).stdout.splitlines()[1:]
+        assert "vigil-remote" in processes[0]
+        return not any(line.startswith("Z") for line in processes)
+
+    # Each monitor is a zombie for a moment when it has ended. Only a process that nobody reaps stays one.
+    room.wait(has_no_zombie, "a zombie stays in the container")
 
     # A container fails: it is restarted, and no member is fenced.
     assert cluster.run(room.lab, host, [str(command), "kill", f"web-{engine}-0"], capture_output=True).returncode == 0
