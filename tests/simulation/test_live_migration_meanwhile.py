@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import random
+
 import pytest
-from calm_cluster import fence_device, play, primitive, seed_for
+from calm_cluster import Story, fence_device, play, primitive, seed_for
 
 from agents.types import Operation as AgentCall
 from crm.cib.operations import Kind, Operation
@@ -106,5 +108,74 @@ def test_a_change_of_mind_does_not_stop_the_machine(
         assert [box.name for box in world.boxes.values() if "p0" in box.running] == [last]
 
     monkeypatch.setattr(watch.Watch, "action_begun", begun)
+    outcome = play(story, configuration)
+    assert (outcome.failure, outcome.refused, stopped) == ("", [], []), f"seed {seed_for(3)}"
+
+
+class Slow(Temper):
+    def takes_ms(self, rng: random.Random) -> int:
+        return 6_000
+
+
+MEANWHILE: dict[str, tuple[Story, str]] = {
+    "another change": (lambda run: prefer(run, "n3", 1), "n2"),
+    "back": (lambda run: prefer(run, "n1", "INFINITY"), "n1"),
+    "onward": (lambda run: prefer(run, "n3", 200), "n3"),
+    "a new view": (lambda run: run.world.kill_crm(3), "n2"),
+    "a lost node": (lambda run: run.world.cut_power(3), "n2"),
+}
+"""What may happen during a migration from n1 to n2, and where the resource is in the end."""
+SHAPES = {
+    "alone": ("p0", "{}"),
+    "group": ("g", '<group id="g">{}</group>'),
+    "clone": (
+        "c",
+        '<clone id="c"><meta_attributes id="c-m"><nvpair id="c-1" name="clone-max" value="1"/></meta_attributes>{}</clone>',
+    ),
+}
+
+
+@pytest.mark.parametrize("shape", SHAPES)
+@pytest.mark.parametrize("event", MEANWHILE)
+@pytest.mark.parametrize("step", ["migrate_to", "migrate_from", "stop"])
+def test_a_decision_during_a_slow_step_does_not_stop_the_machine(
+    step: str, event: str, shape: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    (happen, last), (top, inside) = MEANWHILE[event], SHAPES[shape]
+    monitor = '<operations><op id="m" name="monitor" interval="1s"/></operations>'
+    configuration = Configuration(
+        options={"stonith-enabled": "true"},
+        resources=[fence_device("n1 n2 n3"), inside.format(primitive("p0", "Moving", monitor))],
+        constraints=['<rsc_location id="home" rsc="p0" node="n1" score="10"/>'],
+        defaults={"allow-migrate": "true"},
+        primitives=["p0"],
+        tops=[top],
+    )
+    stopped: list[str] = []
+    check = watch.Watch.action_begun
+
+    def story(run: course.Course) -> None:
+        world = run.world
+        slowed: list[AgentCall] = []
+
+        def begun(self: watch.Watch, box: Box, call: AgentCall) -> None:
+            ours = call.resource.startswith("p0")
+            stopped.extend([box.name] if ours and call.action == "stop" and runs(box) else [])
+            slow = ours and call.action == step and not slowed
+            slowed.extend([call] if slow else [])
+            world.temper = Slow() if slow else Temper()
+            check(self, box, call)
+
+        def runs(box: Box) -> bool:
+            return any(name.startswith("p0") for name in box.running)
+
+        monkeypatch.setattr(watch.Watch, "action_begun", begun)
+        prefer(run, "n2", 100)
+        world.run_for(1_000)
+        assert slowed
+        happen(run)
+        world.run_for(12_000)
+        assert [box.name for box in world.boxes.values() if runs(box)] == [last]
+
     outcome = play(story, configuration)
     assert (outcome.failure, outcome.refused, stopped) == ("", [], []), f"seed {seed_for(3)}"

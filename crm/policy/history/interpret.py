@@ -346,6 +346,8 @@ class Interpreter:
             and 0 <= entry.last_rc_change <= failure.last_rc_change
         ):
             return
+        if entry.operation == "stop" and node in rsc.dangling_sources:
+            return  # The resource runs on the target of its live migration, and does not stop.
         if entry.operation == "start":
             rsc.start_pending = True
             self._set_active()

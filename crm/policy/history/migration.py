@@ -42,6 +42,19 @@ def _together(one: HistoryEntry, other: HistoryEntry) -> bool:
     return one.xml.getparent() is other.xml.getparent()
 
 
+def _replaces(entry: HistoryEntry) -> bool:
+    """Return whether an entry takes the place of a start or a stop. A history keeps only the last of these results."""
+    return (entry.is_probe and entry.status == DONE) or entry.operation in ("promote", "demote")
+
+
+def _succeeded(entry: HistoryEntry) -> bool:
+    return entry.rc == 0 and entry.status == DONE
+
+
+def _is_running_stop(entry: HistoryEntry) -> bool:
+    return entry.operation == "stop" and entry.status == PENDING
+
+
 class _Migration:
     """The histories of one resource on both sides of a migration."""
 
@@ -72,18 +85,16 @@ class _Migration:
         ]
         return found[0] if len(found) == 1 else None
 
-    def moved_after(self, node_name: str, entry: HistoryEntry | None) -> bool:
-        """Return whether the resource was started, stopped or migrated on that node after this entry.
+    def moves_after(self, node_name: str, entry: HistoryEntry) -> list[HistoryEntry]:
+        """Return the starts, stops and migrations on that node after this entry.
 
-        A later probe in the same history counts, too, because its entry replaces that of a start or a stop.
+        A later entry of the same history counts, too, if it has replaced that of a start or a stop.
         """
-        if entry is None:
-            return False
         later = (other for other in self.entries(node_name) if other.xml is not entry.xml and compare(other, entry) > 0)
-        return any(
-            other.operation in _MOVES or (other.is_probe and other.status == DONE and _together(other, entry))
-            for other in later
-        )
+        return [other for other in later if other.operation in _MOVES or (_replaces(other) and _together(other, entry))]
+
+    def moved_after(self, node_name: str, entry: HistoryEntry | None) -> bool:
+        return entry is not None and bool(self.moves_after(node_name, entry))
 
     def stopped_after(self, node_name: str, entry: HistoryEntry | None) -> bool:
         """Return whether the only monitor on that node found the resource stopped after this entry."""
@@ -139,15 +150,17 @@ def migrated_to(reader: Reader, rsc: Primitive, node: Node, entry: HistoryEntry)
     move = _Migration(reader, rsc, entry, *names)
     move.to = entry
     move.came = came = move.find_partner("migrate_from")
-    source_newer = move.moved_after(move.source, entry)
+    since = move.moves_after(move.source, entry)
+    # The stop on the source is the last step of the migration. Until it has a result, it changes nothing.
+    if came is not None and _succeeded(came) and all(_is_running_stop(each) for each in since):
+        rsc.role = Role.STOPPED
+        rsc.dangling_sources.append(node)
+        return
+    source_newer = bool(since)
     if came is not None and source_newer:
         return
     target_newer = move.newer_state(move.target)
     if source_newer and target_newer:
-        return
-    if came is not None and came.rc == 0 and came.status == 0:
-        rsc.role = Role.STOPPED
-        rsc.dangling_sources.append(node)
         return
     rsc.role = Role.STARTED
     target = move.target_node

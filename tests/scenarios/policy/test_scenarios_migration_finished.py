@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 import pytest
-from history_cib import dummy, entry, history, state, text
+from history_cib import DEVICE, FENCING, dummy, entry, history, pending, state, text
 from planned import Planned
-from policy_cib import colocation, location
+from policy_cib import clone, colocation, location
 
 ENDS = {"migrate_source": "n1", "migrate_target": "n2"}
 VM = dummy("vm", "monitor 10s", meta={"allow-migrate": "true"})
 SENT = history("vm", entry("start"), entry("migrate_to", like=ENDS))
 ABSENT = history("vm", entry("monitor", 7))
 MARKED = history("vm", migrating_from="n1")
+STOPPING = history("vm", entry("start"), entry("migrate_to", like=ENDS), pending("stop"))
+RECEIVED = history("vm", entry("migrate_from", like=ENDS))
 STEPS = {
     "sending": (history("vm", entry("start"), entry("migrate_to", 193, status=-1, call=-1, like=ENDS)), ABSENT),
     "sent": (SENT, MARKED),
     "probed": (SENT, history("vm", entry("monitor"))),
-    "received": (SENT, history("vm", entry("migrate_from", like=ENDS))),
+    "received": (SENT, RECEIVED),
+    "stopping": (STOPPING, RECEIVED),
 }
 
 
@@ -41,3 +44,25 @@ def test_a_service_that_needs_the_resource_starts_on_the_target(step: str) -> No
 def test_a_ban_of_the_target_still_holds() -> None:
     plan = plan_at("sent", location("vm", "n2", "-INFINITY"))
     assert plan.before("stop vm on n2", "start vm")
+
+
+@pytest.mark.parametrize("policy", ["stop_start", "stop_only", "stop_unexpected", "block"])
+def test_the_stop_on_the_source_is_no_second_instance(policy: str) -> None:
+    vm = dummy("vm", meta={"allow-migrate": "true", "multiple-active": policy})
+    assert Planned(text([vm], [state(STOPPING), state(RECEIVED)]), for_dc=True).real == ["stop vm on n1"]
+
+
+def test_the_resource_runs_on_if_the_source_is_lost_during_its_stop() -> None:
+    states = [state(STOPPING, in_ccm="false", crmd="offline"), state(RECEIVED)]
+    plan = Planned(text([VM, DEVICE], states, options=FENCING), for_dc=True)
+    assert "stonith on n1" in plan.real
+    assert [name for name in plan.real if " vm " in name] == ["monitor=10000 vm on n2"]
+
+
+@pytest.mark.parametrize("last", ["promote", "demote"])
+def test_a_change_of_role_shows_that_the_migration_is_long_over(last: str) -> None:
+    """The instance has stopped and started on n1 since. A history keeps only the last of these results."""
+    vms = clone("vms", dummy("vm", meta={"allow-migrate": "true"}), {"promotable": "true"})
+    score = {"master-vm": "10"} if last == "promote" else {}
+    states = [state(history("vm", entry("migrate_to", like=ENDS), entry(last)), transient=score), state(RECEIVED)]
+    assert Planned(text([vms], states), for_dc=True).real == []

@@ -37,10 +37,10 @@ def test_a_resource_that_is_stopping_does_not_migrate_live() -> None:
 
 def test_the_stop_after_a_live_migration_does_not_restart_the_resource_on_the_target() -> None:
     ends = {"migrate_source": "n1", "migrate_target": "n2"}
-    source = history("A", entry("migrate_to", like=ends), pending("stop"))
+    source = history("A", entry("start"), entry("migrate_to", like=ends), pending("stop"))
     states = [state(source), state(history("A", entry("migrate_from", like=ends)))]
     cib = text([dummy("A", meta=MIGRATES)], states, options=OPTIONS, constraints=location("A", "n2", 100))
-    assert Planned(cib, for_dc=True).real == []
+    assert Planned(cib, for_dc=True).real == ["stop A on n1"]
 
 
 def test_maintenance_leaves_a_resource_alone_that_is_stopping() -> None:
