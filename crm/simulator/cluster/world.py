@@ -476,8 +476,6 @@ def _left_alone(box: Box, document: etree._Element) -> set[str]:
     if state.options.maintenance_mode or any(each.maintenance for each in state.nodes if each.name == box.name):
         return set(box.running)
     leaves = [each for each in state.all_resources if isinstance(each, Primitive)]
-    return {
-        leaf.config_id
-        for leaf in leaves
-        if not leaf.managed and box.name in {place.name for place in leaf.active_nodes}
-    }
+    unmanaged = (leaf for leaf in leaves if not leaf.managed and box.name in {each.name for each in leaf.active_nodes})
+    # An instance runs under the name in its history, such as `c:0` if its clone is or was unique.
+    return {name for leaf in unmanaged for name in (leaf.config_id, leaf.history_name or leaf.id)}
