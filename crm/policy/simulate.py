@@ -12,18 +12,22 @@ from __future__ import annotations
 import heapq
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
+from typing import Final, cast
 
-from lxml.etree import SubElement, _Element
+from lxml.etree import SubElement, XPath, _Element
 
 from crm.cib.digest import digested_parameters
 from crm.cib.live_migrations import SOURCE
 from crm.policy.actions.model import PSEUDO, Action
 from crm.policy.digests import attribute_digest
 from crm.policy.graph import FEATURE_SET
+from crm.policy.history.entries import PENDING, pending_entries
 from crm.policy.inject import NO_UUID, OperationSpec, child, count_failure
 from crm.policy.model import INFINITY, Primitive
 from crm.policy.schedule import Transition
 from crm.policy.values import base_name, parse_integer
+
+_WITH_PENDING: Final = XPath(f'lrm/lrm_resources/lrm_resource[lrm_rsc_op/@op-status="{PENDING}"]')
 
 
 @dataclass(slots=True)
@@ -56,8 +60,9 @@ def execute(
     of all actions.
 
     `crm_simulate` leaves out the actions of the cluster itself: clean-ups, clearing of fail counts, cancellations and
-    shutdowns. With `realistic`, these and an unfencing also change the CIB. The fencing of the nodes in `unfenceable`
-    never ends, so the actions that wait for it are left out.
+    shutdowns. With `realistic`, these and an unfencing also change the CIB, and the operations that are under way on
+    healthy nodes succeed first. The fencing of the nodes in `unfenceable` never ends, so the actions that wait for it
+    are left out.
     """
     return _Simulation(cib, transition, now, failures, realistic).run(report, unfenceable)
 
@@ -76,6 +81,11 @@ class _Simulation:
         self._known: dict[tuple[object, ...], tuple[Mapping[str, str], str]] = {}  # by the kind of action
 
     def run(self, report: Callable[[int, int], None] | None, unfenceable: Collection[str]) -> Execution:
+        if self.realistic:
+            plan = self.transition.plan
+            for node in self.transition.state.nodes:
+                if plan.clean(node):
+                    self.status.finish_operations(node.name)
         synapses, inputs = self.transition.synapses, self.transition.inputs
         waiting = [0] * len(synapses)
         followers: list[list[int]] = [[] for _ in synapses]
@@ -237,15 +247,11 @@ class _Simulation:
         assert isinstance(rsc, Primitive) and node is not None
         identity = self._primitive_id(action)
         interval = int(attributes.get("CRM_meta_interval", "0"))
-        task = "start" if action.task in ("reload", "reload-agent") else action.task
-        entry_id = f"{identity}_last_0"
+        task = _recorded_as(action.task)
+        entry_id = _entry_id(identity, task, interval)
         if action.task == "notify":
             kind, about = attributes.get("CRM_meta_notify_type", ""), attributes.get("CRM_meta_notify_operation", "")
             entry_id = f"{identity}_{kind}_notify_{about}_0"
-        elif interval:
-            entry_id = f"{identity}_{task}_{interval}"
-        elif task in ("migrate_to", "migrate_from"):
-            entry_id = f"{identity}_{task}_0"
         if outcome != rc:
             entry_id = f"{identity}_last_failure_0"
             state = self.status.node_state(node.name, node.id)
@@ -271,6 +277,16 @@ class _Simulation:
             values["migrate_source"] = attributes.get("CRM_meta_migrate_source", "")
             values["migrate_target"] = attributes.get("CRM_meta_migrate_target", "")
         self.status.record(node.name, node.id, name, identity, rsc, values, cancelled=action.task == "cancel")
+
+
+def _recorded_as(task: str) -> str:
+    return "start" if task in ("reload", "reload-agent") else task
+
+
+def _entry_id(identity: str, task: str, interval_ms: int) -> str:
+    """Return the id of a good result (spec: Recorded history)."""
+    has_own_entry = interval_ms or task in ("migrate_to", "migrate_from")
+    return f"{identity}_{task}_{interval_ms}" if has_own_entry else f"{identity}_last_0"
 
 
 def _node_name(action: Action) -> str:
@@ -411,17 +427,39 @@ class _StatusSection:
             element = SubElement(self._resources_of(state), "lrm_resource", {"id": identity, **known})
             key = (state, identity)
             self.resources[key] = None if key in self.resources else element
-        element.attrib.pop(SOURCE, "")
-        highest = 0
-        old: _Element | None = None
-        for entry in element:
-            highest = max(highest, parse_integer(entry.get("call-id")) or 0)
-            if entry.get("id") == values["id"]:
-                old = entry
-        values = {**values, "call-id": str(highest + 1)}
-        if old is None:
-            SubElement(element, "lrm_rsc_op", values)
-            return
-        old.attrib.clear()
-        for attribute, value in values.items():
-            old.set(attribute, value)
+        _store(element, values)
+
+    def finish_operations(self, node: str) -> None:
+        """Replace each pending operation of a node by its expected result."""
+        state = self.by_name.get(node)
+        for history in [] if state is None else cast("list[_Element]", _WITH_PENDING(state)):
+            for entry in pending_entries(history):
+                history.remove(entry.xml)
+                task, rc = _recorded_as(entry.operation), max(entry.expected_rc, 0)
+                result = {
+                    "id": _entry_id(history.get("id", ""), task, entry.interval_ms),
+                    "operation": task,
+                    "transition-magic": f"0:{rc};{entry.xml.get('transition-key', '')}",
+                    "rc-code": str(rc),
+                    "op-status": "0",
+                    "last-rc-change": str(self.now),
+                }
+                _store(history, {**{str(name): str(value) for name, value in entry.xml.items()}, **result})
+
+
+def _store(history: _Element, values: Mapping[str, str]) -> None:
+    """Add a result as the newest entry of a history. It replaces an entry with the same id."""
+    history.attrib.pop(SOURCE, "")
+    highest = 0
+    old: _Element | None = None
+    for entry in history:
+        highest = max(highest, parse_integer(entry.get("call-id")) or 0)
+        if entry.get("id") == values["id"]:
+            old = entry
+    numbered = {**values, "call-id": str(highest + 1)}
+    if old is None:
+        SubElement(history, "lrm_rsc_op", numbered)
+        return
+    old.attrib.clear()
+    for attribute, value in numbered.items():
+        old.set(attribute, value)

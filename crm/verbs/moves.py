@@ -53,13 +53,14 @@ def move(
     until: str = "",
     promoted: bool = False,
     force: bool = False,
+    may_stay: bool = False,
 ) -> Moved:
     """Move a resource to a node. Without `node`, ban it from its current node.
 
-    `force`: also create the constraint if the resource already runs there. If it ran on exactly one other node, that
-    node is banned, too.
-    Raise VerbError (exists) if the resource already runs there, unless `force` is set. Raise VerbError (several) if it
-    is unclear from which node it should move.
+    Raise VerbError (exists) if the resource already runs there, unless `force` or `may_stay` is set. Raise VerbError
+    (several) if it is unclear from which node it should move.
+    `force`: if the resource runs on exactly one other node, ban that node, too. `may_stay` does so only for a clone or
+    bundle. Other resources are on two nodes during a live migration, and a ban of its target would restart them.
     """
 
     def plan(cib: _Element) -> Moved:
@@ -68,12 +69,13 @@ def move(
             return _ban(cib, rsc, _where_it_is(rsc, promoted), until, promoted)
         there = find_node(state, node).name
         active = _active(rsc, promoted)
-        if there in active and not force:
+        if there in active and not force and not may_stay:
             raise VerbError(errors.EXISTS, f"{rsc.id} runs on {there} already", subject="resource")
         _remove(cib, f"{PREFER}{rsc.id}", f"{BAN}{rsc.id}-on-{there}")
         _constrain(cib, f"{PREFER}{rsc.id}", rsc.id, there, until, promoted)
         elsewhere = [name for name in active if name != there]
-        banned = elsewhere[0] if force and len(elsewhere) == 1 else ""
+        bans = force or (there in active and isinstance(rsc, Clone | Bundle))
+        banned = elsewhere[0] if bans and len(elsewhere) == 1 else ""
         if banned:
             _remove(cib, f"{BAN}{rsc.id}-on-{banned}")
             _constrain(cib, f"{BAN}{rsc.id}-on-{banned}", rsc.id, banned, until, promoted)

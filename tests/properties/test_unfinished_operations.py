@@ -68,6 +68,8 @@ def overtakings(cib: etree._Element, transition: Transition, now: int, rng: rand
         for early in sorted((waiting_for(transition, running) & planned.keys()) - still):
             yield f"{early} does not wait for {name}"
         assert execute(left, second, now, realistic=True).complete, f"no end after {name}"
+        healthy = {node.name for node in second.state.nodes if second.plan.clean(node)}
+        assert not healthy & set(left.xpath("//lrm_rsc_op[@op-status='-1']/@on_node")), f"{name} never ends"
 
 
 @pytest.mark.parametrize("seed", seeds())

@@ -118,7 +118,9 @@ def of(base: etree._Element, root: etree._Element, *, limit: int | None = MAX_RE
     kept = unwatched.kept_connections(first.state)
     configured = connections.remote_nodes(base) if kept else ()
     notes = tuple(text for name, text in kept.items() if name in configured)
-    if not first.summary.changes and not first.summary.fencing:
+    # A resource moves again only after its live migration has ended on the source. That stop has no line.
+    arriving = any(isinstance(rsc, Primitive) and rsc.dangling_sources for rsc in first.state.all_resources)
+    if not first.summary.changes and not first.summary.fencing and not arriving:
         return Plan((), (), notes=notes)
     anyway = schedule(base, now_s, masked=False, for_dc=True)
     transitions = [first, *following(root, first, now_s, masked=False)]

@@ -205,13 +205,8 @@ def move(
     node, until, force = _node_and_end(shell, [*(words or ()), *filter(None, (span, until_then))])
 
     def action(target: Target) -> moves.Moved:
-        try:
-            return moves.move(target, resource, node or None, until=until, promoted=promoted, force=force)
-        except VerbError as problem:
-            if problem.code != errors.EXISTS:
-                raise
-            # If the resource already runs on that node, the user wants it to stay there.
-            return moves.move(target, resource, node or None, until=until, promoted=promoted, force=True)
+        # If the resource already runs on that node, the user wants it to stay there.
+        return moves.move(target, resource, node or None, until=until, promoted=promoted, force=force, may_stay=True)
 
     moved = _placed(shell, resource, action, wait=wait)
     if node:
