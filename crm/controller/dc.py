@@ -604,10 +604,12 @@ class Coordinator:
 
         The new decision may let another node shut down, or recover a service. The next transition has the same stops
         and joins those that are running (`Dispatch`; the fencer joins equal requests). Actions that depend on them
-        wait there.
+        wait there. A live migration ends first: until its source has stopped, the resource could leave its target only
+        by a stop and a start.
         """
         under_way = transition.in_flight
         waits = transition.aborted is not None and self._need is not None and bool(under_way)
+        waits = waits and not transition.finishes_migration
         if not waits or not all(action.task in ("stop", "stonith") or action.is_of_connection for action in under_way):
             self._waits_since_ms = None
             return []

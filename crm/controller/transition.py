@@ -152,6 +152,19 @@ class Transition:
         )
 
     @property
+    def finishes_migration(self) -> bool:
+        """Whether the last step of a live migration is in flight: the stop on its source."""
+        synapses = self.graph.synapses
+        return any(
+            (first := self.action(trigger)) is not None
+            and first.task == "migrate_from"
+            and not first.is_of_connection
+            and first.resource == synapses[i].action.resource
+            for i in self._deadlines
+            for trigger in synapses[i].inputs
+        )
+
+    @property
     def outcome(self) -> Outcome:
         if self.aborted is not None or self.given_up:
             return Outcome.ABORTED

@@ -122,7 +122,8 @@ class Explanation:
             return
         if self._planned.runs_after(leaf):
             starting = leaf.pending_operation == "start" and leaf.pending_node is node
-            verb = "is starting" if starting else "stays" if node in leaf.active_nodes else "will run"
+            there = node in leaf.active_nodes and node is not leaf.partial_migration_target
+            verb = "is starting" if starting else "stays" if there else "will run"
             partner = self._partner(leaf, node) if choice is Choice.ONLY_USABLE else None
             if partner is not None:
                 self._say_with(said, leaf, partner, f"{leaf.id} {verb} on {node.name}{as_role}")

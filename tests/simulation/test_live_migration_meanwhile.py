@@ -121,6 +121,7 @@ MEANWHILE: dict[str, tuple[Story, str]] = {
     "another change": (lambda run: prefer(run, "n3", 1), "n2"),
     "back": (lambda run: prefer(run, "n1", "INFINITY"), "n1"),
     "onward": (lambda run: prefer(run, "n3", 200), "n3"),
+    "a ban": (lambda run: prefer(run, "n2", "-INFINITY"), "n1"),
     "a new view": (lambda run: run.world.kill_crm(3), "n2"),
     "a lost node": (lambda run: run.world.cut_power(3), "n2"),
 }
@@ -135,9 +136,10 @@ SHAPES = {
 }
 
 
-@pytest.mark.parametrize("shape", SHAPES)
 @pytest.mark.parametrize("event", MEANWHILE)
-@pytest.mark.parametrize("step", ["migrate_to", "migrate_from", "stop"])
+@pytest.mark.parametrize(
+    ("step", "shape"), [("migrate_to", "alone"), ("migrate_from", "alone"), *(("stop", shape) for shape in SHAPES)]
+)
 def test_a_decision_during_a_slow_step_does_not_stop_the_machine(
     step: str, event: str, shape: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -14,7 +14,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from crm.policy.actions.model import ELEMENTARY, OPTIONAL, RUNNABLE, Action
+from crm.policy.actions.model import ABORT, ELEMENTARY, OPTIONAL, RUNNABLE, Action
 from crm.policy.history.fencing import container_of
 from crm.policy.model import Group, Primitive, Resource
 from crm.policy.reasons.facts import last_words, lineage, names_of
@@ -58,6 +58,8 @@ class PlannedAction:
     runnable: bool
     reason: str | None
     cause: Action | None
+    cleans_up: bool = False
+    """True for the stop on the source of a live migration. The resource has left that node already."""
 
     @classmethod
     def of(cls, action: Action) -> PlannedAction:
@@ -67,7 +69,8 @@ class PlannedAction:
             reason, cause = "unrunnable", action.blocker
         if reason is None and action.task in ("start", "promote") and not action.runnable:
             reason = _unanswered_probe(action)
-        return cls(action.task, node, not action.optional, action.runnable, reason, cause)
+        cleans_up = bool(action.flags & ABORT) and action.rsc is not None and action.node not in action.rsc.active_nodes
+        return cls(action.task, node, not action.optional, action.runnable, reason, cause, cleans_up)
 
 
 class PlannedActions:
@@ -108,7 +111,7 @@ class PlannedActions:
         return [action for action in self._all.get(leaf, ()) if action.required]
 
     def _first(self, leaf: Primitive, task: str) -> PlannedAction | None:
-        return next((action for action in self._all.get(leaf, ()) if action.task == task), None)
+        return next((each for each in self._all.get(leaf, ()) if each.task == task and not each.cleans_up), None)
 
     def runs_after(self, leaf: Primitive) -> bool:
         """Return whether the primitive is active after the transition."""
@@ -121,9 +124,10 @@ class PlannedActions:
 
     def sentences(self, leaf: Primitive) -> list[str]:
         """Describe what happens to a primitive, in sentences."""
-        found: list[str] = []
+        sources = (each.node for each in self.of(leaf) if each.cleans_up)
+        found = [f"{leaf.id} has left {node} by live migration. A stop there only cleans up." for node in sources]
         start, stop = self._first(leaf, "start"), self._first(leaf, "stop")
-        move = self._first(leaf, "migrate_to")
+        move = self._first(leaf, "migrate_to") or self._first(leaf, "migrate_from")
         if stop is not None and not stop.runnable and leaf.blocked:
             # The explanation of its placement already says why it is blocked.
             return found
@@ -139,7 +143,7 @@ class PlannedActions:
                 found.append(f"{leaf.id} {'counts as stopped' if how else 'stops'} on {stop.node}{how}.")
             found.append(f"{leaf.id} cannot start on {start.node} now{self._because(leaf, start)}.")
         elif move is not None and start is not None and move.runnable:
-            found.append(f"{leaf.id} moves from {move.node} to {start.node} by live migration.")
+            found.append(f"{leaf.id} moves from {(stop or move).node} to {start.node} by live migration.")
         elif start is not None and stop is not None:
             where = (
                 f"restarts on {start.node}" if start.node == stop.node else f"moves from {stop.node} to {start.node}"

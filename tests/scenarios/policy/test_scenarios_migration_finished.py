@@ -7,6 +7,8 @@ from history_cib import DEVICE, FENCING, dummy, entry, history, pending, state, 
 from planned import Planned
 from policy_cib import clone, colocation, location
 
+from crm.policy.explain import explain_text
+
 ENDS = {"migrate_source": "n1", "migrate_target": "n2"}
 VM = dummy("vm", "monitor 10s", meta={"allow-migrate": "true"})
 SENT = history("vm", entry("start"), entry("migrate_to", like=ENDS))
@@ -66,3 +68,11 @@ def test_a_change_of_role_shows_that_the_migration_is_long_over(last: str) -> No
     score = {"master-vm": "10"} if last == "promote" else {}
     states = [state(history("vm", entry("migrate_to", like=ENDS), entry(last)), transient=score), state(RECEIVED)]
     assert Planned(text([vms], states), for_dc=True).real == []
+
+
+@pytest.mark.parametrize("step", STEPS)
+def test_the_explanation_speaks_of_a_live_migration_and_not_of_a_stop(step: str) -> None:
+    plan = plan_at(step, "")
+    said = explain_text(plan.cib, "vm", None, plan.now)
+    assert said.startswith("vm stays on n2" if step in ("received", "stopping") else "vm will run on n2"), said
+    assert "by live migration" in said and "at once" not in said and "stops on" not in said, said
