@@ -201,7 +201,8 @@ def _with_partners(
 def _unreachable_remotes(transition: Transition) -> set[str]:
     """Return the spared remote nodes whose connection gets no node, or whose container stops or moves first."""
     awaited = transition.state.spared_remotes
-    stopping = {action.rsc for action in transition.synapses if action.task == "stop"} if awaited else set()
+    actions = transition.synapses if awaited else []
+    stopping = {action.rsc for action in actions if action.task == "stop" and not action.cleans_up}
     return {
         node.name
         for node in awaited

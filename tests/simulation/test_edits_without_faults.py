@@ -30,6 +30,7 @@ SEEDS = {
     "a promoted instance may migrate live, and has to move": 3007033403,
     "a group becomes a clone while a part of it runs on a node in maintenance": 3007035242,
     "a service is to migrate into a guest that has not been probed, and restarts": 3007036909,
+    "a guest has migrated live, and its connection moves in the next transition": 3007070610,
 }
 
 

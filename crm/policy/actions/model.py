@@ -143,6 +143,11 @@ class Action:
         return bool(self.flags & MIGRATABLE)
 
     @property
+    def cleans_up(self) -> bool:
+        """Whether this is the stop on the source of a live migration, which the resource has left already."""
+        return bool(self.flags & ABORT) and self.rsc is not None and self.node not in self.rsc.active_nodes
+
+    @property
     def is_probe(self) -> bool:
         return self.task == "monitor" and not self.interval_ms
 

@@ -123,7 +123,7 @@ def _ends_with_container(plan: Plan, node: Node) -> bool:
     """Return whether a guest ends in this transition. One that migrates live keeps running."""
     container = plan.container_of(node)
     stops = () if container is None else plan.by_task(container, "stop")
-    ends = any(not action.flags & (OPTIONAL | MIGRATABLE) for action in stops)
+    ends = any(not (action.flags & (OPTIONAL | MIGRATABLE) or action.cleans_up) for action in stops)
     return node.is_guest and (plan.reset[node.index] or ends)
 
 

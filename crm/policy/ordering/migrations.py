@@ -120,7 +120,7 @@ def _into_ending_guests(plan: Plan, synapses: list[Action]) -> dict[Resource, Ac
             continue
         container = plan.container_of(action.node)
         for stop in () if container is None else plan.by_task(container, "stop"):
-            if stop.synapse >= 0 and not stop.flags & MIGRATABLE:
+            if stop.synapse >= 0 and not stop.flags & MIGRATABLE and not stop.cleans_up:
                 found[action.rsc] = stop
     return found
 

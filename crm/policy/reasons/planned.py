@@ -14,7 +14,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from crm.policy.actions.model import ABORT, ELEMENTARY, OPTIONAL, RUNNABLE, Action
+from crm.policy.actions.model import ELEMENTARY, OPTIONAL, RUNNABLE, Action
 from crm.policy.history.fencing import container_of
 from crm.policy.model import Group, Primitive, Resource
 from crm.policy.reasons.facts import last_words, lineage, names_of
@@ -59,7 +59,6 @@ class PlannedAction:
     reason: str | None
     cause: Action | None
     cleans_up: bool = False
-    """True for the stop on the source of a live migration. The resource has left that node already."""
 
     @classmethod
     def of(cls, action: Action) -> PlannedAction:
@@ -69,8 +68,7 @@ class PlannedAction:
             reason, cause = "unrunnable", action.blocker
         if reason is None and action.task in ("start", "promote") and not action.runnable:
             reason = _unanswered_probe(action)
-        cleans_up = bool(action.flags & ABORT) and action.rsc is not None and action.node not in action.rsc.active_nodes
-        return cls(action.task, node, not action.optional, action.runnable, reason, cause, cleans_up)
+        return cls(action.task, node, not action.optional, action.runnable, reason, cause, action.cleans_up)
 
 
 class PlannedActions:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import pairwise
 
 import pytest
-from history_cib import DEVICE, FENCING, OUTDATED, PLAIN, STORAGE, dummy, entry, history, state, text
+from history_cib import DEVICE, FENCING, OUTDATED, PLAIN, STORAGE, dummy, entry, history, pending, state, text
 from planned import Planned
 from policy_cib import clone, group, location
 
@@ -89,6 +89,21 @@ def test_a_guest_that_migrates_live_does_not_count_as_gone_while_its_connection_
     cib = text(resources, [state(*running), state(), guest], constraints=constraints, options=options)
     plan = Planned(cib, for_dc=True)
     assert plan.before("stop r1", "migrate_to vm")
+    assert plan.action("stop r1").get_meta("reconnects") == "true"
+
+
+@pytest.mark.parametrize("since", [(), (pending("stop"),)], ids=["not-ordered", "under-way"])
+def test_a_guest_does_not_count_as_gone_because_its_old_host_cleans_up(since: tuple[str, ...]) -> None:
+    ends = {"migrate_source": "n1", "migrate_target": "n2"}
+    machine = history("vm", entry("start"), entry("migrate_to", like=ends), *since)
+    source = state(machine, history("r1", entry("start"), agent="remote"))
+    target = state(history("vm", entry("migrate_from", like=ends)))
+    guest = state(history("A", entry("start")), remote="r1", in_ccm="true")
+    resources = [dummy("vm", meta={"remote-node": "r1", "allow-migrate": "true"}), dummy("A")]
+    options = {"enable-startup-probes": "false"}
+    cib = text(resources, [source, target, guest], constraints=location("A", "r1", 1000), options=options)
+    plan = Planned(cib, for_dc=True)
+    assert plan.real == ["monitor=30000 r1 on n2", "start r1 on n2", "stop r1 on n1", "stop vm on n1"]
     assert plan.action("stop r1").get_meta("reconnects") == "true"
 
 
