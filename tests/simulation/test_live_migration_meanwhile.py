@@ -24,6 +24,19 @@ def prefer(run: course.Course, name: str, score: int | str) -> None:
     run.clients.ask(run.world.boxes[1], change)
 
 
+def monitored_machine(inside: str, top: str) -> Configuration:
+    """Return three nodes with the machine p0 on n1. `inside` is the text around it, and `top` the id of that."""
+    monitor = '<operations><op id="m" name="monitor" interval="1s"/></operations>'
+    return Configuration(
+        options={"stonith-enabled": "true"},
+        resources=[fence_device("n1 n2 n3"), inside.format(primitive("p0", "Moving", monitor))],
+        constraints=['<rsc_location id="home" rsc="p0" node="n1" score="10"/>'],
+        defaults={"allow-migrate": "true"},
+        primitives=["p0"],
+        tops=[top],
+    )
+
+
 def is_sending(run: course.Course) -> bool:
     return any(job.operation.action == "migrate_to" for box in run.world.boxes.values() for job in box.jobs)
 
@@ -77,15 +90,7 @@ def test_a_new_view_during_a_migration(policy: str, last: str) -> None:
 def test_a_change_of_mind_does_not_stop_the_machine(
     node: str, score: int | str, last: str, new_view: bool, inside: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monitor = '<operations><op id="m" name="monitor" interval="1s"/></operations>'
-    configuration = Configuration(
-        options={"stonith-enabled": "true"},
-        resources=[fence_device("n1 n2 n3"), inside.format(primitive("p0", "Moving", monitor))],
-        constraints=['<rsc_location id="home" rsc="p0" node="n1" score="10"/>'],
-        defaults={"allow-migrate": "true"},
-        primitives=["p0"],
-        tops=["g" if "group" in inside else "p0"],
-    )
+    configuration = monitored_machine(inside, "g" if "group" in inside else "p0")
     stopped: list[str] = []
     check = watch.Watch.action_begun
 
@@ -144,15 +149,7 @@ def test_a_decision_during_a_slow_step_does_not_stop_the_machine(
     step: str, event: str, shape: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     (happen, last), (top, inside) = MEANWHILE[event], SHAPES[shape]
-    monitor = '<operations><op id="m" name="monitor" interval="1s"/></operations>'
-    configuration = Configuration(
-        options={"stonith-enabled": "true"},
-        resources=[fence_device("n1 n2 n3"), inside.format(primitive("p0", "Moving", monitor))],
-        constraints=['<rsc_location id="home" rsc="p0" node="n1" score="10"/>'],
-        defaults={"allow-migrate": "true"},
-        primitives=["p0"],
-        tops=[top],
-    )
+    configuration = monitored_machine(inside, top)
     stopped: list[str] = []
     check = watch.Watch.action_begun
 
