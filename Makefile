@@ -1,4 +1,4 @@
-# make setup | demo | quick | test | soak | check | format | proto | deb
+# make setup | demo | quick | test | test-all | soak | check | format | proto | deb
 # Distributions compile Python with optimizations, version managers often do not: then everything takes a third longer.
 PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo /usr/bin/)python3
 VENV := .venv
@@ -6,8 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: setup demo quick test units computed machines undisturbed soak check format proto deb clean
-.NOTPARALLEL:
+.PHONY: setup demo quick test test-all test-rest basic units computed machines undisturbed soak check format proto deb clean
 
 setup: $(STAMP)
 
@@ -25,29 +24,31 @@ demo: setup
 quick: setup
 	$(PYTEST) -q -n 2 -m "not slow" tests/unit
 
-# Tests with machines wait half of the time. So the checks, scenarios and simulations run beside them at the lowest
-# priority. Some unit tests start daemons, so they keep the normal priority. The output of both comes last.
-# Tests that are sensitive to delays run after the unit tests and all other tests with machines.
-test: setup
-	@failed=0; said=$$(mktemp); of_units=$$(mktemp); export VIGIL_TEST_FAILURES=$$(mktemp); \
-	$(BIN)/python tests/spare_time.py $(MAKE) --no-print-directory --keep-going check computed > "$$said" 2>&1 & beside=$$!; \
-	$(MAKE) --no-print-directory units UNIT_WORKERS=0 > "$$of_units" 2>&1 & units=$$!; \
-	$(MAKE) --no-print-directory machines || failed=1; \
-	wait $$units || failed=1; \
-	$(MAKE) --no-print-directory undisturbed || failed=1; \
-	wait $$beside || failed=1; \
-	cat "$$of_units" "$$said" "$$VIGIL_TEST_FAILURES"; rm -f "$$of_units" "$$said" "$$VIGIL_TEST_FAILURES"; \
-	exit $$failed
+# What needs only Python, make and git, and does not take long (tests/parts.py).
+test: check basic
 
-UNIT_WORKERS ?= 2
+basic: setup
+	$(PYTEST) -q -n 2 --dist worksteal --part basic
+
+test-all:
+	@$(MAKE) --no-print-directory --keep-going --jobs 1 test test-rest
+
+# Tests with machines wait half of the time, so the simulations run beside them at the lowest priority. Tests that are
+# sensitive to delays run afterwards. The logs of a failed lab are long, so all failures are repeated at the end.
+test-rest: setup
+	@export VIGIL_TEST_FAILURES=$$(mktemp); failed=0; \
+	$(MAKE) --no-print-directory --keep-going --jobs 3 --output-sync machines units computed PART=--part=rest || failed=1; \
+	$(MAKE) --no-print-directory undisturbed || failed=1; \
+	cat "$$VIGIL_TEST_FAILURES"; rm "$$VIGIL_TEST_FAILURES"; exit $$failed
+
 units: setup
-	$(PYTEST) -q -n $(UNIT_WORKERS) tests/unit
+	$(PYTEST) -q $(PART) tests/unit
 
 computed: setup
-	$(PYTEST) -q -n 2 --timeout 1800 tests/scenarios tests/properties tests/simulation
+	$(BIN)/python tests/spare_time.py $(PYTEST) -q $(PART) -n 2 --dist worksteal --timeout 2400 tests/scenarios tests/properties tests/simulation
 
 machines: setup
-	$(PYTEST) -q -n 4 --dist loadfile --no-loadscope-reorder -m "not undisturbed" tests/integration tests/contracts
+	$(PYTEST) -q $(PART) -n 4 --dist loadfile --no-loadscope-reorder -m "not undisturbed" tests/integration tests/contracts
 
 undisturbed: setup
 	$(PYTEST) -q -m undisturbed tests/integration

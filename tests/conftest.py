@@ -1,7 +1,4 @@
-"""Settings for all tests, and the checks whether the machine has what a test needs.
-
-On a developer's machine a test is skipped if namespaces, nginx or the scheduler cases beside the checkout are missing.
-Where VIGIL_TEST_REQUIRE_ALL is set (`.ci/run`), a skipped test is a failure: nothing goes untested unnoticed.
+"""Settings for all tests. `parts.py` decides which of them run, and `needs.py` what the machine has.
 
 Temporary folders have short names, because the path of a Unix socket has 107 bytes at most. They are left behind when a
 test failed.
@@ -15,7 +12,6 @@ import shutil
 import signal
 import sys
 import tempfile
-from collections.abc import Generator
 from pathlib import Path
 
 import pytest
@@ -98,19 +94,8 @@ def pytest_sessionfinish(session: pytest.Session, exitstatus: int) -> None:
         shutil.rmtree(folder, ignore_errors=True)
 
 
-@pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport(
-    item: pytest.Item, call: pytest.CallInfo[None]
-) -> Generator[None, pytest.TestReport, pytest.TestReport]:
-    report = yield
-    if report.skipped and not hasattr(report, "wasxfail") and os.environ.get("VIGIL_TEST_REQUIRE_ALL"):
-        report.outcome = "failed"
-        report.longrepr = f"{item.nodeid}: skipped, but everything is required here: {report.longrepr}"
-    return report
-
-
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Append the place and the message of each failure to the file that `make test` prints last.
+    """Append the place and the message of each failure to the file that `make test-rest` prints last.
 
     The logs of a failed lab are long, and a CI may keep only the beginning and the end of the output.
     """

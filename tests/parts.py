@@ -1,0 +1,89 @@
+"""A plugin of pytest that divides the tests into two parts, and says what a run has left out.
+
+The part `basic` is `make test`: the tests that declare no needs and do not take long. The part `rest` has all others.
+The division does not depend on the machine, so that two runs on different machines together cover every test.
+
+A test whose needs are missing is skipped. Where VIGIL_TEST_REQUIRE_ALL is set (`.ci/run`), a skipped test is a failure.
+"""
+
+from __future__ import annotations
+
+import os
+import textwrap
+from collections.abc import Generator
+from typing import Any
+
+import needs
+import pytest
+
+LONG_FOLDERS = frozenset(("contracts", "integration", "properties", "simulation"))
+"""The tests in these folders count as `long`, unless they are marked as `basic`."""
+_LEFT_OUT = pytest.StashKey[list[list[str]]]()
+"""The needs of each test that `--part basic` has left out."""
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--part", choices=("basic", "rest"), help="run only the tests of `make test`, or only the others")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    for marker in (
+        "needs(*what): programs, agents, paths or capabilities besides Python (tests/needs.py)",
+        "long: takes much processor time, so `make test` leaves it out",
+        "basic: `make test` runs it, although its folder has long tests",
+    ):
+        config.addinivalue_line("markers", marker)
+
+
+def needs_of(item: pytest.Item) -> list[str]:
+    return sorted({need for marker in item.iter_markers("needs") for need in marker.args})
+
+
+def part_of(item: pytest.Item) -> str:
+    in_long_folder = item.path.parent.name in LONG_FOLDERS and not item.get_closest_marker("basic")
+    return "rest" if in_long_folder or item.get_closest_marker("long") or needs_of(item) else "basic"
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if part := config.getoption("part"):
+        others = [item for item in items if part_of(item) != part]
+        items[:] = [item for item in items if part_of(item) == part]
+        config.hook.pytest_deselected(items=others)
+        if part == "basic":
+            config.stash[_LEFT_OUT] = [needs_of(item) for item in others]
+            getattr(config, "workeroutput", {})["left_out"] = config.stash[_LEFT_OUT]
+    for item in items:
+        if missing := [need for need in needs_of(item) if not needs.has(need)]:
+            item.add_marker(pytest.mark.skip(reason=f"needs {', '.join(missing)}"))
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_testnodedown(node: Any) -> None:
+    """With pytest-xdist only the workers collect. Each of them has left out the same tests."""
+    node.config.stash[_LEFT_OUT] = getattr(node, "workeroutput", {}).get("left_out", [])
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    report = yield
+    if report.skipped and not hasattr(report, "wasxfail") and os.environ.get("VIGIL_TEST_REQUIRE_ALL"):
+        report.outcome = "failed"
+        report.longrepr = f"{item.nodeid}: skipped, but everything is required here: {report.longrepr}"
+    return report
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
+    lines = []
+    left_out = config.stash.get(_LEFT_OUT, [])
+    if left_out:
+        needy = sum(map(bool, left_out))
+        lines.append(f"Long tests: {len(left_out) - needy}. Tests that need more than Python: {needy}.")
+        lines.append("`make test-all` runs them.")
+    if missing := sorted({need for each in left_out for need in each if not needs.has(need)}):
+        lines += textwrap.wrap(f"Missing here: {', '.join(missing)}.", 118, break_on_hyphens=False)
+    if missing or terminalreporter.stats.get("skipped"):
+        lines.append("On Debian 12, `sudo .ci/install` installs the programs and agents. Then run the tests as root.")
+    if lines:
+        terminalreporter.section("left out")
+        terminalreporter.line("\n".join(lines))

@@ -1,0 +1,52 @@
+"""The division into `make test` and the rest, tried on a small suite with the real pytest."""
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+TESTS = Path(__file__).resolve().parents[1]
+SUITE = {
+    "unit/test_a.py": """
+def test_plain(): pass
+@pytest.mark.needs("sh", "/etc/passwd")
+def test_present(): pass
+@pytest.mark.needs("sh", "no-such-program", "ocf:nobody:Nothing")
+def test_missing(): pass
+@pytest.mark.long
+def test_long(): pass
+""",
+    "simulation/test_b.py": """
+def test_many_seeds(): pass
+@pytest.mark.basic
+def test_few_seeds(): pass
+""",
+}
+
+
+def run(folder, *options, require=""):
+    for name, text in SUITE.items():
+        (folder / name).parent.mkdir(exist_ok=True)
+        (folder / name).write_text("import pytest" + text)
+    settings = {"PYTHONPATH": str(TESTS), "VIGIL_TEST_REQUIRE_ALL": require, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    command = [sys.executable, "-m", "pytest", "-p", "parts", "-rA", *options]
+    done = subprocess.run(command, cwd=folder, env=os.environ | settings, capture_output=True, text=True, check=False)
+    return done.returncode, set(re.findall(r"^PASSED \S+::test_(\w+)", done.stdout, re.MULTILINE)), done.stdout
+
+
+@pytest.mark.parametrize("workers", [(), ("-p", "xdist.plugin", "-n", "1")], ids=["alone", "with a worker"])
+def test_the_basic_part_says_what_it_has_left_out_and_how_to_run_it(tmp_path, workers):
+    code, passed, said = run(tmp_path, "--part", "basic", *workers, require="1")
+    assert (code, passed) == (0, {"plain", "few_seeds"}), said
+    assert "Long tests: 2. Tests that need more than Python: 2.\n`make test-all` runs them." in said
+    assert "Missing here: no-such-program, ocf:nobody:Nothing." in said
+
+
+@pytest.mark.parametrize(("require", "expected"), [("", 0), ("1", 1)])
+def test_the_rest_has_all_other_tests_and_a_missing_need_fails_only_in_ci(tmp_path, require, expected):
+    code, passed, said = run(tmp_path, "--part", "rest", require=require)
+    assert (code, passed) == (expected, {"present", "long", "many_seeds"}), said
+    assert "needs no-such-program, ocf:nobody:Nothing" in said
