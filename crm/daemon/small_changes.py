@@ -152,7 +152,7 @@ class SmallChanges:
             return None
         status = b"<status>" + b"".join(part for part in parts if part is not None) + b"</status>"
         part = xml.parse(configuration.replace(_MARK, status, 1), comments=False)
-        transition = schedule(part, epoch_s, masked=False, for_dc=True)
+        transition = schedule(part, epoch_s, masked=False)
         return transition if _holds_beside_others(transition) else None
 
     def graph(self, transition: Transition) -> str:

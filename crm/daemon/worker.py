@@ -131,7 +131,7 @@ def decide(
         part = None if standing is None else _decide_part(document, epoch_s, standing)
         if part is not None:
             return OK, part
-        transition = schedule(documents.read(document), epoch_s, masked=False, for_dc=True)
+        transition = schedule(documents.read(document), epoch_s, masked=False)
         if standing is not None:
             standing.offer(document, epoch_s, transition)
         reasons = fencing_reasons(transition)

@@ -48,8 +48,6 @@ class Corrections:
 
     def learn(self, plan: Plan, writer: GraphWriter) -> bool:
         """Note the first kind of mistake in a finished plan. Return whether there is one."""
-        if not plan.for_dc:
-            return self._find_pointless_restarts(plan)
         return (
             self._find_impossible_migrations(plan, writer)
             or self._find_probes_that_block_restarts(plan)

@@ -73,7 +73,7 @@ class Explanation:
     @classmethod
     def of(cls, cib: _Element, now: int) -> Explanation:
         """Return the explanation of a CIB. The policy engine runs as in the cluster itself, with all values visible."""
-        transition = schedule(cib, now, masked=False, for_dc=True, explain=True)
+        transition = schedule(cib, now, masked=False, explain=True)
         return cls(transition.state, transition.constraints, transition.assignment, transition)
 
     # --- looking up ---------------------------------------------------------------------------------------------------

@@ -193,7 +193,7 @@ class GraphWriter:
             ("transition_id", "1"),
             ("migration-limit", limit if limit.lstrip("+").isdigit() and (parse_integer(limit) or 0) > 0 else None),
             ("recheck-by", str(recheck) if recheck is not None else None),
-            ("keep-stopped", " ".join(to_keep_stopped(self.plan.state) if self.plan.for_dc else ()) or None),
+            ("keep-stopped", " ".join(to_keep_stopped(self.plan.state)) or None),
         ]
 
     def _reference(self, action: Action) -> str:
@@ -270,7 +270,7 @@ class GraphWriter:
         another node gets the name without a number, because it looks for any instance there. But if an instance may
         run there unseen, the probe asks for that one.
         """
-        if rsc.unique or not self.plan.for_dc:
+        if rsc.unique:
             return None
         if action.is_probe and action.node in (unseen := self.plan.state.unseen):
             name = unseen[action.node].get(rsc.config_id, "")

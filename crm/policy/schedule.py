@@ -157,16 +157,10 @@ def schedule(
 
     `now` is in epoch seconds. `masked`: private parameters such as passwords may be hidden in this CIB. A difference in
     them alone then does not count. The cluster's own CIB hides no values. Its histories come from our own executor,
-    whose digests leave out tracing. `for_dc`: return the graph that a running DC carries out, for the DC or for a
-    forecast. It waits for pending operations (`actions.unfinished`), and has the safeguards that Pacemaker's graph
-    lacks (docs/conformance.md).
+    whose digests leave out tracing. `for_dc` has no effect: every caller gets the graph that the DC carries out.
     """
-    place = partial(assign, for_dc=for_dc, explain=explain, show_scores=show_scores, show_utilization=show_utilization)
+    place = partial(assign, explain=explain, show_scores=show_scores, show_utilization=show_utilization)
     with without_collection():
-        if not for_dc:
-            state = unpack(cib, now, masked)
-            constraints = read_constraints(state)
-            return plan_transition(state, constraints, place(state, constraints.locations, constraints.colocations))
         lost: frozenset[str] = frozenset()
         while True:  # Each round gives up another remote node. So the loop ends.
             transition = _with_partners(unpack(cib, now, masked, lost), place)
@@ -188,7 +182,7 @@ def _with_partners(
         state.problems[:] = problems
         locations = with_unpaired_banned(constraints.locations, unpaired) if unpaired else constraints.locations
         assignment = place(state, locations, constraints.colocations)
-        return plan_transition(state, replace(constraints, locations=locations), assignment, for_dc=True)
+        return plan_transition(state, replace(constraints, locations=locations), assignment)
 
     banned: dict[tuple[Resource, Node], Resource] = {}
     transition = planned(banned)
@@ -227,16 +221,13 @@ def without_collection() -> Iterator[None]:
         gc.enable()
 
 
-def plan_transition(
-    state: ClusterState, constraints: Constraints, assignment: Assignment, *, for_dc: bool = False
-) -> Transition:
+def plan_transition(state: ClusterState, constraints: Constraints, assignment: Assignment) -> Transition:
     """Return the transition that leads to an assignment."""
-    keep_running_instances(state, assignment, alike_unique_clones(state, constraints) if for_dc else ())
+    keep_running_instances(state, assignment, alike_unique_clones(state, constraints))
     corrections = Corrections()
     while True:
         problems = list(state.problems)
         plan = Plan(state, assignment)
-        plan.for_dc = for_dc
         corrections.apply(plan)
         propagation = _plan(plan, constraints, assignment, corrections.pointless, problems)
         summary = summarize(plan)
@@ -244,9 +235,8 @@ def plan_transition(
         writer.collect()
         if not corrections.learn(plan, writer):
             break
-    if for_dc:
-        finish_despite_aborts(writer.synapses, writer.inputs)
-        await_colocated_probes(plan, constraints.colocations, writer.synapses, writer.inputs)
+    finish_despite_aborts(writer.synapses, writer.inputs)
+    await_colocated_probes(plan, constraints.colocations, writer.synapses, writer.inputs)
     state.problems[:] = problems
     if plan.unreachable:
         summary = summarize(plan)
@@ -261,7 +251,6 @@ def _plan(
     problems: list[ReportItem],
 ) -> Propagation:
     """Create all actions and their relations, and decide which actions are needed and possible."""
-    for_dc = plan.for_dc
     create_requested(plan)
     declare_constraints(plan, constraints.elements, constraints.references, constraints.colocations, problems)
     create_lock_deletions(plan)
@@ -270,17 +259,15 @@ def _plan(
     definitions = DefinitionCheck(plan, plan.state.digests, assignment)
     definitions.run()
     plan.adopt(assignment)
-    if for_dc:
-        plan.unfinished = unfinished_operations(plan)
+    plan.unfinished = unfinished_operations(plan)
     definitions.run_deferred()
     create_probes(plan)
-    hold_promotions(plan, only_unseen=not for_dc)
+    hold_promotions(plan)
     clear_removed(plan)
     for rsc in plan.resource_order:
         create_actions(plan, rsc)
-    if for_dc:
-        await_removed(plan)
-        mark_unseen_stops(plan)
+    await_removed(plan)
+    mark_unseen_stops(plan)
     order_remote(plan)
     create_fencing(plan)
     apply_orderings(plan)
@@ -289,11 +276,9 @@ def _plan(
     propagation.block_unrunnable()
     order_probes(plan)
     propagation.run()
-    if for_dc:
-        propagation.await_counted_collectives()
+    propagation.await_counted_collectives()
     drop_invalid(plan)
-    if for_dc:
-        mark_reconnects(plan)
+    mark_reconnects(plan)
     return propagation
 
 

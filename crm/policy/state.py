@@ -48,13 +48,13 @@ def effective_now(cib: _Element, argument: str | None, wall_clock: int) -> tuple
 def unpack(cib: _Element, now: int, masked: bool = True, given_up: frozenset[str] | None = None) -> ClusterState:
     """Return the state of the cluster that a CIB describes, at the time `now` (seconds since 1970).
 
-    `masked`: private parameters may be hidden, as in a file for others. `given_up`: only a running DC passes this.
-    It connects again to all other guests whose connection has ended unnoticed (`history.guests`). It also lets each
-    member try to connect to a missing remote machine (`history.attempts`).
+    `masked`: private parameters may be hidden, as in a file for others. `given_up`: remote nodes whose connection
+    cannot be restored or kept (`history.guests`, `history.removed_remotes`).
     """
+    given_up = given_up or frozenset()
     now = max(EARLIEST, min(LATEST, now))
     state = _unpack(cib, now, masked, given_up, frozenset())
-    missing = frozenset() if given_up is None else missing_machines(state)
+    missing = missing_machines(state)
     if missing:  # They are known only after all histories were read, and they change how these are read.
         state = _unpack(cib, now, masked, given_up, missing)
     if apply_tickets(state):
@@ -62,9 +62,7 @@ def unpack(cib: _Element, now: int, masked: bool = True, given_up: frozenset[str
     return state
 
 
-def _unpack(
-    cib: _Element, now: int, masked: bool, given_up: frozenset[str] | None, missing: frozenset[str]
-) -> ClusterState:
+def _unpack(cib: _Element, now: int, masked: bool, given_up: frozenset[str], missing: frozenset[str]) -> ClusterState:
     config = Configuration(cib, now)
     quorate = is_quorate(config)
     state = ClusterState(

@@ -52,7 +52,7 @@ def test_no_order_of_the_actions_breaks_a_safety_rule(seed: int) -> None:
             edit(cluster.cib, rng)
         for _ in range(STEPS):
             now += 10
-            transition = schedule(cluster.cib, now, for_dc=True)
+            transition = schedule(cluster.cib, now)
             assert graph_rules.faults(transition) == [], f"seed {seed}, event {number}"
             if transition.idle:
                 break
@@ -67,7 +67,7 @@ def test_no_order_of_the_actions_leaves_a_service_without_its_storage(seed: int)
         event = stack.perturb(now) if number else "the cluster starts"
         for _ in range(STEPS):
             now += 10
-            transition = schedule(stack.cib, now, for_dc=True)
+            transition = schedule(stack.cib, now)
             found = graph_rules.faults(transition) + graph_rules.stack_faults(transition, stack.needs)
             assert found == [], f"seed {seed}, event {number} ({event}): {found}"
             changing = [action for action in transition.synapses if action.task in graph_rules.CHANGING]

@@ -36,7 +36,7 @@ def test_the_explanation_of_a_resource_matches_the_transition(seed: int) -> None
     now = NOW
     for number in range(EVENTS):
         event = cluster.perturb(now) if number else "the cluster starts"
-        transition = schedule(cluster.cib, now, for_dc=True)
+        transition = schedule(cluster.cib, now)
         leaves = [rsc for rsc in transition.state.all_resources if isinstance(rsc, Primitive)]
         for leaf in source.sample(leaves, min(ASKED, len(leaves))):
             text = explain_text(cluster.cib, leaf.id, None, now)

@@ -36,7 +36,7 @@ STEPS = 12  # maximum number of transitions until the cluster is idle
 def seeds() -> list[int]:
     text = os.environ.get("VIGIL_POLICY_SEEDS")
     if not text:
-        return list(range(40))
+        return [*range(40), *ONCE_FAILED.values()]
     first, _, last = text.partition("-")
     return list(range(int(first), int(last or first) + 1))
 
@@ -58,15 +58,6 @@ def is_idle(transition: Transition) -> bool:
 
 @pytest.mark.parametrize("seed", seeds())
 def test_a_cluster_becomes_idle_after_every_event_and_breaks_no_rule(seed: int) -> None:
-    live_through_events(seed, for_dc=False)
-
-
-@pytest.mark.parametrize("seed", seeds() if "VIGIL_POLICY_SEEDS" in os.environ else ONCE_FAILED.values())
-def test_so_does_a_cluster_with_the_rules_of_a_running_dc(seed: int) -> None:
-    live_through_events(seed, for_dc=True)
-
-
-def live_through_events(seed: int, *, for_dc: bool) -> None:
     cluster = RandomCluster(seed)
     world = World(cluster.fencing, cluster.nodes)
     now = 1_700_000_000
@@ -77,7 +68,7 @@ def live_through_events(seed: int, *, for_dc: bool) -> None:
         for _ in range(STEPS):
             now += 10
             world.observe_nodes(cluster.cib)
-            transition = schedule(cluster.cib, now, for_dc=for_dc)
+            transition = schedule(cluster.cib, now)
             unexplained = _unexplained(transition)
             assert not unexplained, f"{where}: no reason for {unexplained}"
             execution = execute(cluster.cib, transition, now, realistic=True)

@@ -62,7 +62,7 @@ def overtakings(cib: etree._Element, transition: Transition, now: int, rng: rand
     candidates = [(name, action) for name, action in changing(transition).items() if waiting_for(transition, action)]
     for name, running in rng.sample(candidates, min(INTERRUPTIONS, len(candidates))):
         left = interrupted(cib, transition, running, now)
-        second = schedule(left, now, for_dc=True)
+        second = schedule(left, now)
         planned = changing(second)
         still = waiting_for(second, planned[name]) if name in planned else set()
         for early in sorted((waiting_for(transition, running) & planned.keys()) - still):

@@ -14,8 +14,7 @@ from crm.policy.actions.requested import clear_failcount
 from crm.policy.digests import Change, DigestStore
 from crm.policy.model import Assignment, CheckDefinition, Clone, HistoryEntry, LrmResource, Node, Primitive, Resource
 
-_CHECKED = frozenset(("monitor", "start", "promote", "migrate_from"))
-_CHECKED_BY_DC = _CHECKED | {"demote"}
+_CHECKED = frozenset(("monitor", "start", "promote", "demote", "migrate_from"))
 """The entry of a demotion replaces that of the start. Without it, a demoted instance would keep its old parameters."""
 
 
@@ -48,11 +47,11 @@ class DefinitionCheck:
             node = lrm.node
             if node in looked_at:
                 for rsc in by_name.get(lrm.id, nobody):
-                    if self.plan.for_dc and _is_of_another_instance(rsc, lrm):
+                    if _is_of_another_instance(rsc, lrm):
                         continue
                     if node in rsc.active_nodes or rsc.removed or _is_replaced(rsc, lrm):
                         self._check_resource(rsc, lrm)
-            elif self.plan.for_dc and node.online:
+            elif node.online:
                 for rsc in by_name.get(lrm.id, nobody):
                     if rsc.allow_migrate and node in rsc.active_nodes and not (rsc.removed or rsc.is_connection):
                         self._check_leaving(rsc, lrm)
@@ -60,7 +59,7 @@ class DefinitionCheck:
     def _check_leaving(self, rsc: Primitive, lrm: LrmResource) -> None:
         """Check a resource that has to leave its node anyway. A live migration would not apply a new definition."""
         entries = lrm.entries[max(lrm.start_index, 0) :]
-        begun = (entry for entry in entries if not entry.interval_ms and entry.operation in _CHECKED_BY_DC)
+        begun = (entry for entry in entries if not entry.interval_ms and entry.operation in _CHECKED)
         changes = [(self.digests.compare(rsc, lrm.node, entry), entry) for entry in begun]
         if _is_replaced(rsc, lrm) or any(_restarts(change, entry) for change, entry in changes):
             self.plan.redefined.add(rsc)
@@ -104,7 +103,7 @@ class DefinitionCheck:
         for entry in lrm.entries[max(lrm.start_index, 0) :]:
             if entry.interval_ms and (rsc.maintenance or node.maintenance):
                 self._cancel(rsc, node, entry, "maintenance mode")
-            elif entry.interval_ms or entry.operation in (_CHECKED_BY_DC if plan.for_dc else _CHECKED):
+            elif entry.interval_ms or entry.operation in _CHECKED:
                 if rsc.is_connection and plan.state.operations.parameters(rsc, None).get("addr") == "#uname":
                     self.deferred.append((rsc, node, entry, False))
                 else:

@@ -30,7 +30,7 @@ def create_fencing(plan: Plan) -> None:
             if plan.reset[node.index] and any_managed and plan.fenceable(node):
                 _fence_guest(plan, node, leaves)
             continue
-        lost = plan.unclean[node.index] and not (plan.for_dc and awaits_member(plan.state, node))
+        lost = plan.unclean[node.index] and not awaits_member(plan.state, node)
         if lost and any_managed and plan.fenceable(node):
             fence = plan.fence_op(node, None, optional=False, reason="node is unclean")
             order_against_resources(plan, fence, leaves)
@@ -63,7 +63,7 @@ def _await_connection_probes(plan: Plan, fence: Action, node: Node) -> None:
     The node only seems to be lost if that connection still runs. A probe that finds it ends the transition.
     """
     connection = node.connection
-    if not plan.for_dc or not isinstance(connection, Primitive) or connection.failed:
+    if not isinstance(connection, Primitive) or connection.failed:
         return
     for probe in plan.by_task(connection, "monitor"):
         if probe.is_probe and probe.node is not None and connection.config_id in plan.state.unseen.get(probe.node, ()):
@@ -185,7 +185,7 @@ def _fence_guest(plan: Plan, node: Node, leaves: list[Primitive]) -> None:
             plan.relate(connection_stop, fence, ORD)
     # A container that has not been probed everywhere may still run, and so may the resources inside it. Probes on
     # remote nodes are left out, because they may need a connection whose start waits for this fencing.
-    for probe in plan.by_task(container, "monitor") if plan.for_dc and container is not None else ():
+    for probe in plan.by_task(container, "monitor") if container is not None else ():
         if not probe.interval_ms and probe.node is not None and not probe.node.is_remote:
             plan.relate(probe, fence, ORD | BLOCK)
     order_against_resources(plan, fence, leaves)

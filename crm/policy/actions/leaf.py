@@ -12,7 +12,7 @@ from __future__ import annotations
 from crm.policy.actions import migration, recurring, unfencing
 from crm.policy.actions.model import ABORT, ALWAYS, FIRSTREQ, OPTIONAL, PSEUDO, RUNNABLE, Action
 from crm.policy.actions.plan import Plan
-from crm.policy.model import Clone, MultipleActive, Needs, Node, Primitive, Role
+from crm.policy.model import MultipleActive, Needs, Node, Primitive, Role
 
 _S, _A, _U, _P = Role.STOPPED, Role.STARTED, Role.UNPROMOTED, Role.PROMOTED
 
@@ -60,7 +60,7 @@ def create_leaf_actions(plan: Plan, rsc: Primitive) -> None:
             need_stop = True
         elif rsc.multiple_active is MultipleActive.STOP_UNEXPECTED:
             need_stop = True
-            if not plan.for_dc or _may_keep_running(plan, rsc, assigned):
+            if _may_keep_running(plan, rsc, assigned):
                 plan.stop_unexpected.add(rsc)
     else:
         plan.stop_unexpected.discard(rsc)
@@ -200,21 +200,12 @@ def stop(plan: Plan, rsc: Primitive, optional: bool) -> None:
 def start(plan: Plan, rsc: Primitive, node: Node | None, optional: bool) -> Action:
     action = plan.request(rsc, "start", node, optional=True)
     unfencing.order_start(plan, rsc, node, action)
-    if action.flags & RUNNABLE and not optional and _may_require_start(plan, rsc):
+    # The start of an unmanaged resource never happens. If it were required, its dependents would restart without end.
+    if action.flags & RUNNABLE and not optional and plan.managed[rsc.index]:
         action.flags &= ~OPTIONAL
     if _is_expected(plan, rsc, node):
         action.flags |= PSEUDO
     return action
-
-
-def _may_require_start(plan: Plan, rsc: Primitive) -> bool:
-    """Return whether a start may be required.
-
-    That of an unmanaged resource never happens, so its dependents would restart without end. Pacemaker announces it to
-    the instances of a clone all the same, and only the graph of a running DC differs from that.
-    """
-    top = rsc.top
-    return plan.managed[rsc.index] or (not plan.for_dc and isinstance(top, Clone) and top.notify)
 
 
 def promote(plan: Plan, rsc: Primitive, node: Node | None, optional: bool) -> None:

@@ -15,11 +15,11 @@ def allowed(plan: Plan, rsc: Primitive, current: Node | None, assigned: Node | N
         rsc.allow_migrate
         and not rsc.not_migratable
         and rsc not in plan.not_live
-        and (not plan.for_dc or _has_the_actions(rsc))
+        and _has_the_actions(rsc)
         # The new parameters may mean another service, and the target's history would say that they are in use.
-        and not (plan.for_dc and rsc in plan.redefined and not rsc.is_connection)
+        and not (rsc in plan.redefined and not rsc.is_connection)
         # Its demotion would run on the source while the service leaves it.
-        and not (plan.for_dc and plan.role[rsc.index] is Role.PROMOTED)
+        and plan.role[rsc.index] is not Role.PROMOTED
         and plan.managed[rsc.index]
         and not plan.failed[rsc.index]
         and rsc not in plan.start_pending
@@ -27,7 +27,7 @@ def allowed(plan: Plan, rsc: Primitive, current: Node | None, assigned: Node | N
         and assigned is not None
         and not plan.unclean[current.index]
         and not plan.unclean[assigned.index]
-        and not (plan.for_dc and _is_recovered(plan, current))
+        and not _is_recovered(plan, current)
         # A migration does not wait for the start of a connection. So a remote target must be connected already.
         and (assigned.connection is None or bool(assigned.connection.active_nodes))
     )
@@ -68,7 +68,7 @@ def create(plan: Plan, rsc: Primitive, current: Node, assigned: Node) -> None:
         migrate_to.needs = start.needs
         plan.declare(rsc, "monitor", rsc, "migrate_to", ORD)
         plan.declare(rsc, "migrate_to", rsc, "migrate_from", ORD | MIGBLOCK)
-        if plan.for_dc and rsc in plan.reload and not rsc.is_connection:
+        if rsc in plan.reload and not rsc.is_connection:
             # The target's history will say that the new parameters are in use.
             plan.declare(rsc, "reload-agent", rsc, "migrate_to", ORD)
             plan.reloads_first.add(rsc)

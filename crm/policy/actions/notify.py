@@ -148,11 +148,10 @@ def _collect(plan: Plan, rsc: Clone) -> tuple[dict[str, str], dict[str, Entries]
             # A running start is in the graph although it is optional.
             if action.flags & OPTIONAL and plan.unfinished.get(leaf) != (action.task, action.node):
                 continue
-            if plan.for_dc and not (plan.managed[leaf.index] or action.flags & PSEUDO):
+            if not (plan.managed[leaf.index] or action.flags & PSEUDO):
                 continue  # The graph leaves this action out. Pacemaker announces it at every decision.
             # An instance on a lost node that cannot be fenced may still run. Pacemaker announces its stop all the same.
-            presumed = action.task == "stop" and plan.unclean[action.node.index] and not plan.for_dc
-            if action.flags & RUNNABLE or presumed:
+            if action.flags & RUNNABLE:
                 acting[action.task].append((leaf.id, action.node))
     values: dict[str, str] = {}
     for name in ("stop", "start", "demote", "promote"):
@@ -199,7 +198,7 @@ def _create_for_leaf(plan: Plan, leaf: Primitive, group: NotifySet) -> None:
         ):
             action.add_meta(group.values)
     task = group.task
-    if not group.busy and (task != "stop" or plan.for_dc):
+    if not group.busy:
         return
     if task in ("stop", "demote"):
         if plan.role[leaf.index] is not Role.STOPPED:

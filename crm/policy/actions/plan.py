@@ -72,7 +72,6 @@ class Plan(ActionStore):
         }
         self.start_pending: set[Resource] = {r for r in everything if isinstance(r, Primitive) and r.start_pending}
         self.unfinished: dict[Resource, tuple[str, Node]] = {}  # see `actions.unfinished`
-        self.for_dc = False  # see `crm.policy.schedule.schedule`
         self.redefined: set[Resource] = set()  # resources that must restart because their definition has changed
         self.reloads_first: set[Resource] = set()  # resources that reload before they migrate live
         self.restarting_guests: frozenset[Resource] = frozenset()  # their containers; see `actions.probes`
@@ -350,7 +349,7 @@ class Plan(ActionStore):
     @property
     def may_unfence(self) -> bool:
         """Whether this part of the cluster may give a node its storage back (spec: Unfencing)."""
-        return not self.for_dc or self.state.quorate or self.options.no_quorum_policy == "ignore"
+        return self.state.quorate or self.options.no_quorum_policy == "ignore"
 
     def fence_op(self, node: Node, task: str | None, optional: bool, reason: str | None) -> Action:
         """Find or create the fencing (or unfencing) operation of a node.
@@ -402,7 +401,7 @@ class Plan(ActionStore):
         assert node is not None
         everything: list[str] = []
         secure: list[str] = []
-        due = not self.for_dc or (action.get_meta("stonith_action") == "on" and self._will_be_online[node.index])
+        due = action.get_meta("stonith_action") == "on" and self._will_be_online[node.index]
         for device in self.unfencing_devices():
             digests = self.state.digests.of(device, node, "stonith-on", 0)
             everything.insert(0, f"{device.id}:{device.type}:{digests.main},")

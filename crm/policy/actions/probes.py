@@ -181,7 +181,7 @@ def _probe_leaf(plan: Plan, rsc: Primitive, node: Node) -> bool:
     waiting: list[Resource] = [clone or rsc]
     if is_off(node):
         waiting = [leaf for leaf in (clone or rsc).leaves() if plan.node[leaf.index] is node]
-    elif plan.for_dc and clone is not None and _is_unseen(plan, rsc, node):
+    elif clone is not None and _is_unseen(plan, rsc, node):
         waiting += [leaf for leaf in clone.leaves() if not leaf.active_nodes]
     for target in waiting:
         bits = ORD
@@ -210,7 +210,7 @@ def _is_being_reached(plan: Plan, node: Node | None) -> bool:
 
     This attempt spares the machine its fencing. So its probes are needed, even if the connection is unmanaged by now.
     """
-    if not plan.for_dc or node is None or node.kind is not NodeKind.REMOTE or node.connection is None:
+    if node is None or node.kind is not NodeKind.REMOTE or node.connection is None:
         return False
     return node.unclean and not node.seen and bool(node.connection.active_nodes)
 
@@ -237,11 +237,10 @@ def _excludes(plan: Plan, clone: Clone, node: Node) -> bool:
     return plan.exclusive[clone.index] and plan.discovery[clone.index].get(node) is not Discovery.EXCLUSIVE
 
 
-def hold_promotions(plan: Plan, *, only_unseen: bool) -> None:
+def hold_promotions(plan: Plan) -> None:
     """Order each promotion after the probes that may find a promoted instance (spec: Promotions and probes).
 
     Pacemaker orders only starts after probes. An instance that already runs would be promoted beside an unknown one.
-    `only_unseen`: consider only the guests that cannot be probed, and leave Pacemaker's graph as it is otherwise.
     """
     for clone in plan.state.all_resources:
         if not isinstance(clone, Clone) or not clone.promotable:
@@ -252,7 +251,7 @@ def hold_promotions(plan: Plan, *, only_unseen: bool) -> None:
             leaves += [replica.container for replica in clone.parent.replicas]
         for action in (each for leaf in leaves for each in plan.find(leaf, "monitor")):
             node = action.node
-            if node is not None and not is_off(node) and not (only_unseen and plan.online[node.index]):
+            if node is not None and not is_off(node):
                 blocks = not promoted and _is_needed(plan, action)
                 for then in (clone, *clone.leaves()) if blocks else (clone,):
                     plan.declare_after_probe(action, then, "promote", ORD | BLOCK if blocks else ORD)

@@ -106,8 +106,7 @@ def _while_stopped(plan: Plan, rsc: Primitive, op: OpConfig) -> None:
                 action = cancel(plan, rsc, op.name, op.interval_ms, node)
                 if plan.next_role[i] in (Role.STARTED, Role.UNPROMOTED):
                     plan.declare_after(action, rsc, "start", BLOCK)
-                if plan.for_dc:  # A live migration arrives before its start.
-                    plan.declare_after(action, rsc, "migrate_to", ORD)
+                plan.declare_after(action, rsc, "migrate_to", ORD)  # A live migration arrives before its start.
             continue
         action = plan.request(rsc, op.name, node, running, op.interval_ms)
         action.set_meta("op_target_rc", "7")

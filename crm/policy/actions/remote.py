@@ -84,7 +84,7 @@ def _precedes_a_stop(plan: Plan, action: Action) -> bool:
 
     Its stop waits for that. So both use the present connection.
     """
-    if not plan.for_dc or action.task != "clear_failcount" or action.rsc is None or action.node is None:
+    if action.task != "clear_failcount" or action.rsc is None or action.node is None:
         return False
     return action.rsc.removed and action.node.online and action.node in action.rsc.active_nodes
 
@@ -95,7 +95,7 @@ def is_probed_first(plan: Plan, rsc: Resource | None, node: Node) -> bool:
     A running DC probes it before that connection stops or moves. Otherwise the resource would get no stop when its
     guest ends, and its machine could be let go.
     """
-    if not plan.for_dc or not isinstance(rsc, Primitive) or rsc.config_id not in plan.state.unseen.get(node, ()):
+    if not isinstance(rsc, Primitive) or rsc.config_id not in plan.state.unseen.get(node, ()):
         return False
     connection, container = node.connection, plan.container_of(node)
     if connection is None or not node.online or plan.unclean[node.index] or plan.reset[node.index]:

@@ -27,7 +27,7 @@ def order_probe(plan: Plan, rsc: Primitive, node: Node, probe: Action) -> None:
 
     It does not wait for a later one. That unfencing waits for the stops on the node, and these may need the probe.
     """
-    if not plan.for_dc or never_unfenced(node):
+    if never_unfenced(node):
         _order(plan, rsc, node, probe, ORD)
 
 
@@ -76,7 +76,7 @@ def device_changed(plan: Plan, rsc: Primitive, node: Node, reason: str) -> None:
     """
     if not plan.state.unfencing_in_use or rsc.standard.lower() != "stonith":
         return
-    if plan.for_dc and (not plan.managed[rsc.index] or rsc not in (plan.unfencing_devices() or (rsc,))):
+    if not plan.managed[rsc.index] or rsc not in (plan.unfencing_devices() or (rsc,)):
         return
     if plan.clean(node) and not plan.shutdown[node.index]:
         require(plan, node, reason)

@@ -44,7 +44,6 @@ def assign(
     locations: Locations,
     colocations: Iterable[Colocation],
     *,
-    for_dc: bool = False,
     explain: bool = False,
     show_scores: bool = False,
     show_utilization: bool = False,
@@ -56,14 +55,13 @@ def assign(
         locations,
         list(colocations),
         _PROCEDURES,
-        for_dc=for_dc,
         explain=explain,
         show_scores=show_scores,
         show_utilization=show_utilization,
     )
     with _deep_recursion(len(state.all_resources)):
         run = _completed(begin(), reserving=False)
-        if for_dc and run.crowded and (stopped := incumbents.stopped(run)):
+        if run.crowded and (stopped := incumbents.stopped(run)):
             again = _completed(begin(), reserving=True)
             return again.result if incumbents.stopped(again) < stopped else run.result
     return run.result
@@ -75,8 +73,7 @@ def _completed(run: Run, *, reserving: bool) -> Run:
     add_implicit_constraints(run)
     if run.strategy != "default":
         run.result.resource_order = sort_resources(run)
-        if run.for_dc:
-            incumbents.reserve_unmanaged(run)
+        incumbents.reserve_unmanaged(run)
     _remember_candidates(run)
     run.quiet = Quiet(run)
     _assign_all(run, reserving)

@@ -74,7 +74,7 @@ def _confine(run: Run, instance: Primitive, home: Node) -> None:
     run.changing(instance)
     table = run.tables[instance.index]
     for node in table:
-        if node is not home or (run.for_dc and home.standby_on_fail):
+        if node is not home or home.standby_on_fail:
             table[node] = -INFINITY
         elif home not in run.over_threshold.get(instance, ()):
             table[node] = INFINITY

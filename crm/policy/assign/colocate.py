@@ -179,7 +179,7 @@ def _with_clone(run: Run, colocation: Colocation, dependent: Resource, clone: Cl
             return 0
         if colocation.dependent_role is Role.PROMOTED:
             return _promote_beside(run, colocation, dependent, clone)
-    if _interleaves(run, colocation.dependent, clone) and not _avoids_all(run, colocation):
+    if _interleaves(run, colocation.dependent, clone) and not _avoids_all(colocation):
         instance = compatible(run, dependent, run.children[clone.index], Role.UNKNOWN, None)
         return _pair(run, colocation, dependent, instance)
     instances = run.children[clone.index]
@@ -196,7 +196,7 @@ def _with_each(run: Run, colocation: Colocation, dependent: Resource, instances:
     A finite negative score spares the last node that the dependent has left. Pacemaker goes by the numbers of the
     instances, which change between decisions. A running DC goes by their nodes, and spares the dependent's own one.
     """
-    if run.for_dc and -INFINITY < colocation.score < 0:
+    if -INFINITY < colocation.score < 0:
         places = {each: run.location(each) for each in instances}
         ranks = {each: (node in dependent.active_nodes, node.index) for each, node in places.items() if node}
         instances = sorted(instances, key=lambda each: ranks.get(each, (False, -1)))
@@ -284,13 +284,13 @@ def _interleaves(run: Run, dependent: Resource, primary: Clone) -> bool:
     return False
 
 
-def _avoids_all(run: Run, colocation: Colocation) -> bool:
+def _avoids_all(colocation: Colocation) -> bool:
     """Return whether an instance must avoid every instance of the primary.
 
     Pacemaker keeps an interleaved instance away from one partner only, so it may run beside another one. With a finite
     score, it moves from one partner to the next at each decision.
     """
-    return run.for_dc and colocation.score < 0
+    return colocation.score < 0
 
 
 def _pair(run: Run, colocation: Colocation, dependent: Resource, partner: Resource | None) -> int:
@@ -309,9 +309,9 @@ def _with_bundle(run: Run, colocation: Colocation, dependent: Resource, bundle: 
     containers: list[Resource] = [replica.container for replica in bundle.replicas]
     # Pacemaker pairs an instance with a container in any role. For other dependents it knows only the promoted role.
     role = colocation.primary_role
-    follows_role = run.for_dc and bundle.promoted_max > 0 and role is not Role.UNKNOWN
+    follows_role = bundle.promoted_max > 0 and role is not Role.UNKNOWN
     follows_role = follows_role and colocation.dependent_role is Role.UNKNOWN
-    if isinstance(colocation.dependent, Clone | Bundle) and not (follows_role or _avoids_all(run, colocation)):
+    if isinstance(colocation.dependent, Clone | Bundle) and not (follows_role or _avoids_all(colocation)):
         return _pair(run, colocation, dependent, _compatible_container(run, dependent, containers))
     if colocation.score < INFINITY:
         return _with_each(run, colocation, dependent, containers)

@@ -46,7 +46,7 @@ def _group(run: Run, group: Group, homes: list[Node]) -> None:
 
 
 def _bundle(run: Run, bundle: Bundle, homes: list[Node]) -> None:
-    containers = [node for node in homes if node.kind is NodeKind.BUNDLE] if run.for_dc else []
+    containers = [node for node in homes if node.kind is NodeKind.BUNDLE]
     for replica in bundle.replicas:
         for part in filter(None, (replica.container, replica.ip)) if containers else ():
             # A location rule such as `#uname ne n1` gives the nodes inside containers a score, too.
@@ -67,7 +67,7 @@ def _tie(run: Run, name: str, dependent: Resource, primary: Resource, score: int
 
 def _leaf(run: Run, rsc: Primitive, homes: list[Node]) -> None:
     managed, launcher, node = run.managed[rsc.index], rsc.launcher, rsc.remote_node
-    if launcher is not None and node is not None and node.kind is NodeKind.GUEST and (managed or run.for_dc):
+    if launcher is not None and node is not None and node.kind is NodeKind.GUEST:
         _bar(run, launcher, homes, Cause("remote", launcher.id, "a guest cannot run on a Pacemaker Remote node"))
     if not managed:
         return

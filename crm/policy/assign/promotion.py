@@ -94,7 +94,7 @@ def choose_promoted(run: Run, clone: Clone) -> None:
     """Rank the assigned instances, and set the role of each one."""
     run.counts[clone] = {}
     rank: dict[Resource, int] = {}
-    scores = PromotionScores(run, clone, inherit=run.for_dc)
+    scores = PromotionScores(run, clone, inherit=True)
     for instance in run.children[clone.index]:
         _set_priority(run, clone, instance, scores, rank)
     _set_promotion(run, clone, rank)
@@ -135,7 +135,7 @@ def _set_priority(
     elif role is not Role.PROMOTED:
         run.priority[index] = -INFINITY
     # In a bundle, a constraint names the machine of the container. Pacemaker ignores it.
-    host = run.host_of(node) if run.for_dc and node.kind is NodeKind.BUNDLE else None
+    host = run.host_of(node) if node.kind is NodeKind.BUNDLE else None
     for holder in (instance, clone):
         for record in run.locations_of.get(holder, ()):
             named = host if host is not None and host in record.scores else node
@@ -146,8 +146,7 @@ def _set_priority(
                     run.result.contributions.append(Contribution(instance, node, record.scores[named], result, cause))
     for colocation in run.effective.of_dependent(instance):
         colocate.apply(run, colocation, instance, colocation.primary)
-        if run.for_dc:
-            colocate.forbid_lonely_promotion(run, colocation, instance)
+        colocate.forbid_lonely_promotion(run, colocation, instance)
     rank[instance] = INFINITY if role is Role.PROMOTED else run.priority[index]
 
 

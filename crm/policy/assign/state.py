@@ -81,7 +81,6 @@ class Run:
         colocations: Iterable[Colocation],
         procedures: Mapping[Kind, Procedure],
         *,
-        for_dc: bool = False,
         explain: bool = False,
         show_scores: bool = False,
         show_utilization: bool = False,
@@ -91,7 +90,6 @@ class Run:
         self.strategy = state.options.placement_strategy
         self.nodes = state.nodes
         self.procedures = procedures
-        self.for_dc = for_dc  # see `crm.policy.schedule.schedule`
         self.explaining = explain
         self.show_scores = show_scores
         self.show_utilization = show_utilization
@@ -168,7 +166,7 @@ class Run:
 
         Any other node would mean a stop and a start. The DC decides again after the stop on the source.
         """
-        if not self.for_dc or rsc.failed:
+        if rsc.failed:
             return None
         awaits_stop = any(node.online and not node.maintenance for node in rsc.dangling_sources)
         return rsc.partial_migration_target or rsc.sent_to or (self.current_node(rsc) if awaits_stop else None)

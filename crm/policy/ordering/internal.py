@@ -130,8 +130,8 @@ def _group(plan: Plan, group: Group) -> None:
         elif previous is not None:
             _after_previous(plan, member, previous, promotable)
             if member.active_nodes and not previous.active_nodes and last_active is not None:
-                declare(member, "stop", last_active, "stop", ORD | RESTART if plan.for_dc else ORD)
-            elif last_active is not None and last_active is not previous and plan.for_dc and _is_unseen(plan, member):
+                declare(member, "stop", last_active, "stop", ORD | RESTART)
+            elif last_active is not None and last_active is not previous and _is_unseen(plan, member):
                 declare(member, "stop", last_active, "stop", ORD)  # So that stop waits for the member's probes.
         if member.active_nodes:
             last_active = member
@@ -215,7 +215,7 @@ def _promotable_instances(plan: Plan, clone: Clone, instances: list[Resource]) -
         declare(instance, "demote", clone, "demoted", TGRAPH)
         if clone.ordered and previous is not None:
             declare(instance, "demote", previous, "demote", ORD)
-        if plan.for_dc and isinstance(instance, Group):
+        if isinstance(instance, Group):
             _demotions_of_members(plan, clone, instance)
         previous = instance
 

@@ -105,9 +105,9 @@ class Propagation:
         An instance can make the action of its clone required after the actions that follow the clone were evaluated.
         Pacemaker misses that, so a service runs on while the clone below it restarts.
         """
-        while self._sweep() and self.plan.for_dc and self.budget >= 0:
+        while self._sweep() and self.budget >= 0:
             pass
-        if self.plan.for_dc and hold_below_blocked(self.plan, self.changes):
+        if hold_below_blocked(self.plan, self.changes):
             while self._sweep() and self.budget >= 0:
                 pass
         self._settle()
@@ -197,7 +197,7 @@ class Propagation:
                     self.update(outputs[number].then)
                 self.update(first)
         if minimum:
-            if plan.for_dc and not self.settling and then.flags & RUNNABLE and self._all_restart(then):
+            if not self.settling and then.flags & RUNNABLE and self._all_restart(then):
                 then.flags &= ~OPTIONAL
             changed = (then.flags ^ entry) & _MEANINGLESS != 0
             if changed:

@@ -52,9 +52,7 @@ class _Problem:
         records = [r for r in self.locations.records if r.cause.kind != "location" or r.cause.id in kept]
         exclusive = [item for item in self.locations.exclusive if item[0] in kept]
         locations = replace(self.locations, records=records, exclusive=exclusive)
-        return assign(
-            self.state, locations, [c for c in self.colocations if c.id in kept], for_dc=True, explain=explain
-        )
+        return assign(self.state, locations, [c for c in self.colocations if c.id in kept], explain=explain)
 
 
 def _is_placed(placed: list[bool], rsc: Resource) -> bool:

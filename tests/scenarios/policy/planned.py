@@ -13,10 +13,10 @@ from crm.policy.simulate import execute
 
 
 class Planned:
-    def __init__(self, text: str, now: int = NOW, *, for_dc: bool = False) -> None:
+    def __init__(self, text: str, now: int = NOW) -> None:
         self.cib = parsed(text)
         self.now = now
-        self.transition: Transition = schedule(self.cib, now, for_dc=for_dc)
+        self.transition: Transition = schedule(self.cib, now)
 
     @property
     def real(self) -> list[str]:

@@ -38,7 +38,7 @@ def planned(shape: str, *, middle: str = "start", web: str = FAILED, quorate: bo
     resources, constraints = SHAPES[shape]
     here = state(history("disk", entry("start")), history("middle", entry(middle)), web, transient={"standby": "on"})
     there = state(*(history(name, entry("monitor", 7)) for name in ("disk", "middle", "web")))
-    return Planned(text(resources, [here, there], constraints=constraints, quorate=quorate), for_dc=True)
+    return Planned(text(resources, [here, there], constraints=constraints, quorate=quorate))
 
 
 def on(node: str, plan: Planned) -> list[str]:
@@ -71,7 +71,7 @@ def test_the_storage_stops_when_another_site_may_start_it(ticket: str) -> None:
     here = state(history("disk", entry("start")), history("middle", entry("start")), FAILED)
     tickets = f'<tickets><ticket_state id="site" {ticket}/></tickets></status>'
     cib = text(resources, [here], constraints=constraints).replace("</status>", tickets)
-    assert "stop disk" in on("n1", Planned(cib, for_dc=True))
+    assert "stop disk" in on("n1", Planned(cib))
 
 
 def test_the_explanation_names_the_stop_that_has_failed() -> None:
@@ -93,7 +93,7 @@ def test_the_primary_below_it_stays_promoted_and_no_other_one_is(cause: str) -> 
     )
     probed = (history(name, entry("monitor", 7)) for name in ("middle", "web"))
     there = state(history("db", entry("start"), agent="Stateful"), *probed, transient={"master-db": "100"})
-    assert Planned(text(resources, [here, there], constraints=constraints), for_dc=True).real == []
+    assert Planned(text(resources, [here, there], constraints=constraints)).real == []
 
 
 def test_what_it_does_not_need_or_needs_on_another_node_moves() -> None:
@@ -103,7 +103,6 @@ def test_what_it_does_not_need_or_needs_on_another_node_moves() -> None:
     running = (history(name, entry("start")) for name in ("middle", "other"))
     plan = Planned(
         text(resources, [state(FAILED, *running), state(history("disk", entry("start")))], constraints=constraints),
-        for_dc=True,
     )
     assert {"stop other on n1", "stop disk on n2"} <= set(plan.real)
     assert "stop middle on n1" not in plan.real
@@ -112,7 +111,7 @@ def test_what_it_does_not_need_or_needs_on_another_node_moves() -> None:
 def test_no_instance_moves_to_the_node_where_another_one_cannot_stop() -> None:
     resources = [clone("webs", group("g", DISK, WEB), {"clone-max": "2"})]
     disk, web = (history(name, entry("start")) for name in ("disk", "web"))
-    transition = Planned(text(resources, [state(disk, FAILED), state(disk, web), state()]), for_dc=True).transition
+    transition = Planned(text(resources, [state(disk, FAILED), state(disk, web), state()])).transition
     cluster, nodes = transition.state, transition.assignment.node
     held, other = cluster.by_id["disk:0"].index, cluster.by_id["disk:1"].index
     # Capacity or colocations can lead to such an assignment.

@@ -21,8 +21,8 @@ def crowded(strategy: str, *resources: str, nodes: int = 2, cpu: int = 1, **acti
     return cib(*resources, nodes=nodes, options={"placement-strategy": strategy}, capacity=capacity, active=active)
 
 
-def changes(text: str, *, for_dc: bool = True) -> list[str]:
-    return [line.partition(" (")[0] for line in Planned(text, for_dc=for_dc).changes]
+def changes(text: str) -> list[str]:
+    return [line.partition(" (")[0] for line in Planned(text).changes]
 
 
 def grown(kind: str, priority: str = "0") -> str:
@@ -42,7 +42,6 @@ def test_the_stopped_part_of_a_resource_waits_for_free_capacity(
     active[home] = (*active.get(home, ()), "web")
     web = primitive("web", utilization=ONE)
     text = crowded(strategy, grown(kind), web, nodes=nodes, cpu=cpu, **active)
-    assert "Stop web" in changes(text, for_dc=False)
     assert changes(text) == []
     assert "Stop web" in changes(crowded(strategy, grown(kind, "1"), web, nodes=nodes, cpu=cpu, **active))
 
@@ -55,7 +54,7 @@ def test_the_explanation_names_the_service_that_keeps_the_capacity() -> None:
 
 def test_a_service_still_moves_to_make_room() -> None:
     text = crowded("minimal", grown("group"), primitive("web", utilization=ONE), cpu=2, n1=("first", "web"))
-    assert changes(text) == changes(text, for_dc=False) == ["Start second", "Move web"]
+    assert changes(text) == ["Start second", "Move web"]
 
 
 @pytest.mark.parametrize("meta", [{"is-managed": "false"}, {"maintenance": "true"}], ids=str)
@@ -63,7 +62,7 @@ def test_a_service_still_moves_to_make_room() -> None:
 def test_no_priority_frees_the_capacity_of_an_unmanaged_service(strategy: str, meta: dict[str, str]) -> None:
     resources = primitive("vip", {"priority": "9"}, utilization=ONE), primitive("web", meta, utilization=ONE)
     assert changes(crowded(strategy, *resources, nodes=1, n1=("web",))) == []
-    assert "start vip on n2" in Planned(crowded(strategy, *resources, n1=("web",)), for_dc=True).real
+    assert "start vip on n2" in Planned(crowded(strategy, *resources, n1=("web",))).real
 
 
 def random_cluster(seed: int) -> str:

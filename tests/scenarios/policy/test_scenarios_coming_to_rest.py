@@ -16,7 +16,7 @@ UNIQUE = {"globally-unique": "true", "clone-max": "4", "clone-node-max": "2"}
 
 @pytest.mark.parametrize("attributes", [{}, OUTDATED], ids=["never unfenced", "device has changed"])
 def test_a_forecast_unfences_a_node_once(attributes: dict[str, str]) -> None:
-    plan = Planned(text([STORAGE, dummy("web")], [state(transient=attributes)], options=FENCING), for_dc=True)
+    plan = Planned(text([STORAGE, dummy("web")], [state(transient=attributes)], options=FENCING))
     assert "stonith on n1" in plan.real
     assert list(until_idle(plan.cib, plan.transition, NOW)) == []
 
@@ -28,7 +28,7 @@ def crowded(constraints: str = "", failures: dict[str, str] | None = None) -> Pl
     constraints += location("c", "n1", 100) + location("c", "n2", "INFINITY")
     resources = [clone("c", dummy("ip", meta={"migration-threshold": "1"}), UNIQUE)]
     states = [first, second, state(), state()]
-    return Planned(text(resources, states, constraints=constraints, options=NO_PROBES), for_dc=True)
+    return Planned(text(resources, states, constraints=constraints, options=NO_PROBES))
 
 
 def test_instances_of_a_unique_clone_do_not_change_places() -> None:
@@ -55,7 +55,7 @@ def test_a_removed_replica_deletes_no_history_of_one_that_stays() -> None:
     members = [state(replica(0, 0)), state(replica(1, 7), transient={"standby": "on"})]
     staying = state(history("in", STARTED), remote="B-0", in_ccm="true")
     removed = state(history("in", entry("stop")), remote="B-1", in_ccm="false")
-    plan = Planned(text([bundle, DEVICE], [*members, staying, removed], options=FENCING), for_dc=True)
+    plan = Planned(text([bundle, DEVICE], [*members, staying, removed], options=FENCING))
     assert "delete in on B-0" not in plan.real
 
 
@@ -72,7 +72,7 @@ def migrated(target: str, outcome: int) -> Planned:
         dummy("r1", agent="remote"),
     ]
     places = location("c", target, 100) + location("r1", "n1", 100)
-    return Planned(text(resources, [source, *others], constraints=places, options=NO_PROBES), for_dc=True)
+    return Planned(text(resources, [source, *others], constraints=places, options=NO_PROBES))
 
 
 @pytest.mark.parametrize("outcome", [0, 1], ids=["succeeded", "failed"])
@@ -83,7 +83,7 @@ def test_an_old_migration_of_an_anonymous_instance_has_no_effect(target: str, ou
 
 def test_an_ordered_clone_with_another_agent_starts_although_an_instance_is_in_maintenance() -> None:
     left_alone = state(history("db", STARTED, agent="Former"), transient={"maintenance": "true"})
-    plan = Planned(text([clone("c", dummy("db"), {"ordered": "true"})], [left_alone, state()]), for_dc=True)
+    plan = Planned(text([clone("c", dummy("db"), {"ordered": "true"})], [left_alone, state()]))
     assert "start db:1 on n2" in plan.real
 
 
@@ -93,7 +93,7 @@ def test_a_forecast_fences_a_remote_node_once() -> None:
     waits = pairs("instance_attributes", "waits", {"reconnect_interval": "1h"})
     connection = f'<primitive id="r1" class="ocf" provider="pacemaker" type="remote">{waits}</primitive>'
     resources = [connection, dummy("web"), DEVICE]
-    plan = Planned(text(resources, states, options=FENCING), for_dc=True)
+    plan = Planned(text(resources, states, options=FENCING))
     assert "stonith on r1" in plan.real
     later = until_idle(plan.cib, plan.transition, NOW)
     assert [action.key for transition in later for action in transition.synapses if action.task == "stonith"] == []
@@ -104,7 +104,7 @@ def test_a_storage_device_that_changes_in_maintenance_unfences_its_node_once(opt
     started = history("fencer", entry("start", op_digest="other"), agent="fence_dummy")
     device = started.replace("class='ocf' provider='pacemaker'", "class='stonith'")
     member = state(device, transient=OUTDATED | {"maintenance": str(not options)})
-    plan = Planned(text([STORAGE], [member], options=FENCING | options), for_dc=True)
+    plan = Planned(text([STORAGE], [member], options=FENCING | options))
     assert "stonith on n1" in plan.real
     assert list(until_idle(plan.cib, plan.transition, NOW)) == []
 
@@ -114,7 +114,7 @@ def test_a_forecast_clears_the_expired_fail_count_of_a_former_unique_instance(na
     failed = entry("monitor", 1, every=10, call=2, age=500, name="last_failure_0")
     counts = {"fail-count-web:0#monitor_10000": "1", "last-failure-web:0#monitor_10000": str(NOW - 500)}
     member = state(history(name, failed, entry("start", call=4)), transient=counts)
-    plan = Planned(text([clone("c", dummy("web", meta={"failure-timeout": "10s"}))], [member]), for_dc=True)
+    plan = Planned(text([clone("c", dummy("web", meta={"failure-timeout": "10s"}))], [member]))
     assert "clear_failcount web:0 on n1" in plan.real
     assert list(until_idle(plan.cib, plan.transition, NOW)) == []
     assert plan.cib.xpath("//lrm_rsc_op[@rc-code='1']") == []
@@ -129,7 +129,7 @@ def test_a_service_in_a_bundle_stays_stopped_if_its_failure_puts_its_node_in_sta
     container = history("B-docker-0", entry("monitor"), agent="docker").replace("pacemaker", "heartbeat")
     host = state(container, history("B-0", entry("monitor"), agent="remote"))
     failed = history("in", entry("start", call=1), entry("monitor", 1, every=10, call=2))
-    plan = Planned(text([bundle], [host, state(failed, remote="B-0", in_ccm="true")]), for_dc=True)
+    plan = Planned(text([bundle], [host, state(failed, remote="B-0", in_ccm="true")]))
     assert ("stop in:0 on B-0" in plan.real, "start in:0 on B-0" in plan.real) == (True, starts)
 
 
@@ -141,5 +141,5 @@ def test_the_monitor_of_a_stopped_service_forgives_no_more_than_its_stop(reactio
         entry("stop", call=3),
         entry("monitor", 7, every=7, expected=7, call=4),
     )
-    plan = Planned(text([web], [state(history("web", *entries))]), for_dc=True)
+    plan = Planned(text([web], [state(history("web", *entries))]))
     assert ("start web on n1" in plan.real) == starts

@@ -40,8 +40,8 @@ def settled(resources: list[str], constraint: str) -> ClusterState:
     scores = {f"master-{name}": "10" for name in ("db", "a", "b")}
     cib = parsed(text(resources, [state()] * 3, constraints=constraint, node_attributes=scores, more=SCORES_ON_HOSTS))
     for second in range(4):
-        execute(cib, schedule(cib, NOW + second, for_dc=True), NOW + second, realistic=True)
-    return schedule(cib, NOW + 5, for_dc=True).state
+        execute(cib, schedule(cib, NOW + second), NOW + second, realistic=True)
+    return schedule(cib, NOW + 5).state
 
 
 def machines(found: ClusterState, name: str, promoted: bool = False) -> set[str]:
@@ -118,6 +118,6 @@ def test_a_role_that_needs_a_ticket_is_not_taken_without_it(kind: str, name: str
 def test_a_location_rule_puts_no_container_into_a_container(test: str, network: str) -> None:
     bundles = [bundle(name, dummy(f"in-{name}")).replace('control-port="3121"', network) for name in ("A", "B")]
     rule = f'<rsc_location id="l" rsc="B"><rule id="r" score="100"><expression id="e" {test}/></rule></rsc_location>'
-    plan = Planned(text(bundles, [state(), state()], constraints=rule), for_dc=True)
+    plan = Planned(text(bundles, [state(), state()], constraints=rule))
     hosts = {name.split()[-1] for name in plan.real if name.startswith(("start B-podman", "start B-ip"))}
     assert hosts == {"n1", "n2"}

@@ -29,7 +29,7 @@ CASES = pytest.mark.parametrize(
 
 def decided(counted: str, constraints: str, *histories: str) -> Planned:
     resources = [counted, dummy("X"), dummy("B")]
-    return Planned(text(resources, [state(*histories)], options=NO_PROBES, constraints=constraints), for_dc=True)
+    return Planned(text(resources, [state(*histories)], options=NO_PROBES, constraints=constraints))
 
 
 @CASES
@@ -63,10 +63,10 @@ FAILED = history("A", entry("start"), entry("monitor", 7, every=10, name="last_f
 DEPENDENT = history("B", entry("start"))
 
 
-def on_two_nodes(counted: str, constraint: str, first: str, second: str, *, for_dc: bool = True) -> Planned:
+def on_two_nodes(counted: str, constraint: str, first: str, second: str) -> Planned:
     resources = [counted, dummy("B", meta={"resource-stickiness": "100"})]
     states = [state(first, DEPENDENT), state(second)]
-    return Planned(text(resources, states, options=NO_PROBES, constraints=constraint), for_dc=for_dc)
+    return Planned(text(resources, states, options=NO_PROBES, constraints=constraint))
 
 
 @pytest.mark.parametrize("case", TWO_NODES)
@@ -75,7 +75,6 @@ def test_it_restarts_if_no_counted_instance_keeps_running(case: str, instances: 
     plan = on_two_nodes(*TWO_NODES[case], *instances)
     assert plan.before("stop B", "stop A:0") and plan.before("start A:0", "start B")
     assert "and none keeps running" in explain_text(plan.cib, "B", None, plan.now)
-    assert "stop B on n1" not in on_two_nodes(*TWO_NODES[case], *instances, for_dc=False).real
 
 
 @pytest.mark.parametrize("case", TWO_NODES)

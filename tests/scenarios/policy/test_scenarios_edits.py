@@ -29,7 +29,7 @@ def restarted(cause: str, notify: str, grouped: bool) -> Planned:
     member = state(*histories, transient=SCORE | (OUTDATED if unfenced else {}))
     resources = [ms, dummy("web"), dummy("disk"), *([STORAGE] if unfenced else [])]
     options = {"enable-startup-probes": "false", **(FENCING if unfenced else {})}
-    return Planned(text(resources, [member], options=options, constraints=AFTER_PROMOTION + BEFORE), for_dc=True)
+    return Planned(text(resources, [member], options=options, constraints=AFTER_PROMOTION + BEFORE))
 
 
 @pytest.mark.parametrize("grouped", [False, True], ids=["primitive", "group"])
@@ -50,7 +50,7 @@ def test_a_promoted_instance_that_restarts_is_promoted_before_others_need_it(
 def test_a_demoted_instance_restarts_for_new_parameters(digest: str, changes: list[str]) -> None:
     ms = clone("ms", dummy("db", agent="Stateful"), {"promotable": "true"})
     member = state(history("db", entry("demote", op_digest=digest), agent="Stateful"))
-    assert Planned(text([ms], [member]), for_dc=True).real == changes
+    assert Planned(text([ms], [member])).real == changes
 
 
 @pytest.mark.parametrize("order", [("B-0", "B-1", "B-2"), ("B-2", "B-1", "B-0")])
@@ -62,7 +62,7 @@ def test_fewer_replicas_leave_the_remaining_one_alone(order: tuple[str, ...]) ->
         for n in range(3)
     ]
     inside = [state(history("in", entry("start")), remote=name, in_ccm="true") for name in order]
-    plan = Planned(text([bundle], [state(*around), *inside]), for_dc=True)
+    plan = Planned(text([bundle], [state(*around), *inside]))
     assert plan.transition.state.by_id["in:0"].active_nodes == [plan.transition.state.nodes_by_id["b-0"]]
     assert [name for name in plan.real if name.startswith("stop in ")] == ["stop in on B-1", "stop in on B-2"]
 
@@ -75,7 +75,7 @@ def test_a_guest_counts_as_gone_only_if_its_container_stops_with_the_connection(
     host = state(machine, history("r1", entry("start", op_digest="other"), agent="remote"))
     guest = state(history("A", entry("start")), remote="r1", in_ccm="true")
     resources = [dummy("vm", meta={"remote-node": "r1"}), dummy("A", meta={"resource-stickiness": "100"})]
-    plan = Planned(text(resources, [host, guest]), for_dc=True)
+    plan = Planned(text(resources, [host, guest]))
     assert plan.action("stop r1").get_meta("reconnects") == mark
 
 
@@ -87,7 +87,7 @@ def test_a_guest_that_migrates_live_does_not_count_as_gone_while_its_connection_
     constraints = location("vm", "n2", 1000) + location("A", "r1", 1000) + location("B", "r1", 1000)
     options = {"enable-startup-probes": "false"}
     cib = text(resources, [state(*running), state(), guest], constraints=constraints, options=options)
-    plan = Planned(cib, for_dc=True)
+    plan = Planned(cib)
     assert plan.before("stop r1", "migrate_to vm")
     assert plan.action("stop r1").get_meta("reconnects") == "true"
 
@@ -102,7 +102,7 @@ def test_a_guest_does_not_count_as_gone_because_its_old_host_cleans_up(since: tu
     resources = [dummy("vm", meta={"remote-node": "r1", "allow-migrate": "true"}), dummy("A")]
     options = {"enable-startup-probes": "false"}
     cib = text(resources, [source, target, guest], constraints=location("A", "r1", 1000), options=options)
-    plan = Planned(cib, for_dc=True)
+    plan = Planned(cib)
     assert plan.real == ["monitor=30000 r1 on n2", "start r1 on n2", "stop r1 on n1", "stop vm on n1"]
     assert plan.action("stop r1").get_meta("reconnects") == "true"
 
@@ -114,7 +114,7 @@ def test_an_empty_guest_does_not_count_as_gone_after_a_service_has_migrated_into
     states = [state(*running), state(), state(remote="r1", in_ccm="true")]
     constraints = location("vm", "n2", 1000) + location("A", "r1", 1000)
     cib = text(resources, states, constraints=constraints, options={"enable-startup-probes": "false"})
-    plan = Planned(cib, for_dc=True)
+    plan = Planned(cib)
     assert plan.before("migrate_from A", "stop r1")
     assert plan.action("stop r1").get_meta("reconnects") == "true"
 
@@ -124,7 +124,7 @@ def test_a_deleted_connection_with_a_failed_start_gets_its_node_fenced() -> None
     defaults = f'<rsc_defaults><meta_attributes id="defaults">{pair}</meta_attributes></rsc_defaults>'
     member = state(history("r1", entry("start", 1, status=4), agent="remote"))
     remote = state(history("A", entry("start")), remote="r1", in_ccm="true")
-    plan = Planned(text([DEVICE, dummy("A")], [member, remote], options=FENCING, more=defaults), for_dc=True)
+    plan = Planned(text([DEVICE, dummy("A")], [member, remote], options=FENCING, more=defaults))
     assert any(name.startswith("stonith") and "r1" in name for name in plan.real), plan.real
 
 
@@ -146,7 +146,7 @@ def test_a_service_migrates_only_into_a_guest_that_keeps_running(cause: str, pro
     constraints = place + location("web", "r1", 1000) + '<rsc_order id="o" first="disk" then="vm"/>'
     states = [state(*running), state(), state(remote="r1", in_ccm="true")]
     options = {"enable-startup-probes": probes}
-    plan = Planned(text(resources, states, constraints=constraints, options=options), for_dc=True)
+    plan = Planned(text(resources, states, constraints=constraints, options=options))
     if cause in ("migrates", "stays"):
         assert any(name.startswith("migrate_from web") for name in plan.real)
     else:
@@ -173,7 +173,7 @@ def test_a_guest_with_a_stopped_connection_restarts_only_after_a_failure(before:
     guest = state(history("A", entry("start")), remote="r1", in_ccm="false")
     resources = [DEVICE, dummy("vm", meta={"remote-node": "r1"}), dummy("A")]
     host = state(history("vm", entry("start")), connection)
-    plan = Planned(text(resources, [host, guest], options=FENCING), for_dc=True)
+    plan = Planned(text(resources, [host, guest], options=FENCING))
     assert ("stop vm on n1" in plan.real) == restarts
     assert restarts or ("start r1 on n1" in plan.real and "start A on n1" not in plan.real)
 
@@ -188,7 +188,7 @@ def test_a_service_with_a_new_definition_does_not_migrate_from_a_node_that_leave
     }
     running = history("web", entry("start", like=digests.get(change)), agent="Other" if change == "agent" else "Dummy")
     states = [state(running, transient={leaves: "1"}), state(history("web", entry("monitor", 7)))]
-    plan = Planned(text([dummy("web", meta={"allow-migrate": "true"})], states), for_dc=True)
+    plan = Planned(text([dummy("web", meta={"allow-migrate": "true"})], states))
     if change in ("nothing", "reloadable parameters"):
         assert plan.before("migrate_to web on n1", "migrate_from web on n2")
     else:
@@ -206,7 +206,7 @@ def test_a_service_reloads_before_it_migrates_live(way: str, leaves: str) -> Non
     constraints += '<rsc_order id="o" first="disk" then="web"/>' if way == "with its storage" else ""
     states = [state(*running, transient={leaves: "1"}), state(*probed)]
     resources = [dummy("web", "monitor 10s", meta=meta), dummy("disk")]
-    plan = Planned(text(resources, states, constraints=constraints), for_dc=True)
+    plan = Planned(text(resources, states, constraints=constraints))
     if way == "live":
         assert plan.before("reload-agent web on n1", "migrate_to web on n1")
         assert leaves != "shutdown" or plan.before("reload-agent web on n1", "do_shutdown on n1")
@@ -219,7 +219,7 @@ def test_a_service_reloads_before_it_migrates_live(way: str, leaves: str) -> Non
 def test_stop_unexpected_starts_the_service_if_it_must_stop_on_its_own_node(replaced: tuple[str, str]) -> None:
     states = [state(history("web", entry("start"), agent=agent)) for agent in replaced]
     web = dummy("web", "monitor 10s", meta={"multiple-active": "stop_unexpected"})
-    plan = Planned(text([web], states, constraints=location("web", "n1", 1000)), for_dc=True)
+    plan = Planned(text([web], states, constraints=location("web", "n1", 1000)))
     assert "stop web on n2" in plan.real
     assert ("stop web on n1" in plan.real) == ("start web on n1" in plan.real) == (replaced[0] == "Other")
 
@@ -241,7 +241,7 @@ def test_a_restart_reaches_the_services_above_interleaved_clones(depth: int, dep
     entries += [entry("monitor", 7, every=10, name="last_failure_0")] if cause == "failure" else []
     base = history("base", *entries, agent="Other" if cause == "agent" else "Dummy")
     running = [base, *(history(name, entry("start")) for name in (*layers[1:], "web"))]
-    plan = Planned(text(resources, [state(*running)], constraints=constraints), for_dc=True)
+    plan = Planned(text(resources, [state(*running)], constraints=constraints))
     web = "web:0" if dependent == "clone" else "web"
     assert plan.before(f"stop {web}", f"stop {layers[-1]}:0")
     assert plan.before(f"start {layers[-1]}:0", f"start {web}")
@@ -253,7 +253,7 @@ def test_the_instance_that_a_smaller_clone_keeps_gets_its_new_definition(kept: s
     started = entry("start", like=REDEFINED if change == "parameters" else None)
     states = [state(history("a", started, agent="Other" if change == "agent" else "Dummy"))] * 3
     resources = [clone("C", dummy("a"), {"clone-max": "1"})]
-    plan = Planned(text(resources, states, constraints=location("C", kept, 1000)), for_dc=True)
+    plan = Planned(text(resources, states, constraints=location("C", kept, 1000)))
     assert [name.split()[-1] for name in plan.real if name.startswith("start")] == [kept]
     assert sorted(name.split()[-1] for name in plan.real if name.startswith("stop")) == ["n1", "n2", "n3"]
 
@@ -261,7 +261,7 @@ def test_the_instance_that_a_smaller_clone_keeps_gets_its_new_definition(kept: s
 @pytest.mark.parametrize("second", [{}, {"maintenance": "true"}], ids=["online", "maintenance"])
 def test_no_instance_deletes_the_history_of_another_one_that_runs(second: dict[str, str]) -> None:
     former = history("a", entry("start"), agent="Other")
-    plan = Planned(text([clone("C", dummy("a"))], [state(former), state(former, transient=second)]), for_dc=True)
+    plan = Planned(text([clone("C", dummy("a"))], [state(former), state(former, transient=second)]))
     deletions = [name for name in plan.real if name.startswith("delete")]
     assert deletions == ["delete a:0 on n1", *([] if second else ["delete a:1 on n2"])]
     assert all(plan.before(name.replace("delete", "stop"), name) for name in deletions)
@@ -272,7 +272,7 @@ def test_stop_unexpected_starts_the_service_on_a_node_where_it_did_not_run(targe
     running = state(history("web", entry("start")))
     web = dummy("web", "monitor 10s", meta={"multiple-active": "stop_unexpected"})
     states = [running, running, state(history("web", entry("monitor", 7)))]
-    plan = Planned(text([web], states, constraints=location("web", target, 1000)), for_dc=True)
+    plan = Planned(text([web], states, constraints=location("web", target, 1000)))
     assert [name for name in plan.real if name.startswith("start")] == ([] if target == "n1" else ["start web on n3"])
     assert ("stop web on n1" in plan.real) == (target == "n3")
 
@@ -293,7 +293,7 @@ def test_stop_unexpected_keeps_no_service_running_above_one_that_restarts(layout
     here = history("disk", entry("start", like=REDEFINED if below == "restarts" else None))
     there = history("disk", entry("start") if below == "is active twice" else entry("monitor", 7))
     states = [state(each, history("web", entry("start"))) for each in (here, there)]
-    plan = Planned(text(resources, states, constraints=constraints), for_dc=True)
+    plan = Planned(text(resources, states, constraints=constraints))
     assert "stop web on n2" in plan.real
     assert ("stop web on n1" in plan.real) == ("start web on n1" in plan.real) == (below == "restarts")
 
@@ -307,7 +307,7 @@ def test_stop_unexpected_leaves_the_instance_promoted_on_its_own_node(grouped: b
     ms = clone("ms", group("g", db) if grouped else db, meta)
     score = {"master-db:0": "10"}
     states = [state(history("db:0", entry(last), agent="Stateful"), transient=score) for last in (here, there)]
-    plan = Planned(text([ms], states, constraints=location("ms", "n1", 1000)), for_dc=True)
+    plan = Planned(text([ms], states, constraints=location("ms", "n1", 1000)))
     assert "stop db:0 on n2" in plan.real
     assert ("promote db:0 on n1" in plan.real) == (here == "start")
     assert here == "promote" or plan.before("stop db:0 on n2", "promote db:0 on n1")
@@ -316,7 +316,7 @@ def test_stop_unexpected_leaves_the_instance_promoted_on_its_own_node(grouped: b
 def test_stop_unexpected_restarts_a_service_with_new_parameters() -> None:
     running = state(history("web", entry("start", like=REDEFINED)))
     web = dummy("web", "monitor 10s", meta={"multiple-active": "stop_unexpected"})
-    plan = Planned(text([web], [running, running], constraints=location("web", "n1", 1000)), for_dc=True)
+    plan = Planned(text([web], [running, running], constraints=location("web", "n1", 1000)))
     assert plan.before("stop web on n1", "start web on n1")
     assert "start web on n1" in plan.real
 
@@ -332,7 +332,7 @@ def test_only_an_unpromoted_instance_migrates_live(last: str, unique: str, score
         state(history(name, entry(last), agent="Stateful"), transient={"standby": "on"}),
         state(history(name, entry("monitor", 7), agent="Stateful"), transient={f"master-{name}": score}),
     ]
-    plan = Planned(text([ms], states), for_dc=True)
+    plan = Planned(text([ms], states))
     assert ("migrate_to db:0 on n1" in plan.real) == (last == "start")
     assert last == "start" or plan.before("demote db:0 on n1", "stop db:0 on n1")
 
@@ -341,7 +341,7 @@ def test_a_live_migration_waits_for_the_end_of_the_monitor_that_expects_nothing_
     web = dummy("web", "monitor 7s role=Stopped", meta={"allow-migrate": "true"})
     watched = history("web", entry("monitor", 7), entry("monitor", 7, every=7, expected=7))
     states = [state(history("web", entry("start"))), state(watched)]
-    plan = Planned(text([web], states, constraints=location("web", "n2", 100)), for_dc=True)
+    plan = Planned(text([web], states, constraints=location("web", "n2", 100)))
     assert plan.before("cancel=7000 web on n2", "migrate_to web on n1")
 
 
@@ -352,7 +352,7 @@ def test_a_guest_keeps_its_probes_if_contradictory_orderings_prevent_its_restart
     pairs = (("new", "disk"), ("disk", "vm"), ("vm", "new"))
     orders = "".join(f'<rsc_order id="{first}-{then}" first="{first}" then="{then}"/>' for first, then in pairs)
     places = location("new", "n1", 1000) + location("disk", "n1", 1000)
-    plan = Planned(text(resources, states, constraints=places + orders), for_dc=True)
+    plan = Planned(text(resources, states, constraints=places + orders))
     assert "stop vm on n1" not in plan.real
     assert "monitor new on r1" in plan.real
 
@@ -373,6 +373,6 @@ def test_a_guest_restarts_with_its_services_while_a_later_one_moves_in(cause: st
     orders = '<rsc_order id="a" first="disk" then="vm"/>'
     orders += '<rsc_order id="b" first="db" then="web"/>' if related == "ordering" else ""
     places = location("db", "r1", 1000) + location("web", "r1", 1000)
-    plan = Planned(text(resources, [host, guest], constraints=places + orders), for_dc=True)
+    plan = Planned(text(resources, [host, guest], constraints=places + orders))
     steps = ["stop web on n1", "stop db on r1", "stop vm on n1", "start vm on n1", "start db on r1", "start web on r1"]
     assert all(plan.before(*pair) for pair in pairwise(steps))

@@ -47,7 +47,7 @@ def test_a_member_is_probed_first_although_startup_probes_are_off(service: str, 
     states = [state(STOPPED), state(history("A", *entries))]
     top = service.split('"')[1]
     cib = text([service], states, options={"enable-startup-probes": "false"}, constraints=location(top, "n1", "100"))
-    assert_probed_first(Planned(cib, for_dc=True), "n2")
+    assert_probed_first(Planned(cib), "n2")
 
 
 @SERVICES
@@ -56,7 +56,7 @@ def test_a_member_is_probed_first_although_discovery_is_limited(service: str, no
     top = service.split('"')[1]
     limit = f'<rsc_location id="l" rsc="{top}" node="{node}" score="0" resource-discovery="{discovery}"/>'
     states = [state(STOPPED), state(history("A"))]
-    assert_probed_first(Planned(text([service], states, constraints=limit), for_dc=True), "n2")
+    assert_probed_first(Planned(text([service], states, constraints=limit)), "n2")
 
 
 @SERVICES
@@ -64,7 +64,7 @@ def test_a_remote_node_is_probed_first_although_its_discovery_is_off(service: st
     holder = state(STOPPED, history("r1", entry("start"), agent="remote"))
     machine = state(history("A"), remote="r1", in_ccm="true", transient={"resource-discovery-enabled": "false"})
     cib = text([service, CONNECTION.format(""), DEVICE], [holder, machine], options=FENCING)
-    assert_probed_first(Planned(cib, for_dc=True), "r1")
+    assert_probed_first(Planned(cib), "r1")
 
 
 def test_a_guest_is_probed_for_a_resource_that_has_become_a_guest_itself() -> None:
@@ -72,7 +72,7 @@ def test_a_guest_is_probed_for_a_resource_that_has_become_a_guest_itself() -> No
     outer = dummy("vm", meta={"remote-node": "r1"})
     host = state(STOPPED, history("vm", entry("start")), history("r1", entry("start"), agent="remote"))
     cib = text([outer, dummy("A", meta={"remote-node": "r2"})], [host, state(history("A"), remote="r1", in_ccm="true")])
-    assert_probed_first(Planned(cib, for_dc=True), "r1")
+    assert_probed_first(Planned(cib), "r1")
 
 
 UNCONNECTED = pytest.mark.parametrize(
@@ -96,7 +96,7 @@ def without_connection(
     states = [state(here, NOT_CONNECTED), state(here, NOT_CONNECTED), state(there, remote="r1", in_ccm=in_ccm)]
     tunnel = dummy("tunnel", meta={"target-role": "Stopped"})
     cib = text([*services, tunnel, connection, DEVICE], states, options=FENCING, constraints=bans, more=EXPIRY)
-    return Planned(cib, for_dc=True)
+    return Planned(cib)
 
 
 @SERVICES
@@ -116,7 +116,7 @@ def test_it_waits_if_the_holder_has_left_in_maintenance(service: str) -> None:
     """Seed 2951001129: the history says that the connection is active on a member that is gone."""
     gone = state(history("r1", entry("start"), agent="remote"), transient={"maintenance": "true"}, like=OFFLINE)
     states = [state(STOPPED, NOT_CONNECTED), gone, state(history("A"), remote="r1", in_ccm="true")]
-    assert starts(Planned(text([service, CONNECTION.format(""), DEVICE], states, options=FENCING), for_dc=True)) == []
+    assert starts(Planned(text([service, CONNECTION.format(""), DEVICE], states, options=FENCING))) == []
 
 
 @UNCONNECTED
@@ -126,7 +126,7 @@ def test_a_clone_does_not_grow_beside_an_unseen_instance(meta: dict[str, str], b
     members = [state(history("A", entry("start")), NOT_CONNECTED), state(STOPPED, NOT_CONNECTED)]
     states = [*members, state(history("A"), remote="r1", in_ccm="true")]
     cib = text([*services, connection, DEVICE], states, options=FENCING, constraints=bans)
-    assert starts(Planned(cib, for_dc=True)) == []
+    assert starts(Planned(cib)) == []
 
 
 @UNCONNECTED
@@ -155,13 +155,13 @@ def test_a_refresh_fences_no_remote_node_whose_connection_may_not_start(service:
     states = [state(), state(), state(history("A"), remote="r1", in_ccm="true")]
     bans = location("r1", "n1", "-INFINITY") + location("r1", "n2", "-INFINITY")
     cib = text([service, CONNECTION.format(""), DEVICE], states, options=FENCING, constraints=bans)
-    assert fencings(Planned(cib, for_dc=True)) == []
+    assert fencings(Planned(cib)) == []
 
 
 def test_a_group_is_not_stopped_from_below_while_a_later_member_is_unseen() -> None:
     """Seed 2940006152: the probe waited for a new unfencing, which waits for the stop of the first member."""
     member = state(history("first", entry("start")), history("A"), transient=OUTDATED)
-    plan = Planned(text([group("G", dummy("first"), dummy("A")), STORAGE], [member], options=FENCING), for_dc=True)
+    plan = Planned(text([group("G", dummy("first"), dummy("A")), STORAGE], [member], options=FENCING))
     assert plan.before("monitor A on n1", "stop first on n1")
 
 
@@ -174,7 +174,7 @@ def test_a_guest_is_probed_before_it_ends(meta: dict[str, str], constraints: str
     host = state(STOPPED, history("vm", entry("start")), history("r1", entry("start"), agent="remote"))
     states = [host, state(STOPPED), state(history("A"), remote="r1", in_ccm="true")]
     resources = [dummy("vm", meta={"remote-node": "r1", **meta}), dummy("A")]
-    plan = Planned(text(resources, states, constraints=constraints), for_dc=True)
+    plan = Planned(text(resources, states, constraints=constraints))
     assert plan.before("monitor A on r1", "stop r1 on n1")
     assert plan.before("monitor A on r1", "stop vm on n1")
     assert 'on_node="r1" on_node_uuid="r1" router_node="n1"' in plan.transition.to_xml()
@@ -186,7 +186,7 @@ def test_a_remote_node_is_probed_before_its_connection_moves(migrates: str) -> N
     holder = state(STOPPED, history("r1", entry("start"), agent="remote"))
     states = [holder, state(STOPPED, NOT_CONNECTED), state(history("A"), remote="r1", in_ccm="true")]
     connection = CONNECTION.format(pairs("meta_attributes", "m", {"allow-migrate": migrates}))
-    plan = Planned(text([connection, dummy("A")], states, constraints=location("r1", "n2", 100)), for_dc=True)
+    plan = Planned(text([connection, dummy("A")], states, constraints=location("r1", "n2", 100)))
     assert plan.before("monitor A on r1", "migrate_from r1" if migrates == "true" else "stop r1")
     assert plan.transition.contradictions == []
 
@@ -208,7 +208,7 @@ def after_a_refresh_of_the_container(service: str, meta: dict[str, str], elsewhe
     ]
     resources = [dummy("vm", meta={"remote-node": "r1", **meta}), service, DEVICE]
     constraints = location("vm", "n2", 100) + location("A", "n2", 100)
-    return Planned(text(resources, states, constraints=constraints, options=FENCING), for_dc=True)
+    return Planned(text(resources, states, constraints=constraints, options=FENCING))
 
 
 @SERVICES
@@ -270,7 +270,7 @@ def test_a_service_of_a_guest_waits_until_it_is_probed_or_the_guest_has_ended(
         DEVICE,
     ]
     held = '<rsc_order id="o" first="vm" then="B"/>' if care == "held" else ""  # B must stop first, and may not
-    plan = Planned(text(resources, states, constraints=location("A", "n2", 100) + held, options=options), for_dc=True)
+    plan = Planned(text(resources, states, constraints=location("A", "n2", 100) + held, options=options))
     proofs = [name for name in plan.real if re.match("monitor A.* on r1|stop vm on n1", name)] + fencings(plan)
     for name in (each for each in plan.real if each.startswith(f"{action} A")):
         assert any(plan.before(proof, name) for proof in proofs), plan.real
@@ -286,6 +286,6 @@ def test_a_member_does_not_leave_with_a_service_that_waits_for_a_guest(also_on_m
     resources = [dummy("vm", meta={"remote-node": "r1"}), dummy("A")]
     states = [host, leaving, state(running, remote="r1", in_ccm="true")]
     cib = text([*resources, DEVICE], states, options=FENCING)
-    real = Planned(cib, for_dc=True).real
+    real = Planned(cib).real
     assert "start r1 on n1" in real
     assert ("do_shutdown on n2" in real) is not also_on_member

@@ -26,7 +26,7 @@ def planned(partner: str, constraints: str, web: str = entry("start"), standby: 
     agent = "Stateful" if "Stateful" in partner else "Dummy"
     second = state(history("web", ABSENT), history("proxy", ABSENT), history("db", ABSENT, agent=agent))
     constraints += order("web", "proxy") + location("proxy", "n1", "100")
-    return Planned(text([dummy("web"), dummy("proxy"), partner], [first, second], constraints=constraints), for_dc=True)
+    return Planned(text([dummy("web"), dummy("proxy"), partner], [first, second], constraints=constraints))
 
 
 @pytest.mark.parametrize(("partner", "constraints"), PARTNERS.values(), ids=PARTNERS)
@@ -60,7 +60,7 @@ def test_a_member_stops_after_the_probe_of_a_later_one_that_may_run(gap: int, cl
     idle = [history(name, ABSENT) for name in between]
     leaving = state(history("disk", entry("start")), *idle, history("web"), transient={"standby": "on"})
     other = state(history("disk", ABSENT), *idle, history("web", ABSENT))
-    plan = Planned(text([clone("c", members) if cloned else members], [leaving, other]), for_dc=True)
+    plan = Planned(text([clone("c", members) if cloned else members], [leaving, other]))
     (probe,) = (name for name in plan.real if name.startswith("monitor web"))
     (stop,) = (name for name in plan.real if name.startswith("stop disk"))
     assert plan.before(probe, stop)

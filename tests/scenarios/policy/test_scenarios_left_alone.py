@@ -41,5 +41,5 @@ def test_a_dependent_service_is_not_restarted(shape: str, past: str, setting: st
         state(there, stopped[1], transient=alone),
         state(stopped[0], history("B", RUNS)),
     ]
-    plan = Planned(text(configured, states, constraints=constraints), for_dc=True)
+    plan = Planned(text(configured, states, constraints=constraints))
     assert "start B on n3" not in plan.real

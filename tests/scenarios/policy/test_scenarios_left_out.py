@@ -28,7 +28,7 @@ def test_a_guest_restarts_with_its_services_after_a_migration_into_it_was_cancel
     places = location("vm", "n1", 1000) + location("disk", "n1", 1000)
     places += location("db", "r1", 1000) + location("web", "r1", 1000)
     cib = text(resources, [host, other, guest], constraints=places + order("disk", "web"), options=NO_PROBES)
-    plan = Planned(cib, for_dc=True)
+    plan = Planned(cib)
     steps = ["stop db on r1", "stop r1", "stop vm", "start vm", "start r1", "start db on r1"]
     assert all(plan.before(*pair) for pair in pairwise(steps))
     assert plan.before("start r1", "start web on r1")
@@ -39,7 +39,7 @@ def test_a_service_stops_and_starts_if_its_probe_and_its_migration_need_differen
     leaving = state(history("r1", STARTED, agent="remote"), history("web", ABSENT), transient={"standby": "on"})
     staying = state(history("r1", ABSENT, agent="remote"), history("web", STARTED))
     states = [leaving, staying, state(remote="r1", in_ccm="true")]
-    plan = Planned(text(resources, states, constraints=location("web", "r1", 1000)), for_dc=True)
+    plan = Planned(text(resources, states, constraints=location("web", "r1", 1000)))
     assert plan.transition.contradictions == []
     assert plan.before("migrate_from r1 on n2", "start web on r1")
 
@@ -47,7 +47,7 @@ def test_a_service_stops_and_starts_if_its_probe_and_its_migration_need_differen
 def test_a_resource_outside_a_loop_of_orderings_restarts_with_what_it_needs() -> None:
     running = state(history("a", REDEFINED), history("b", STARTED), history("c", STARTED))
     orders = order("a", "b") + order("b", "a") + order("a", "c")
-    plan = Planned(text([dummy("a"), dummy("b"), dummy("c")], [running], constraints=orders), for_dc=True)
+    plan = Planned(text([dummy("a"), dummy("b"), dummy("c")], [running], constraints=orders))
     assert all(plan.before(*pair) for pair in pairwise(["stop c", "stop a", "start a", "start c"]))
 
 
@@ -56,7 +56,7 @@ def test_a_guest_in_a_loop_of_orderings_never_ends_below_its_services() -> None:
     host = state(history("vm", REDEFINED), history("r1", STARTED, agent="remote"), history("disk", STARTED))
     guest = state(history("db", STARTED), remote="r1", in_ccm="true")
     constraints = location("disk", "n1", 1000) + location("db", "r1", 1000) + order("vm", "disk") + order("disk", "vm")
-    plan = Planned(text(resources, [host, guest], constraints=constraints, options=NO_PROBES), for_dc=True)
+    plan = Planned(text(resources, [host, guest], constraints=constraints, options=NO_PROBES))
     assert all(plan.before(*pair) for pair in pairwise(["stop db", "stop r1", "stop vm", "start vm", "start db"]))
 
 
@@ -70,7 +70,7 @@ def test_a_service_that_has_arrived_stops_on_its_target_before_what_it_needs_the
     states = [state(history("vm", entry("start", call=1), sent)), state(history("disk", REDEFINED), arrival)]
     constraints = location("disk", "n2", 1000) + (order("disk", "vm") if related == "ordering" else "")
     resources = [group("g", *services)] if related == "group" else services
-    plan = Planned(text(resources, states, constraints=constraints, options=NO_PROBES), for_dc=True)
+    plan = Planned(text(resources, states, constraints=constraints, options=NO_PROBES))
     assert all(plan.before(*pair) for pair in pairwise(["stop vm on n2", "stop disk", "start disk", "start vm on n2"]))
     assert plan.before("stop vm on n1", "start vm on n2")
 
@@ -84,7 +84,7 @@ def test_a_deleted_service_with_a_fail_count_stops_while_its_connection_changes(
     host = state(*machine, connection, transient={"standby": str(cause == "standby")})
     counted = {"fail-count-old#monitor_10000": "1"}
     inside = state(history("old", STARTED), remote="r1", in_ccm="true", transient=counted)
-    plan = Planned(text([carrier], [host, state(), inside], options=NO_PROBES), for_dc=True)
+    plan = Planned(text([carrier], [host, state(), inside], options=NO_PROBES))
     assert plan.transition.contradictions == []
     assert plan.before("clear_failcount old", "stop old on r1") and plan.before("stop old on r1", "stop r1 on n1")
 
@@ -96,7 +96,7 @@ def test_no_stop_goes_to_an_unconnected_container_whose_host_is_in_maintenance(l
     container = history("B-docker-0", entry("monitor"), agent="docker").replace("pacemaker", "heartbeat")
     host = state(container, history("B-0", *last, agent="remote"), transient={"maintenance": "true"})
     inside = state(history("db", STARTED), remote="B-0", in_ccm="false")
-    plan = Planned(text([bundle, DEVICE], [host, state(), inside], options=FENCING), for_dc=True)
+    plan = Planned(text([bundle, DEVICE], [host, state(), inside], options=FENCING))
     assert [name for name in plan.real if name.startswith(("start db", "stop db"))] == []
 
 
@@ -106,7 +106,7 @@ def test_a_guest_with_a_surplus_instance_ends_after_the_probe_of_its_unseen_memb
     both = history("disk", STARTED), history("web", STARTED)
     host = state(*both, history("vm", REDEFINED), history("r1", STARTED, agent="remote"))
     guest = state(history("disk"), history("web", STARTED), remote="r1", in_ccm="true")
-    plan = Planned(text(resources, [host, guest]), for_dc=True)
+    plan = Planned(text(resources, [host, guest]))
     assert plan.before("monitor disk:1 on r1", "stop vm on n1")
 
 
@@ -120,6 +120,6 @@ def test_a_service_starts_anew_if_the_guest_that_it_leaves_is_reset(failure: str
     db = history("db", entry("stop", 1) if inside else STARTED)
     guest = state(db, history("web", STARTED), remote="r1", in_ccm="true")
     cib = text(resources, [host, guest], constraints=location("web", "n1", 1000), options=FENCING | NO_PROBES)
-    plan = Planned(cib, for_dc=True)
+    plan = Planned(cib)
     assert [name for name in plan.real if " web " in name] == ["start web on n1"]
     assert plan.before("stop vm", "start web")

@@ -318,5 +318,5 @@ def test_a_guest_with_an_unmanaged_connection_starts_only_on_a_member(
         remote_state("r", absent),
     ]
     resources = [dummy("vm", meta={"remote-node": "g"}), remote("r")]
-    plan = Planned(text(resources, states, options=OPTIONS, constraints=location("vm", wanted, 100)), for_dc=True)
+    plan = Planned(text(resources, states, options=OPTIONS, constraints=location("vm", wanted, 100)))
     assert [each for each in plan.real if each.startswith("start vm")] == starts

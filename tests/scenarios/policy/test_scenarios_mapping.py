@@ -273,7 +273,7 @@ def test_an_instance_keeps_its_numbered_name_after_its_clone_has_become_anonymou
     """Seed 2822000185: the stop went to `db`, which nothing had started. The clone restarted without end."""
     stopped = clone("c", dummy("db"), {"target-role": "Stopped"})
     cib = text([stopped], [state(history(name, entry("start")))], options={"enable-startup-probes": "false"})
-    graph = parse(Planned(cib, for_dc=True).transition.to_xml().encode())
+    graph = parse(Planned(cib).transition.to_xml().encode())
     stops = [each.action for each in graph.synapses if each.action.kind is ActionKind.RESOURCE]
     assert [(each.task, each.resource and each.resource.id) for each in stops] == [("stop", name)]
 
@@ -283,7 +283,7 @@ def test_an_instance_keeps_its_numbered_name_after_its_clone_has_become_anonymou
 def test_the_probe_on_another_node_does_not_get_the_numbered_name(name: str, most: str) -> None:
     """Seed 3007003590: the executor did not know that name, so it overlooked the instance of a former agent."""
     cib = text([clone("c", dummy("db"), {"clone-max": most})], [state(history(name, entry("start"))), state()])
-    graph = parse(Planned(cib, for_dc=True).transition.to_xml().encode())
+    graph = parse(Planned(cib).transition.to_xml().encode())
     probes = [each.action for each in graph.synapses if each.action.is_probe]
     assert [(each.node, each.resource and each.resource.id) for each in probes] == [("n2", "db")]
 
@@ -293,4 +293,4 @@ def test_an_inactive_numbered_history_does_not_restart_an_anonymous_instance(ste
     """Seed 2824000427: that history had the former agent, and nothing ever deleted it."""
     histories = [history("db:0", entry("stop"), agent="Former"), history("db", entry("start"))][::step]
     cib = text([clone("c", dummy("db"))], [state(*histories)], options={"enable-startup-probes": "false"})
-    assert Planned(cib, for_dc=True).real == []
+    assert Planned(cib).real == []

@@ -24,9 +24,9 @@ UNABLE = {
 def tasks_of_a_move(resource: str) -> set[str]:
     cib = parsed(text([resource], [state()] * 2, constraints=location("r", "n1", "100"), more=DEFAULTS))
     for second in range(3):
-        execute(cib, schedule(cib, NOW + second, for_dc=True), NOW + second, realistic=True)
+        execute(cib, schedule(cib, NOW + second), NOW + second, realistic=True)
     etree.SubElement(next(cib.iter("constraints")), "rsc_location", id="ban", rsc="r", node="n1", score="-INFINITY")
-    return {action.task for action in schedule(cib, NOW + 5, for_dc=True).synapses}
+    return {action.task for action in schedule(cib, NOW + 5).synapses}
 
 
 @pytest.mark.parametrize("kind", UNABLE)

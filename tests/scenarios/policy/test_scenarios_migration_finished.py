@@ -27,7 +27,7 @@ STEPS = {
 
 def plan_at(step: str, constraints: str, *more: str) -> Planned:
     states = [state(each) for each in (*STEPS[step], ABSENT)]
-    return Planned(text([VM, *more], states, constraints=constraints), for_dc=True)
+    return Planned(text([VM, *more], states, constraints=constraints))
 
 
 @pytest.mark.parametrize("step", STEPS)
@@ -51,12 +51,12 @@ def test_a_ban_of_the_target_still_holds() -> None:
 @pytest.mark.parametrize("policy", ["stop_start", "stop_only", "stop_unexpected", "block"])
 def test_the_stop_on_the_source_is_no_second_instance(policy: str) -> None:
     vm = dummy("vm", meta={"allow-migrate": "true", "multiple-active": policy})
-    assert Planned(text([vm], [state(STOPPING), state(RECEIVED)]), for_dc=True).real == ["stop vm on n1"]
+    assert Planned(text([vm], [state(STOPPING), state(RECEIVED)])).real == ["stop vm on n1"]
 
 
 def test_the_resource_runs_on_if_the_source_is_lost_during_its_stop() -> None:
     states = [state(STOPPING, in_ccm="false", crmd="offline"), state(RECEIVED)]
-    plan = Planned(text([VM, DEVICE], states, options=FENCING), for_dc=True)
+    plan = Planned(text([VM, DEVICE], states, options=FENCING))
     assert "stonith on n1" in plan.real
     assert [name for name in plan.real if " vm " in name] == ["monitor=10000 vm on n2"]
 
@@ -67,7 +67,7 @@ def test_a_change_of_role_shows_that_the_migration_is_long_over(last: str) -> No
     vms = clone("vms", dummy("vm", meta={"allow-migrate": "true"}), {"promotable": "true"})
     score = {"master-vm": "10"} if last == "promote" else {}
     states = [state(history("vm", entry("migrate_to", like=ENDS), entry(last)), transient=score), state(RECEIVED)]
-    assert Planned(text([vms], states), for_dc=True).real == []
+    assert Planned(text([vms], states)).real == []
 
 
 @pytest.mark.parametrize("step", STEPS)

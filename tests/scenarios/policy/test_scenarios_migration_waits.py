@@ -34,7 +34,7 @@ def running(*names: str) -> str:
 
 def plan_of(resources: list[str], on_n1: list[str], on_n2: list[str], constraints: str) -> Planned:
     states = [running(*on_n1), running(*on_n2)]
-    plan = Planned(text(resources, states, options=OPTIONS, constraints=constraints), for_dc=True)
+    plan = Planned(text(resources, states, options=OPTIONS, constraints=constraints))
     assert not plan.transition.plan.unreachable
     return plan
 
@@ -119,7 +119,7 @@ def test_a_migration_waits_until_its_target_is_unfenced(kind: str) -> None:
     )
     source = state(*(history(name.partition(":")[0], entry("start")) for name in machines), transient=UNFENCED)
     options, constraints = OPTIONS | FENCING, location("VMS", "n1", "-INFINITY")
-    plan = Planned(text([device, service], [source, state()], options=options, constraints=constraints), for_dc=True)
+    plan = Planned(text([device, service], [source, state()], options=options, constraints=constraints))
     for name in machines:
         assert plan.before("stonith on n2", f"migrate_to {name}")
 

@@ -15,7 +15,7 @@ LOST = {**OFFLINE, "expected": "member"}
 
 
 def planned(*states: str, device: str = DEVICE) -> Planned:
-    return Planned(text([dummy("A"), CONNECTION, device], states, options=FENCING), for_dc=True)
+    return Planned(text([dummy("A"), CONNECTION, device], states, options=FENCING))
 
 
 def fencings(plan: Planned) -> dict[str, str]:
@@ -61,7 +61,7 @@ def test_a_lost_ticket_is_a_reason_to_fence_unless_it_freezes(policy: str, grant
     states = [state(connection(entry("monitor", 7)), transient=STANDBY), SERVING]
     cib = text([dummy("A"), CONNECTION, DEVICE], states, options=FENCING, constraints=ticket)
     cib = cib.replace("</status>", f'<tickets><ticket_state id="site" granted="{granted}"/></tickets></status>')
-    assert fencings(Planned(cib, for_dc=True)) == ({} if granted == "true" or policy == "freeze" else {"r1": "reboot"})
+    assert fencings(Planned(cib)) == ({} if granted == "true" or policy == "freeze" else {"r1": "reboot"})
 
 
 BANNED = '<rsc_location id="ban" rsc="r1" node="n1" score="-INFINITY"/>'
@@ -78,14 +78,14 @@ NO_PLACE = {
 def test_a_refreshed_connection_is_looked_for_before_its_node_is_fenced(why: str, probing: bool) -> None:
     resource, constraints = NO_PLACE[why]
     states = [state(connection(pending("monitor", expected=7)) if probing else connection()), SERVING]
-    plan = Planned(text([dummy("A"), resource, DEVICE], states, options=FENCING, constraints=constraints), for_dc=True)
+    plan = Planned(text([dummy("A"), resource, DEVICE], states, options=FENCING, constraints=constraints))
     (fence,) = (each for each in plan.transition.synapses if each.task == "stonith")
     assert plan.action("monitor r1 on n1") in plan.transition.inputs[fence.synapse]
 
 
 def test_the_fencing_waits_for_no_ordinary_probe_of_the_connection() -> None:
     cib = text([dummy("A"), CONNECTION, DEVICE], [state(), SERVING], options=FENCING, constraints=BANNED)
-    plan = Planned(cib, for_dc=True)
+    plan = Planned(cib)
     (fence,) = (each for each in plan.transition.synapses if each.task == "stonith")
     assert "monitor r1 on n1" in plan.real
     assert plan.transition.inputs[fence.synapse] == []
@@ -116,7 +116,7 @@ def test_a_changed_device_does_not_switch_off_a_remote_node_that_gets_a_new_conn
 def test_a_removed_guest_stops_in_order_although_only_a_later_node_knows_its_machine() -> None:
     other = state(connection(entry("monitor", 7, container="vm")))
     host = state(history("vm", entry("start")), connection(entry("start", container="vm")))
-    plan = Planned(text([dummy("A"), DEVICE], [other, host, SERVING], options=FENCING), for_dc=True)
+    plan = Planned(text([dummy("A"), DEVICE], [other, host, SERVING], options=FENCING))
     assert fencings(plan) == {}
     assert plan.before("stop A on r1", "stop vm on n2")
 
@@ -128,7 +128,7 @@ def test_only_a_changed_storage_device_restarts_the_services(provides: str, expe
     outdated = history("edited", entry("start", op_digest="other"), agent="fence_ipmilan")
     outdated = outdated.replace("class='ocf' provider='pacemaker'", "class='stonith'")
     member = state(outdated, history("A", entry("start")), transient={"#node-unfenced": "1"})
-    plan = Planned(text([dummy("A"), STORAGE, edited], [member], options=FENCING), for_dc=True)
+    plan = Planned(text([dummy("A"), STORAGE, edited], [member], options=FENCING))
     assert fencings(plan) == expected
     assert "stop edited on n1" in plan.real
     assert ("stop A on n1" in plan.real) == bool(expected)

@@ -20,9 +20,7 @@ def planned(top: str, newcomers: str, *, quorate: bool = False, on_n1: bool = Tr
     options = {**FENCING, "no-quorum-policy": "freeze"}
     cib = text([SHAPES[top], DEVICE], states[:: 1 if on_n1 else -1], options=options, constraints=PREFER.format(top))
     assert 'have-quorum="1"' in cib
-    return Planned(
-        cib.replace('have-quorum="1"', f'have-quorum="{quorate:d}" never-quorate="{newcomers}"'), for_dc=True
-    )
+    return Planned(cib.replace('have-quorum="1"', f'have-quorum="{quorate:d}" never-quorate="{newcomers}"'))
 
 
 def steps(plan: Planned) -> list[str]:

@@ -42,7 +42,7 @@ def planned(roles: str, *, unmanaged: str = "", maintenance: bool = False, promo
         pair = '<instance_attributes id="m"><nvpair id="m1" name="maintenance" value="true"/></instance_attributes>'
         cib = cib.replace("</node>", f"{pair}</node>", 1)
         assert pair in cib
-    return Planned(cib, for_dc=True)
+    return Planned(cib)
 
 
 def named(plan: Planned, task: str) -> list[str]:
@@ -72,7 +72,7 @@ def test_an_unmanaged_member_whose_demotion_has_failed_gets_no_rival() -> None:
 def test_a_failed_stop_says_whether_another_instance_may_be_promoted(rc: int, status: int) -> None:
     stuck = state(history("a", entry("stop", rc, status=status), agent="Stateful"), transient={"master-a": "5"})
     other = state(history("a", entry("start"), agent="Stateful"), transient={"master-a": "100"})
-    plan = Planned(text([clone("C", dummy("a", agent="Stateful"), PROMOTABLE)], [stuck, other]), for_dc=True)
+    plan = Planned(text([clone("C", dummy("a", agent="Stateful"), PROMOTABLE)], [stuck, other]))
     assert named(plan, "promote") == ([] if rc == 9 else ["promote a:1 on n2"])
     assert not named(plan, "demote")
 

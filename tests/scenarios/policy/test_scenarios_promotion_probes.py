@@ -28,15 +28,14 @@ def candidate(*others: str) -> str:
     return state(running(), *others, transient={"master-db": "10", "#node-unfenced": "1"})
 
 
-def test_only_the_graph_of_the_dc_lets_a_promotion_wait() -> None:
+def test_a_promotion_waits_for_the_probes() -> None:
     cib = text([clone("C", DB, PROMOTABLE)], [candidate(), state()], constraints=location("C", "n2", "-INFINITY"))
-    assert not Planned(cib).before("monitor db:0 on n2", "promote db:0"), "as crm_simulate of Pacemaker"
-    assert Planned(cib, for_dc=True).before("monitor db:0 on n2", "promote db:0")
+    assert Planned(cib).before("monitor db:0 on n2", "promote db:0")
 
 
 def probes_before_promotion(cib: str, promoted: str = "db:0") -> list[str]:
     """Return the nodes whose probes end before the promotion begins."""
-    plan = Planned(cib, for_dc=True)
+    plan = Planned(cib)
     assert not plan.transition.plan.unreachable
     probes = [name for name in plan.real if name.startswith("monitor db")]
     return sorted(name.partition(" on ")[2] for name in probes if plan.before(name, f"promote {promoted}"))
@@ -62,10 +61,9 @@ def test_a_promotion_does_not_wait_for_a_remote_node_that_needs_it() -> None:
     assert probes_before_promotion(cib) == []
 
 
-@pytest.mark.parametrize("for_dc", [True, False], ids=["DC", "preview"])
-def test_nothing_is_promoted_while_a_guest_in_maintenance_cannot_be_probed(for_dc: bool) -> None:
+def test_nothing_is_promoted_while_a_guest_in_maintenance_cannot_be_probed() -> None:
     cib = text([GUEST, clone("C", DB, PROMOTABLE)], [candidate(history("vm", entry("start")))])
-    assert "promote db:0 on n1" not in Planned(cib, for_dc=for_dc).real
+    assert "promote db:0 on n1" not in Planned(cib).real
 
 
 def test_the_explanation_names_the_guest_that_holds_a_promotion() -> None:
@@ -79,5 +77,4 @@ def test_failed_instances_that_exchange_their_nodes_keep_the_scores_of_these_nod
     states = [state(failed, transient={"master-db": "10"})] * 2
     cib = text([clone("C", DB, PROMOTABLE)], states, constraints=location("C", "n2", "INFINITY"))
     assert {"stop db:0 on n1", "start db:0 on n2"} <= set(Planned(cib).real)
-    assert not any(name.startswith("promote") for name in Planned(cib).real), "as crm_simulate of Pacemaker"
-    assert "promote db:0 on n2" in Planned(cib, for_dc=True).real
+    assert "promote db:0 on n2" in Planned(cib).real

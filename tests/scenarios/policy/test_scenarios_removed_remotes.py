@@ -31,7 +31,7 @@ def planned(
         state(history("A", entry("start")), history("B", entry("start")), remote="r1", in_ccm="true", transient=remote),
     ]
     resources = [dummy("A", meta=meta), dummy("B"), vm, DEVICE]
-    return Planned(text(resources, states, options=FENCING, constraints=constraints), for_dc=True)
+    return Planned(text(resources, states, options=FENCING, constraints=constraints))
 
 
 def endings(plan: Planned) -> list[str]:
@@ -81,7 +81,7 @@ def test_the_container_does_not_move_to_a_remote_node_while_it_has_a_guest() -> 
         state(remote="r2", in_ccm="true"),
     ]
     resources = [dummy("A", meta=UNMANAGED), dummy("vm"), dummy("r2", agent="remote"), DEVICE]
-    plan = Planned(text(resources, states, options=FENCING, constraints=location("vm", "r2", 100)), for_dc=True)
+    plan = Planned(text(resources, states, options=FENCING, constraints=location("vm", "r2", 100)))
     assert endings(plan) == []
 
 
@@ -95,6 +95,6 @@ def test_a_node_in_maintenance_is_let_go_with_its_services(guest: bool) -> None:
 def test_the_history_of_a_removed_container_shows_that_its_guest_is_off(meta: dict[str, str]) -> None:
     host = state(history("vm", entry("stop")), history("r1", entry("stop", container="vm"), agent="remote"))
     guest = state(history("A", entry("start")), remote="r1", in_ccm="false")
-    plan = Planned(text([dummy("A", meta=meta), DEVICE], [host, guest], options=FENCING), for_dc=True)
+    plan = Planned(text([dummy("A", meta=meta), DEVICE], [host, guest], options=FENCING))
     assert not [name for name in plan.real if name.startswith(("delete", "stonith"))]
     assert ("start A on n1" in plan.real) == (not meta)

@@ -14,9 +14,9 @@ MIGRATION = {"migrate_source": "n1", "migrate_target": "n2"}
 TWICE = [state(history("A", entry("start")))] * 2
 
 
-def graph_of(resource: str, states: list[str], *, for_dc: bool = True) -> Graph:
+def graph_of(resource: str, states: list[str]) -> Graph:
     cib = text([resource], states, options={"enable-startup-probes": "false"})
-    return parse(Planned(cib, for_dc=for_dc).transition.to_xml())
+    return parse(Planned(cib).transition.to_xml())
 
 
 @pytest.mark.parametrize(
@@ -30,7 +30,6 @@ def graph_of(resource: str, states: list[str], *, for_dc: bool = True) -> Graph:
 )
 def test_a_primitive_is_kept_stopped(resource: str) -> None:
     assert graph_of(resource, TWICE).keep_stopped == ["A"]
-    assert graph_of(resource, TWICE, for_dc=False).keep_stopped == []
 
 
 @pytest.mark.parametrize("meta", [{}, STOP_ONLY | {"is-managed": "false"}], ids=["stop_start", "unmanaged"])

@@ -16,7 +16,7 @@ PROBES = pytest.mark.parametrize("probes", ["true", "false"])
 
 
 def plan_of(resources: list[str], *states: str, probes: str = "true") -> Planned:
-    return Planned(text(resources, states, options={"enable-startup-probes": probes}), for_dc=True)
+    return Planned(text(resources, states, options={"enable-startup-probes": probes}))
 
 
 @PROBES
@@ -84,7 +84,7 @@ def test_a_surplus_instance_that_stays_counts_towards_clone_max(maintenance: str
     ip, web = history("ip", RUNS), history("web", RUNS)
     last = state(web, transient={"maintenance": maintenance})
     options = {"enable-startup-probes": "false"}
-    plan = Planned(text([webs], [state(ip), *[state(ip, web)] * whole, last], options=options), for_dc=True)
+    plan = Planned(text([webs], [state(ip), *[state(ip, web)] * whole, last], options=options))
     assert ("start web:0 on n1" in plan.real) == (maintenance == "false")
     assert not [name for name in plan.real if name.startswith("stop") and not name.endswith(f"n{whole + 2}")]
 
@@ -94,7 +94,7 @@ def test_a_surplus_instance_that_stays_counts_towards_clone_max(maintenance: str
 def test_the_instances_of_a_removed_clone_stop_under_each_default_of_multiple_active(policy: str, now: str) -> None:
     pair = f'<nvpair id="policy" name="multiple-active" value="{policy}"/>'
     defaults = f'<rsc_defaults><meta_attributes id="defaults">{pair}</meta_attributes></rsc_defaults>'
-    plan = Planned(text([now], [state(history("db", RUNS))] * 2, more=defaults), for_dc=True)
+    plan = Planned(text([now], [state(history("db", RUNS))] * 2, more=defaults))
     starts = [name for name in plan.real if name.startswith("start")]
     assert starts
     assert all(plan.before(f"stop db on {node}", start) for node in ("n1", "n2") for start in starts)
@@ -112,7 +112,7 @@ def test_a_deleted_clone_is_left_alone_only_on_nodes_in_maintenance(in_maintenan
 
 def test_a_deleted_clone_stays_everywhere_while_the_whole_cluster_is_in_maintenance() -> None:
     nodes = state(history("db", RUNS), transient={"maintenance": "true"}), state(history("db", RUNS))
-    assert not Planned(text([], nodes, options={"maintenance-mode": "true"}), for_dc=True).real
+    assert not Planned(text([], nodes, options={"maintenance-mode": "true"})).real
 
 
 def test_why_names_the_former_instance() -> None:
@@ -167,7 +167,7 @@ def test_the_agent_always_stops_a_deleted_resource_that_was_seen() -> None:
 def test_an_empty_history_shows_no_deleted_resource_where_the_cluster_stops_nothing(
     options: dict[str, str], node: dict[str, Any]
 ) -> None:
-    plan = Planned(text([], [state(), state(history("old"), **node)], options=options), for_dc=True)
+    plan = Planned(text([], [state(), state(history("old"), **node)], options=options))
     assert (plan.real, plan.transition.state.all_resources) == ([], [])
 
 

@@ -25,7 +25,7 @@ DUE = {
 def planned(member: str, policy: str, *, quorate: bool = False) -> Planned:
     options = {**FENCING, "no-quorum-policy": policy}
     cib = text([dummy("A", "monitor 10s"), STORAGE], [member, LOST], options=options, quorate=quorate)
-    return Planned(cib, for_dc=True)
+    return Planned(cib)
 
 
 def unfences(plan: Planned) -> bool:

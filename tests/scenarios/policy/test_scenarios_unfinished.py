@@ -15,24 +15,23 @@ STOPPING = (entry("start"), pending("stop"))
 MIGRATES = {"allow-migrate": "true"}
 
 
-def test_only_the_graph_of_the_dc_has_the_running_stop() -> None:
+def test_the_graph_has_the_running_stop() -> None:
     cib = text([dummy("A"), dummy("B")], [state(history("A", *STOPPING))], options=OPTIONS, constraints=order("A", "B"))
-    assert Planned(cib).real == ["start B on n1"], "as crm_simulate of Pacemaker"
-    plan = Planned(cib, for_dc=True)
+    plan = Planned(cib)
     assert plan.real == ["start A on n1", "start B on n1", "stop A on n1"]
     assert plan.before("stop A", "start A")
     assert plan.before("start A", "start B")
 
 
 def test_an_unrelated_resource_does_not_wait() -> None:
-    plan = Planned(text([dummy("A"), dummy("B")], [state(history("A", *STOPPING))], options=OPTIONS), for_dc=True)
+    plan = Planned(text([dummy("A"), dummy("B")], [state(history("A", *STOPPING))], options=OPTIONS))
     assert not plan.before("stop A", "start B")
 
 
 def test_a_resource_that_is_stopping_does_not_migrate_live() -> None:
     states = [state(history("A", *STOPPING)), state()]
     cib = text([dummy("A", meta=MIGRATES)], states, options=OPTIONS, constraints=location("A", "n2", 100))
-    assert Planned(cib, for_dc=True).real == ["start A on n2", "stop A on n1"]
+    assert Planned(cib).real == ["start A on n2", "stop A on n1"]
 
 
 def test_the_stop_after_a_live_migration_does_not_restart_the_resource_on_the_target() -> None:
@@ -40,12 +39,12 @@ def test_the_stop_after_a_live_migration_does_not_restart_the_resource_on_the_ta
     source = history("A", entry("start"), entry("migrate_to", like=ends), pending("stop"))
     states = [state(source), state(history("A", entry("migrate_from", like=ends)))]
     cib = text([dummy("A", meta=MIGRATES)], states, options=OPTIONS, constraints=location("A", "n2", 100))
-    assert Planned(cib, for_dc=True).real == ["stop A on n1"]
+    assert Planned(cib).real == ["stop A on n1"]
 
 
 def test_maintenance_leaves_a_resource_alone_that_is_stopping() -> None:
     cib = text([dummy("A")], [state(history("A", *STOPPING))], options={**OPTIONS, "maintenance-mode": "true"})
-    assert Planned(cib, for_dc=True).real == []
+    assert Planned(cib).real == []
 
 
 @pytest.mark.parametrize(
@@ -63,14 +62,14 @@ def test_maintenance_leaves_a_resource_alone_that_is_stopping() -> None:
 def test_a_resource_waits_for_a_collective_that_is_starting(first: str, step: int) -> None:
     starting = [state(history("A", pending("start")))]
     resources = [first, dummy("B")][::step]
-    plan = Planned(text(resources, starting, options=OPTIONS, constraints=order("C", "B")), for_dc=True)
+    plan = Planned(text(resources, starting, options=OPTIONS, constraints=order("C", "B")))
     assert plan.before("start A" if first.startswith("<group") else "start A:0", "start B")
 
 
 def test_a_starting_instance_restarts_nothing_that_runs_after_its_clone() -> None:
     states = [state(history("A", entry("start")), history("B", entry("start"))), state(history("A", pending("start")))]
     cib = text([clone("C", dummy("A")), dummy("B")], states, options=OPTIONS, constraints=order("C", "B"))
-    assert Planned(cib, for_dc=True).real == ["start A:1 on n2"]
+    assert Planned(cib).real == ["start A:1 on n2"]
 
 
 @pytest.mark.parametrize("policy", ["block", "stop_only"])
@@ -81,7 +80,7 @@ def test_the_two_ends_of_a_live_migration_are_no_double_start(policy: str, targe
     states = [state(history("A", sent)), state(history("A", entry("monitor", 0)))]
     service = dummy("A", meta={**MIGRATES, "multiple-active": policy})
     cib = text([service], states[:: -1 if target_first else 1], options=OPTIONS, constraints=location("A", target, 100))
-    assert Planned(cib, for_dc=True).real == [f"migrate_from A on {target}", f"stop A on {source}"]
+    assert Planned(cib).real == [f"migrate_from A on {target}", f"stop A on {source}"]
 
 
 @pytest.mark.parametrize("arrival", ["start", "migrate_from", "monitor"])
@@ -90,8 +89,8 @@ def test_a_service_with_changed_parameters_does_not_migrate_live(arrival: str) -
         states = [state(history("A", entry(arrival, op_digest=digest))), state()]
         return text([dummy("A", meta=MIGRATES)], states, options=OPTIONS, constraints=location("A", "n2", 100))
 
-    assert "migrate_to A on n1" in Planned(cib(PLAIN), for_dc=True).real
-    changed = Planned(cib("of-other-parameters"), for_dc=True)
+    assert "migrate_to A on n1" in Planned(cib(PLAIN)).real
+    changed = Planned(cib("of-other-parameters"))
     assert changed.real == ["start A on n2", "stop A on n1"]
     said = explain_text(changed.cib, "A", None, changed.now)
     assert "A cannot migrate live: its agent or its parameters have changed" in said
@@ -105,14 +104,13 @@ def test_no_resource_arrives_by_a_migration_that_nobody_begins() -> None:
     resources = [dummy("A", meta=MIGRATES), '<primitive id="r1" class="ocf" provider="pacemaker" type="remote"/>']
     wishes = location("A", "r1", 100) + location("r1", "n2", 100)
     cib = text(resources, [old, new, state(remote="r1", in_ccm="true")], options=OPTIONS, constraints=wishes)
-    assert [name for name in Planned(cib, for_dc=True).real if " A " in name] == ["start A on r1", "stop A on n1"]
+    assert [name for name in Planned(cib).real if " A " in name] == ["start A on r1", "stop A on n1"]
 
 
-@pytest.mark.parametrize("for_dc", [True, False])
 @pytest.mark.parametrize("target", [{}, OFFLINE], ids=["rebooted", "off"])
 @pytest.mark.parametrize("found", [0, 7], ids=["it is back", "it runs elsewhere"])
 def test_a_probe_that_has_replaced_the_stop_on_the_source_ends_an_old_live_migration(
-    found: int, target: dict[str, str], for_dc: bool
+    found: int, target: dict[str, str]
 ) -> None:
     left = entry("migrate_to", like={"migrate_source": "n1", "migrate_target": "n2"})
     states = [
@@ -121,4 +119,4 @@ def test_a_probe_that_has_replaced_the_stop_on_the_source_ends_an_old_live_migra
         state(*[history("A", entry("start"))] if found else ()),
     ]
     cib = text([dummy("A", meta={**MIGRATES, "resource-stickiness": "1"})], states, options=OPTIONS)
-    assert Planned(cib, for_dc=for_dc).real == []
+    assert Planned(cib).real == []

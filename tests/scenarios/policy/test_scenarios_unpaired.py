@@ -29,15 +29,14 @@ def on_n1(plan: Planned) -> list[str]:
 @MOUNTS
 def test_a_service_does_not_start_where_its_file_system_cannot(mount: str) -> None:
     cib = with_service(mount, state(), state())
-    assert on_n1(Planned(cib)) == ["start web on n1"], "the decision of Pacemaker"
-    plan = Planned(cib, for_dc=True)
+    plan = Planned(cib)
     assert on_n1(plan) == []
     assert "start web on n2" in plan.real
 
 
 def test_a_running_service_leaves_together_with_its_file_system() -> None:
     base = [history(name, entry("start")) for name in ("dlm", "fs")]
-    plan = Planned(with_service(dummy("fs"), state(*base, history("web", entry("start"))), state(*base)), for_dc=True)
+    plan = Planned(with_service(dummy("fs"), state(*base, history("web", entry("start"))), state(*base)))
     assert plan.before("stop web on n1", "start web on n2")
     assert [name for name in plan.real if name.endswith("on n2")] == ["start web on n2"]
 
@@ -45,14 +44,14 @@ def test_a_running_service_leaves_together_with_its_file_system() -> None:
 def test_the_only_instance_goes_to_a_node_with_a_partner() -> None:
     single = clone("mounts", dummy("fs"), {"interleave": "true", "clone-max": "1"})
     banned = NOT_ON_N1 + location("locks", "n2", "-INFINITY")
-    plan = Planned(text([BELOW, single], [state()] * 3, options=NO_PROBES, constraints=banned), for_dc=True)
+    plan = Planned(text([BELOW, single], [state()] * 3, options=NO_PROBES, constraints=banned))
     assert plan.real == ["start dlm:0 on n3", "start fs:0 on n3"]
 
 
 def test_an_instance_that_can_run_is_promoted() -> None:
     database = clone("mounts", dummy("db"), {"interleave": "true", "promotable": "true"})
     nodes = state(transient={"master-db": "10"}), state(transient={"master-db": "5"})
-    plan = Planned(text([BELOW, database], nodes, options=NO_PROBES, constraints=NOT_ON_N1), for_dc=True)
+    plan = Planned(text([BELOW, database], nodes, options=NO_PROBES, constraints=NOT_ON_N1))
     assert [name.rpartition(" on ")[2] for name in plan.real if name.startswith("promote")] == ["n2"]
 
 
@@ -67,7 +66,7 @@ def test_the_explanation_names_the_missing_clone() -> None:
 def test_an_interleaved_clone_keeps_away_from_all_instances_of_another_one(nodes: int, inside: str) -> None:
     resources = [clone("locks", dummy("dlm"), {"clone-max": "2"}), clone("mounts", inside, {"interleave": "true"})]
     apart = colocation("mounts", "locks", "-INFINITY")
-    plan = Planned(text(resources, [state()] * nodes, options=NO_PROBES, constraints=apart), for_dc=True)
+    plan = Planned(text(resources, [state()] * nodes, options=NO_PROBES, constraints=apart))
     places = {word: {name.split()[-1] for name in plan.real if f"start {word}" in name} for word in ("dlm", "fs")}
     assert places == {"dlm": {"n1", "n2"}, "fs": {f"n{number}" for number in range(3, nodes + 1)}}
 
@@ -80,7 +79,7 @@ def test_an_instance_that_dislikes_all_free_nodes_comes_to_rest(
     mounts = clone("mounts", dummy("fs"), {"interleave": "true", "clone-max": str(instances)})
     resources = [clone("locks", dummy("dlm"), {"clone-max": str(disliked)}), mounts]
     apart = colocation("mounts", "locks", score)
-    plan = Planned(text(resources, [state()] * nodes, options=NO_PROBES, constraints=apart), for_dc=True)
+    plan = Planned(text(resources, [state()] * nodes, options=NO_PROBES, constraints=apart))
     assert len([name for name in plan.real if name.startswith("start fs")]) == instances
     assert list(until_idle(plan.cib, plan.transition, NOW)) == []
 
@@ -91,4 +90,4 @@ def test_a_service_that_dislikes_every_node_stays_where_it_is(service: str, home
     dlm, web = history("dlm", entry("start")), history("web", entry("start"))
     states = [state(dlm, web if number == home else "") for number in range(3)]
     apart = colocation("G" if "<group" in service else "web", "locks", -100)
-    assert Planned(text([BELOW, service], states, options=NO_PROBES, constraints=apart), for_dc=True).real == []
+    assert Planned(text([BELOW, service], states, options=NO_PROBES, constraints=apart)).real == []

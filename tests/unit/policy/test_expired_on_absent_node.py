@@ -26,7 +26,7 @@ def planned(entries: str, *, maintenance: bool = True) -> set[str]:
         "</resources><constraints/></configuration>"
         f"<status>{state('n1', history('web', entries), attributes=LEFT)}{state('n2', ABSENT)}</status></cib>"
     )
-    graph = etree.fromstring(schedule(document, 200, for_dc=True).to_xml())
+    graph = etree.fromstring(schedule(document, 200).to_xml())
     return {str(each.get("operation_key") or each.get("operation")) for each in graph.iter("rsc_op", "crm_event")}
 
 

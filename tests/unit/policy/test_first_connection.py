@@ -28,7 +28,7 @@ def starts(service: str, setting: str) -> bool:
         '<constraints><rsc_location id="l" rsc="web" node="r1" score="-INFINITY"/></constraints></configuration>'
         f"<status>{connecting}</status></cib>"
     )
-    actions = schedule(document, 200, for_dc=True).synapses
+    actions = schedule(document, 200).synapses
     return any(action.task == "start" and action.key.startswith("web") for action in actions)
 
 

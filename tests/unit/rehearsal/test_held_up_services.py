@@ -41,7 +41,7 @@ def unmanaged(layout: str, setting: str = "is-managed=false") -> etree._Element:
 
 @pytest.mark.parametrize("layout", LAYOUTS)
 def test_nothing_stops_below_the_group(layout: str) -> None:
-    graph = schedule(edited(unmanaged(layout), STANDBY), NOW, for_dc=True)
+    graph = schedule(edited(unmanaged(layout), STANDBY), NOW)
     stops = [each for each in graph.plan.actions if each.task == "stop" and each.runnable and not each.optional]
     assert {each.rsc.id for each in stops if each.rsc and each.node} == {"bmc-a"}
 

@@ -36,7 +36,7 @@ def moving(live: bool, task: str) -> etree._Element:
     """Return a cluster in which vm moves from n1 to n2, and this operation of vm is under way."""
     cib = started(TEXT.format(live=str(live).lower()))
     moves.move(DocumentTarget(cib, check=False), "vm", "n2")
-    transition = schedule(cib, NOW, for_dc=True)
+    transition = schedule(cib, NOW)
     actions = (each.action for each in graph.parse(transition.to_xml()).synapses)
     ordered = next(each for each in actions if each.key == f"vm_{task}_0")
     running = next(each for each in transition.synapses if each.id == ordered.id)
