@@ -18,6 +18,7 @@ SYMBOLS: Final = {
     Health.GOOD: "check",
     Health.BUSY: "busy",
     Health.WARNING: "warning",
+    Health.UNKNOWN: "warning",
     Health.DOWN: "cross",
     Health.OFF: "off",
 }

@@ -24,7 +24,7 @@ from crm.api import errors
 from crm.api.errors import ApiError
 from crm.api.users import groups_of
 from crm.cib import acl, xml
-from crm.verbs.status.merge import merged
+from crm.verbs.status.merge import is_enough, merged
 from crm.verbs.status.model import ClusterStatus
 from crm.verbs.status.read import read
 from crm.verbs.tickets import Ticket, tickets_in
@@ -97,7 +97,10 @@ async def take(client: AsyncClient, user: str, known: Snapshot | None = None, na
             return replace(known, status=merged(known.status, status))
         return Snapshot(status, may_change(cib, user), tuple(tickets_in(cib)))
 
-    return await asyncio.to_thread(understand)
+    found = await asyncio.to_thread(understand)
+    if names and known is not None and not is_enough(known.status, found.status):
+        return await take(client, user)
+    return found
 
 
 class Page(Protocol):

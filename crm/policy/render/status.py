@@ -14,6 +14,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from crm.policy.failed_actions import finds_no_software
 from crm.policy.history.activity import current_node
 from crm.policy.model import (
     Bundle,
@@ -246,7 +247,7 @@ class Listing:
         self.failed_probes: dict[str, list[FailedOp]] = {}  # by the resource's name in the operation key
         for failed in state.failed_ops:
             entry = failed.entry
-            if entry.is_probe and (entry.rc in (2, 5) or entry.status == 7):
+            if finds_no_software(failed):
                 self.failed_probes.setdefault(entry.key.rsplit("_", 2)[0], []).append(failed)
 
     def item(self, level: int, text: str) -> None:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
 from crm.verbs import resources as resources_now
 from crm.verbs.status.model import ResourceStatus, State
+from crm.verbs.status.services import everything
+from crm.verbs.status.services import leaves as leaves
 
 
 def find(shell: Shell, resource: str) -> ResourceStatus:
@@ -16,29 +16,18 @@ def find(shell: Shell, resource: str) -> ResourceStatus:
     from crm.verbs.status.resources import Resources
 
     shown = show.get(shell.session).resources
-    if any(item.id == resource for item in _all(shown)):
+    if any(item.id == resource for item in everything(shown)):
         return find_in(shown, resource)
     inside = Resources(resources_now.state_of(shell.session.target)).inside_bundle(resource)
     return find_in(shown, resource) if inside is None else inside
 
 
 def find_in(resources: tuple[ResourceStatus, ...], name: str) -> ResourceStatus:
-    found = next((item for item in _all(resources) if item.id == name), None)
+    found = next((item for item in everything(resources) if item.id == name), None)
     if found is None:
-        known = sorted({item.id for item in _all(resources)})
+        known = sorted({item.id for item in everything(resources)})
         raise ShellError(f"there is no resource {name!r}; there are {', '.join(known[:20]) or 'none'}")
     return found
-
-
-def _all(resources: tuple[ResourceStatus, ...]) -> Iterator[ResourceStatus]:
-    for item in resources:
-        yield item
-        yield from _all(item.children)
-
-
-def leaves(found: ResourceStatus) -> list[ResourceStatus]:
-    """Return the primitives and instances of which a resource consists."""
-    return [found] if not found.children else [leaf for child in found.children for leaf in leaves(child)]
 
 
 def is_running(found: ResourceStatus) -> bool:
@@ -50,7 +39,7 @@ def still_running(shell: Shell, names: list[str]) -> dict[str, list[str]]:
     from crm.shell.status import show
 
     found: dict[str, list[str]] = {}
-    for item in _all(show.get(shell.session).resources):
+    for item in everything(show.get(shell.session).resources):
         if item.id in names and is_running(item):
             found[item.id] = places(item)
     return found

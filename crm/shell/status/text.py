@@ -89,6 +89,7 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
         *([""] if first else []),
         *lines,
         "",
+        f"health: {status.verdict.summary}",
         " · ".join(parts),
         *(line for notice in others for line in _notice(notice)),
         *(f"  {each.resource}: {each.node} {each.text}" for each in status.standbys if not each.endangers),
@@ -138,6 +139,7 @@ def _software(cib: etree._Element, *, live: bool) -> tuple[str, str]:
 def _simple(session: Session) -> str:
     """Return one line in the format that nagios reads."""
     from crm.policy.model import Primitive
+    from crm.shell.status.show import get
     from crm.verbs.resources import state_of
 
     state = state_of(session.target)
@@ -146,6 +148,9 @@ def _simple(session: Session) -> str:
     offline = [node.name for node in state.nodes if not node.online and not node.is_remote]
     if offline:
         return f"CLUSTER WARN: offline node: {', '.join(offline)}"
+    # The line of a file stays that of crm_mon.
+    if session.live and not (status := get(session)).good:
+        return f"CLUSTER WARN: {status.verdict.problems[0].cause}"
     instances = [each for each in state.all_resources if isinstance(each, Primitive) and not each.removed]
     online = sum(1 for node in state.nodes if node.online)
     return f"CLUSTER OK: {online} nodes online, {len(instances)} resource instances configured"

@@ -15,6 +15,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from agents.types import ExecStatus
+from crm.policy.failed_actions import failed_actions
 from crm.policy.model import ClusterState, HistoryEntry, LrmResource, Node, Primitive, Resource
 from crm.policy.render.status import (
     NODE_WORD,
@@ -329,7 +330,7 @@ class _Report:
         return text + said if said else text.removesuffix(":")
 
     def failures(self) -> Iterator[str]:
-        for failed in self.state.failed_ops if self.has("failures") else ():
+        for failed in failed_actions(self.state) if self.has("failures") else ():
             if failed.node in self.nodes and self.wants(failed.resource):
                 say = _failure_in_full if self.view.detail.instances else _failure
                 yield f"  * {say(failed.entry, failed.node)}"

@@ -14,6 +14,7 @@ from lxml import etree
 
 from agents.types import ExecStatus
 from crm.policy.dates import parse_interval_ms
+from crm.policy.failed_actions import failed_actions
 from crm.policy.history.activity import current_node
 from crm.policy.model import (
     Bundle,
@@ -308,10 +309,11 @@ def _histories(root: etree._Element, state: ClusterState) -> None:
 
 
 def _failures(root: etree._Element, state: ClusterState) -> None:
-    if not state.failed_ops:
+    found = failed_actions(state)
+    if not found:
         return
     section = etree.SubElement(root, "failures")
-    for failed in state.failed_ops:
+    for failed in found:
         entry = failed.entry
         timed = entry.last_rc_change >= 0 and entry.xml.get("last-rc-change") is not None
         fields = {

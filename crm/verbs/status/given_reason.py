@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Final
 
+from crm.verbs.status.findings import Code
 from crm.verbs.status.model import Level, Notice
 
 if TYPE_CHECKING:
@@ -30,4 +31,4 @@ def given_reason(state: ClusterState) -> list[Notice]:
     if age_s > SHOWN_S:
         return []
     user, node = state.cib.get("update-user", ""), state.cib.get("update-origin", "")
-    return [Notice(Level.NOTICE, f"Last change, by {user} on {node}: {reason}.")]
+    return [Notice(Level.NOTICE, f"Last change, by {user} on {node}: {reason}.", code=Code.LAST_CHANGE)]

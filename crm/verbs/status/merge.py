@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from crm.verbs.status.model import ClusterStatus, ResourceStatus
+from crm.verbs.status.model import ClusterStatus
+from crm.verbs.status.services import everything
+from crm.verbs.status.verdict import judged
 
 
 def merged(old: ClusterStatus, part: ClusterStatus) -> ClusterStatus:
@@ -16,11 +17,11 @@ def merged(old: ClusterStatus, part: ClusterStatus) -> ClusterStatus:
     """
     fresh = {read.id: read for read in part.resources}
     resources = tuple(fresh.get(read.id, read) for read in old.resources)
-    names = {each.id.partition(":")[0] for each in _everything(part.resources)}
-    running = Counter(node for read in _everything(resources) if not read.children for node in read.nodes)
+    names = {each.id.partition(":")[0] for each in everything(part.resources)}
+    running = Counter(node for read in everything(resources) if not read.children for node in read.nodes)
     failures = [*(each for each in old.failures if each.resource not in names), *part.failures]
     counts = [*(each for each in old.fail_counts if each.resource not in names), *part.fail_counts]
-    return replace(
+    status = replace(
         part,
         notices=old.notices,
         bans=old.bans,
@@ -30,9 +31,19 @@ def merged(old: ClusterStatus, part: ClusterStatus) -> ClusterStatus:
         fail_counts=tuple(counts),
         standbys=(*(each for each in old.standbys if each.resource not in fresh), *part.standbys),
     )
+    return judged(status)
 
 
-def _everything(reads: Sequence[ResourceStatus]) -> Iterator[ResourceStatus]:
-    for read in reads:
-        yield read
-        yield from _everything(read.children)
+def is_enough(old: ClusterStatus, new: ClusterStatus) -> bool:
+    """Return whether a merged status is right without a look at the whole configuration.
+
+    The cause of a stop can lie in any other resource or constraint. The notices are those of `old`, so the facts
+    behind them must be the same.
+    """
+    explained = any(each.reason for status in (old, new) for each in everything(status.resources))
+    return not explained and _facts(old) == _facts(new)
+
+
+def _facts(status: ClusterStatus) -> tuple[object, ...]:
+    nodes = [node.state for node in status.nodes]
+    return status.quorate, status.dc, nodes, {*status.failures, *status.fail_counts, *status.standbys, *status.fencing}

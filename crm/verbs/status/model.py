@@ -7,9 +7,14 @@ from enum import StrEnum
 from typing import Any, Final
 
 from crm.verbs.replication import Standby
+from crm.verbs.status.findings import Code, Health, Verdict
+from crm.verbs.status.findings import Level as Level
 
 ON_LOST_NODE: Final = "on a lost node"
 """Flag of a resource on a lost node, where it may still run."""
+NONE_PROMOTED: Final = "no primary"
+"""Flag of a clone or bundle that should have a promoted instance, and has only others."""
+SEVERAL_NODES: Final = "active on several nodes"
 SINCE: Final = "since "
 """Beginning of the flag that tells when the current operation of a resource began."""
 
@@ -39,15 +44,12 @@ TO_START: Final = "it is to start on "
 """Beginning of the reason of a resource that the cluster can start, but has not started yet."""
 
 
+_NOT_JUDGED: Final = Verdict(Health.UNKNOWN)
+
+
 def decide_again(resource: str) -> str:
     """Return what to do if the cluster does not start a resource that it can start."""
     return f"If it does not start within a minute, let the cluster decide again:  crm resource refresh {resource}"
-
-
-class Level(StrEnum):
-    ERROR = "error"
-    WARNING = "warning"
-    NOTICE = "notice"
 
 
 class State(StrEnum):
@@ -89,6 +91,7 @@ class Notice:
     effect: Effect = Effect.NONE
     about: tuple[str, ...] = ()
     reason: str = ""
+    code: Code = Code.OTHER
 
 
 @dataclass(frozen=True, slots=True)
@@ -221,11 +224,13 @@ class ClusterStatus:
     fencing: tuple[Fencing, ...] = ()
     daemons: tuple[Daemon, ...] = ()
     standbys: tuple[Standby, ...] = ()
+    verdict: Verdict = _NOT_JUDGED
 
     @property
     def good(self) -> bool:
         """True if nothing needs attention."""
-        return self.quorate and not self.failures and not any(notice.level is Level.ERROR for notice in self.notices)
+        return self.verdict.health is Health.GOOD
 
     def to_json(self) -> dict[str, Any]:
-        return {"good": self.good, **asdict(self)}
+        fields = asdict(self)
+        return {"good": self.good, **fields.pop("verdict"), **fields}

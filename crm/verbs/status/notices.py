@@ -16,6 +16,7 @@ from crm.policy.reasons.words import listed
 from crm.verbs import fence_reach, replication, ticket_users
 from crm.verbs.hands_off import left_alone_on
 from crm.verbs.status import spare, waiting
+from crm.verbs.status.findings import Code
 from crm.verbs.status.given_reason import given_reason
 from crm.verbs.status.model import BETWEEN, MAKE_SURE, REJOINING, REPAIR_FENCING, WAITS, Effect, Level, Notice
 from crm.verbs.status.waiting import QUORUM, SURE, TICKET, Waiting
@@ -29,13 +30,20 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     would be wrong.
     """
     if about.get("restricted"):
-        return (Notice(Level.NOTICE, "This status has only the parts that the access control lists let you read."),)
+        return (
+            Notice(
+                Level.WARNING,
+                "This status has only the parts that the access control lists let you read.",
+                code=Code.RESTRICTED,
+            ),
+        )
     found: list[Notice] = []
     found.extend(_fencing(state))
     waits = waiting.read(state.cib, state, about, quorate=quorate) if live or state.has_fence_device else ()
     found.extend(_quorum(state, about, waits, quorate=quorate))
     found.extend(_waiting(each) for each in waits if each.kind != QUORUM)
     found.extend(_risks(about))
+    found.extend(_silence(about))
     found.extend(_never_joined(state, about))
     found.extend(_without_crm(about))
     found.extend(_misnamed(state, about))
@@ -43,16 +51,20 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
         found.extend(_nodes(state, waits, quorate=quorate))
     found.extend(_fence_devices(state))
     found.extend(_not_fenceable(state))
-    found.extend(Notice(Level.WARNING, text) for text in ticket_users.warnings(state).values())
+    found.extend(Notice(Level.WARNING, text, code=Code.TICKET_RISK) for text in ticket_users.warnings(state).values())
     found.extend(_standbys(state))
     found.extend(_slow_stops(state))
     found.extend(_held_up(state))
     found.extend(spare.read(state))
     found.extend(_switched_off(state))
     if live and not about.get("dc"):
-        found.append(Notice(Level.WARNING, "There is no DC: nothing is decided until one is elected."))
+        found.append(Notice(Level.WARNING, "There is no DC: nothing is decided until one is elected.", code=Code.NO_DC))
     if about.get("unsafe"):
-        found.append(Notice(Level.ERROR, f"Not safe: {about['unsafe']}.", effect=Effect.NOTHING_STARTS))
+        found.append(
+            Notice(
+                Level.ERROR, f"Not safe: {about['unsafe']}.", effect=Effect.NOTHING_STARTS, code=Code.FENCING_REQUIRED
+            )
+        )
     found.extend(_versions(about.get("controller") or {}))
     found.extend(_cib(about.get("cib") or {}))
     found.extend(given_reason(state))
@@ -61,7 +73,10 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
 
 
 def _versions(controller: Mapping[str, Any]) -> list[Notice]:
-    found = [Notice(Level.ERROR, f"Not taken in: {text}.") for text in controller.get("refused") or ()]
+    found = [
+        Notice(Level.ERROR, f"Not taken in: {text}.", code=Code.NODE_REFUSED)
+        for text in controller.get("refused") or ()
+    ]
     sets: Mapping[str, str] = controller.get("feature_sets") or {}
     if len(set(sets.values())) > 1:
         each = ", ".join(f"{name} {features}" for name, features in sets.items())
@@ -71,6 +86,7 @@ def _versions(controller: Mapping[str, Any]) -> list[Notice]:
                 f"Mixed versions: an upgrade is under way (feature sets: {each}).",
                 "During the upgrade, the cluster uses only the features of the oldest node. After it, "
                 "nodes with an older version cannot rejoin.",
+                code=Code.MIXED_VERSIONS,
             )
         )
     return found
@@ -88,12 +104,23 @@ def _cib(about: Mapping[str, Any]) -> list[Notice]:
                 f"{about.get('folder')}/cib.xml\nand restart vigild; to begin with an empty configuration, "
                 f"remove the folder instead.",
                 Effect.NOTHING_STARTS,
+                code=Code.CIB_LOST,
             )
         )
     for severity, text in about.get("reports") or ():
-        found.append(Notice(Level.NOTICE if severity == "notice" else Level.WARNING, f"CIB on disk: {text}"))
+        found.append(
+            Notice(
+                Level.NOTICE if severity == "notice" else Level.WARNING, f"CIB on disk: {text}", code=Code.CIB_ON_DISK
+            )
+        )
     for path, why in about.get("kept_aside") or ():
-        found.append(Notice(Level.WARNING, f"A configuration that the cluster did not take is kept in {path} ({why})."))
+        found.append(
+            Notice(
+                Level.WARNING,
+                f"A configuration that the cluster did not take is kept in {path} ({why}).",
+                code=Code.CIB_KEPT_ASIDE,
+            )
+        )
     return found
 
 
@@ -104,6 +131,7 @@ def _fencing(state: ClusterState) -> list[Notice]:
             Notice(
                 Level.NOTICE,
                 "Fencing is switched off (fencing-enabled=false): after a split data can be damaged.",
+                code=Code.FENCING_DISABLED,
             )
         ]
     if state.has_fence_device or not any(rsc.kind is Kind.PRIMITIVE for rsc in state.all_resources):
@@ -114,6 +142,7 @@ def _fencing(state: ClusterState) -> list[Notice]:
             "Nothing is started: fencing-enabled is true, and no fencing device is configured.",
             "Add a device:  crm configure primitive NAME stonith:AGENT params ...",
             Effect.NOTHING_STARTS,
+            code=Code.NO_FENCE_DEVICE,
         )
     ]
 
@@ -121,11 +150,13 @@ def _fencing(state: ClusterState) -> list[Notice]:
 def _waiting(wait: Waiting) -> Notice:
     """Return a notice about a wait that only a person can end, with its beginning and the command that ends it."""
     since = time.strftime(" (since %Y-%m-%d %H:%M)", time.localtime(wait.since)) if wait.since else ""
-    level = Level.WARNING if wait.kind == TICKET else Level.ERROR
+    level, code = (Level.WARNING, Code.TICKET_MISSING) if wait.kind == TICKET else (Level.ERROR, Code.FENCING_WAITS)
     settings = f"Its settings:  crm resource param {wait.device} show\n" if wait.device else ""
     first = f"{REPAIR_FENCING}\n{settings}" if wait.kind == "fencing" and wait.since else ""
     about = wait.resources or wait.nodes
-    return Notice(level, f"{WAITS}{wait.text}{since}.", first + hint_of(wait), Effect.WAITS, about, wait.reason)
+    return Notice(
+        level, f"{WAITS}{wait.text}{since}.", first + hint_of(wait), Effect.WAITS, about, wait.reason, code=code
+    )
 
 
 def hint_of(wait: Waiting) -> str:
@@ -153,7 +184,7 @@ def _quorum(state: ClusterState, about: Mapping[str, Any], waits: Sequence[Waiti
     if trouble := about.get("own_network"):
         here = str(about.get("node"))
         text = f"{here} has no network: {trouble['text']}. {text}"
-        return [Notice(Level.ERROR, text, hint, Effect.NOTHING_STARTS, (here,))]
+        return [Notice(Level.ERROR, text, hint, Effect.NOTHING_STARTS, (here,), code=Code.NO_QUORUM)]
     lost = [node for node in state.nodes if node.unclean and not node.online and not node.is_remote]
     if hint and len((about.get("view") or {}).get("members") or ()) == 1:
         # A node without network cannot tell its own fault from the loss of all others.
@@ -164,8 +195,8 @@ def _quorum(state: ClusterState, about: Mapping[str, Any], waits: Sequence[Waiti
     if hint and lost and state.options.fencing_enabled and state.has_fence_device:
         hint += f"\n{REJOINING}"
     if policy == "ignore":
-        return [Notice(Level.NOTICE, text, hint)]
-    return [Notice(Level.ERROR, text, hint, Effect.NOTHING_STARTS)]
+        return [Notice(Level.NOTICE, text, hint, code=Code.NO_QUORUM)]
+    return [Notice(Level.ERROR, text, hint, Effect.NOTHING_STARTS, code=Code.NO_QUORUM)]
 
 
 def _risks(about: Mapping[str, Any]) -> list[Notice]:
@@ -176,8 +207,24 @@ def _risks(about: Mapping[str, Any]) -> list[Notice]:
     texts = (about.get("quorum") or {}).get("risks") or ()
     names = {str(node.get("name")) for node in about.get("nodes") or ()}
     return [
-        Notice(Level.ERROR, f"{text if text.partition(' ')[0] in names else text[:1].upper() + text[1:]}.")
+        Notice(
+            Level.ERROR,
+            f"{text if text.partition(' ')[0] in names else text[:1].upper() + text[1:]}.",
+            code=Code.NEXT_FAULT_RISK,
+        )
         for text in map(str, texts)
+    ]
+
+
+def _silence(about: Mapping[str, Any]) -> list[Notice]:
+    """Return notices about links on which a member is not heard, and about daemons that did not answer."""
+    links = [
+        Notice(Level.WARNING, f"{text[:1].upper()}{text[1:]}.", code=Code.LINK_SILENT)
+        for text in about.get("silent_links") or ()
+    ]
+    return links + [
+        Notice(Level.WARNING, f"This status may be out of date: {who} does not answer.", code=Code.NO_ANSWER)
+        for who in about.get("unanswered") or ()
     ]
 
 
@@ -194,6 +241,7 @@ def _never_joined(state: ClusterState, about: Mapping[str, Any]) -> list[Notice]
             f"{name} is listed in vigil.toml and has never joined.",
             f"Let it join:  crm cluster invite {name}\nOr take it off the list:  crm cluster remove {name}",
             about=(name,),
+            code=Code.NODE_NEVER_JOINED,
         )
         for name in absent
         if name not in known
@@ -210,6 +258,7 @@ def _without_crm(about: Mapping[str, Any]) -> list[Notice]:
             f"{name} is on and has its vote, but gets no services until its crm has joined.",
             f"If that lasts, look on {name}:  journalctl -u vigild",
             about=(name,),
+            code=Code.NODE_WITHOUT_CRM,
         )
         for name in names
     ]
@@ -224,7 +273,14 @@ def _misnamed(state: ClusterState, about: Mapping[str, Any]) -> list[Notice]:
             f"The cluster cannot control {member}: vigil.toml contradicts the entry 'node {identity}: "
             f"{name}' of the configuration."
         )
-        found.append(Notice(Level.ERROR, text, _correction(name, member, renamed=name not in members.values())))
+        found.append(
+            Notice(
+                Level.ERROR,
+                text,
+                _correction(name, member, renamed=name not in members.values()),
+                code=Code.NODE_MISNAMED,
+            )
+        )
     return found
 
 
@@ -245,17 +301,19 @@ def _nodes(state: ClusterState, waits: Sequence[Waiting], *, quorate: bool) -> l
         if node.unclean and quorate and awaits_member(state, node):
             text = f"No member may connect to {node.name}: all are in standby or in maintenance."
             hint = "Its services run on, unwatched.\nTo end it:  crm node online NODE, or crm node ready NODE"
-            found.append(Notice(Level.WARNING, text, hint, about=(node.name,)))
+            found.append(Notice(Level.WARNING, text, hint, about=(node.name,), code=Code.REMOTE_UNWATCHED))
         elif node.unclean and not node.online and node.name not in named:
             text = (
                 f"{node.name} is lost and not known to be off: "
                 f"what it ran starts elsewhere when the cluster has switched it off (fencing)."
             )
             if not quorate:
-                found.append(Notice(Level.ERROR, f"{text} Fencing needs quorum.", about=(node.name,)))
+                found.append(
+                    Notice(Level.ERROR, f"{text} Fencing needs quorum.", about=(node.name,), code=Code.NODE_LOST)
+                )
                 continue
             hint = f"{MAKE_SURE}\nOnly if you {SURE} that it is off:  crm node clearstate {node.name}"
-            found.append(Notice(Level.ERROR, text, hint, about=(node.name,)))
+            found.append(Notice(Level.ERROR, text, hint, about=(node.name,), code=Code.NODE_LOST))
     return found
 
 
@@ -275,7 +333,15 @@ def _fence_devices(state: ClusterState) -> list[Notice]:
                 f"The fence device {rsc.config_id} does not work{f': {words}' if words else ''}. "
                 f"A lost node may stay unfenced, and its services down."
             )
-            found.append(Notice(Level.WARNING, text, f"Once it is repaired:  crm resource cleanup {rsc.config_id}"))
+            found.append(
+                Notice(
+                    Level.WARNING,
+                    text,
+                    f"Once it is repaired:  crm resource cleanup {rsc.config_id}",
+                    about=(rsc.config_id,),
+                    code=Code.FENCE_DEVICE_FAILED,
+                )
+            )
     return found
 
 
@@ -291,7 +357,15 @@ def _not_fenceable(state: ClusterState) -> list[Notice]:
         f"No configured device can fence {listed(found, fence_reach.MAX_NAMED)}: if {it} dies, "
         f"its services start nowhere else."
     )
-    return [Notice(Level.WARNING, text, "The devices, and what is wrong:  crm fencing check", about=tuple(found))]
+    return [
+        Notice(
+            Level.WARNING,
+            text,
+            "The devices, and what is wrong:  crm fencing check",
+            about=tuple(found),
+            code=Code.NODE_NOT_FENCEABLE,
+        )
+    ]
 
 
 def _standbys(state: ClusterState) -> list[Notice]:
@@ -304,7 +378,7 @@ def _standbys(state: ClusterState) -> list[Notice]:
         if each.endangers:
             reason = f"{each.node} {each.text}. It cannot replace {each.primary} without a loss"
             text = f"{each.resource}: {reason}."
-            found.append(Notice(Level.WARNING, text, about=(each.resource,), reason=reason))
+            found.append(Notice(Level.WARNING, text, about=(each.resource,), reason=reason, code=Code.REPLICA_BEHIND))
     return found
 
 
@@ -325,7 +399,7 @@ def _slow_stops(state: ClusterState) -> list[Notice]:
                 f"If it takes longer, {node} is fenced. Give it more time:  crm configure set {name}.stop.timeout "
                 f"{round(took_ms / 500)}s"
             )
-            found.append(Notice(Level.WARNING, took, hint))
+            found.append(Notice(Level.WARNING, took, hint, about=(name,), code=Code.SLOW_STOP))
     return found
 
 
@@ -346,8 +420,9 @@ def _held_up(state: ClusterState) -> list[Notice]:
             f"The {'shutdown' if emptied[each.node].shutdown else 'standby'} of {each.node} waits. {each}",
             f"Let the cluster manage it again, or stop it by hand and type:  crm resource refresh {each.holder}",
             about=(each.node,),
+            code=Code.NODE_HELD_UP,
         )
-        for each in held_up(schedule(state.cib, state.now, for_dc=True))
+        for each in held_up(schedule(state.cib, state.now))
         if each.node in emptied
     ]
 
@@ -369,6 +444,7 @@ def _switched_off(state: ClusterState) -> list[Notice]:
                 "End it:  crm maintenance off"
                 if _until(state)
                 else "End it:  crm configure property maintenance-mode=false",
+                code=Code.MAINTENANCE_MODE,
             )
         )
     if options.stop_all_resources:
@@ -378,6 +454,7 @@ def _switched_off(state: ClusterState) -> list[Notice]:
                 "All resources are to be stopped (stop-all-resources=true).",
                 "End it:  crm configure property stop-all-resources=false",
                 Effect.ALL_STOPPED,
+                code=Code.ALL_STOPPED,
             )
         )
     return found

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 from typing import Any
 
 from lxml import etree
 
 from agents import hints
 from crm.cib import xml
+from crm.policy.failed_actions import finds_no_software
 from crm.policy.history.failcounts import FailCounts
 from crm.policy.model import (
     INFINITY,
@@ -25,6 +26,7 @@ from crm.policy.values import parse_score, show_score
 from crm.verbs import replication
 from crm.verbs.status import notices, standby
 from crm.verbs.status.bans import read_bans
+from crm.verbs.status.findings import Health
 from crm.verbs.status.missing_address import missing_address
 from crm.verbs.status.model import (
     ClusterStatus,
@@ -35,6 +37,8 @@ from crm.verbs.status.model import (
     NodeStatus,
 )
 from crm.verbs.status.resources import Resources, is_internal
+from crm.verbs.status.services import health
+from crm.verbs.status.verdict import judged
 from crm.verbs.status.words import once
 
 
@@ -54,7 +58,8 @@ def of_state(state: ClusterState, cib: etree._Element, overview: Mapping[str, An
     # A file without a status has no quorum attribute. That is no reason for alarm.
     quorate = bool(quorum.get("quorate")) if live else state.quorate or cib.get("have-quorum") is None
     dc = about.get("dc") if live else (state.dc_node.name if state.dc_node is not None else "")
-    return ClusterStatus(
+    resources = tuple(Resources(state, complete=not about.get("restricted")).read())
+    status = ClusterStatus(
         name=state.options.cluster_name or str(about.get("cluster") or ""),
         here=str(about.get("node") or ""),
         live=live,
@@ -67,14 +72,15 @@ def of_state(state: ClusterState, cib: etree._Element, overview: Mapping[str, An
         now=now,
         notices=notices.read(state, about, quorate=quorate, live=live),
         nodes=tuple(_node(state, node, about) for node in state.nodes),
-        resources=tuple(Resources(state, complete=not about.get("restricted")).read()),
+        resources=resources,
         bans=tuple(read_bans(cib, now)),
-        failures=tuple(_failures(state)),
+        failures=tuple(_failures(state, {each.id for each in resources if health(each) is Health.DOWN})),
         fail_counts=tuple(_fail_counts(state)),
         fencing=tuple(_fencing(about)),
         daemons=tuple(_daemons(about)),
         standbys=() if about.get("restricted") else tuple(replication.read(state)),
     )
+    return judged(status)
 
 
 def _by(cib: etree._Element) -> str:
@@ -156,7 +162,8 @@ def _ill(state: ClusterState, node: Node) -> list[str]:
 # --- failures and fencing ---------------------------------------------------------------------------------------------
 
 
-def _failures(state: ClusterState) -> list[Failure]:
+def _failures(state: ClusterState, down: Container[str]) -> list[Failure]:
+    """Return the failed operations. A probe that finds no software counts only for a service that is `down`."""
     found = [
         Failure(
             failed.resource.config_id or failed.resource.id,
@@ -171,6 +178,7 @@ def _failures(state: ClusterState) -> list[Failure]:
             failure_hint(failed.entry.xml),
         )
         for failed in state.failed_ops
+        if not finds_no_software(failed) or failed.resource.top.id in down
     ]
     return sorted(found, key=lambda item: item.when)
 

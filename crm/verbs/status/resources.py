@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
@@ -21,7 +22,7 @@ from crm.policy.reasons.hands_off import own_setting
 from crm.policy.reasons.outcomes import outcome
 from crm.policy.resources.meta import is_promotable
 from crm.policy.values import name_key, parse_integer, parse_role
-from crm.verbs.status.model import ON_LOST_NODE, SINCE, TO_START, ResourceStatus, State
+from crm.verbs.status.model import NONE_PROMOTED, ON_LOST_NODE, SEVERAL_NODES, SINCE, TO_START, ResourceStatus, State
 from crm.verbs.status.standby import command_to_end
 from crm.verbs.status.words import for_several
 
@@ -95,9 +96,9 @@ class Resources:
         if isinstance(rsc, Primitive):
             return self._primitive(rsc)
         if isinstance(rsc, Clone):
-            return self._clone(rsc)
+            return self._with_promotion(self._clone(rsc), rsc)
         if isinstance(rsc, Bundle):
-            return self._bundle(rsc)
+            return self._with_promotion(self._bundle(rsc), rsc.inner_clone)
         members = tuple(self._one(child) for child in rsc.children)
         kind = "group" if isinstance(rsc, Group) else "resource"
         return ResourceStatus(rsc.id, kind, "", State.MIXED, _common(members), self._flags(rsc), "", members)
@@ -180,10 +181,33 @@ class Resources:
             free = self._free_nodes(clone, rows)
             if free or not rows:
                 why = "" if rows else reason
-                rows.append(ResourceStatus(clone.child_name, "instances", "", State.STOPPED, free, (), why))
+                inside = _target(clone) is not Role.STOPPED and all(
+                    _target(leaf) is Role.STOPPED for leaf in clone.leaves()
+                )
+                flags = ("disabled",) if inside else ()
+                rows.append(ResourceStatus(clone.child_name, "instances", "", State.STOPPED, free, flags, why))
         kinds = tuple(word for word, on in (("promotable", clone.promotable), ("unique", clone.unique)) if on)
         agent = next((leaf.agent for leaf in clone.leaves()), "") if not _has_group(clone) else ""
         return ResourceStatus(clone.id, "clone", agent, State.MIXED, (), kinds + self._flags(clone), "", tuple(rows))
+
+    def _with_promotion(self, read: ResourceStatus, clone: Clone | None) -> ResourceStatus:
+        """Mark a clone or bundle whose instances run, but lack the promoted one that serves the clients."""
+        if clone is None or not clone.promotable or not clone.promoted_max or not _active(clone):
+            return read
+        wanted = [leaf for leaf in clone.leaves() if _target(leaf) not in (Role.STOPPED, Role.UNPROMOTED)]
+        promoted = [leaf for leaf in wanted if leaf.role is Role.PROMOTED and not leaf.failed]
+        if not wanted or any(node.online for leaf in promoted for node in leaf.active_nodes):
+            return read
+        same = self._explained(clone)
+        cause = None if same is None else self._explanation.placement.why_not_promoted(same)
+        reason = f"no instance is promoted{f': {cause}' if cause else ''}"
+        return replace(read, flags=(*read.flags, NONE_PROMOTED), reason=reason)
+
+    def _explained(self, rsc: Resource) -> Resource | None:
+        """Return a resource as the policy engine has placed it; None if the engine is not asked."""
+        if not self._complete or len(self._state.all_resources) > MAX_EXPLAINED:
+            return None
+        return self._explanation.state.by_id.get(rsc.id)
 
     def _free_nodes(self, clone: Clone, shown: list[ResourceStatus]) -> tuple[str, ...]:
         """Return nodes without an instance of the clone, at most as many as there are instances left."""
@@ -211,7 +235,7 @@ class Resources:
         flags: list[str] = []
         if rsc.removed:
             flags.append("removed from the configuration")
-        target = parse_role(rsc.meta.get("target-role"))
+        target = _target(rsc)
         inherited = rsc.parent is not None and rsc.parent.meta.get("target-role") == rsc.meta.get("target-role")
         if not inherited:
             if target is Role.STOPPED:
@@ -231,7 +255,7 @@ class Resources:
             if rsc.pending_operation in _PENDING and (began := pending_since(self._state, rsc)):
                 flags.append(f"{SINCE}{clock(began)}")
             if len(rsc.active_nodes) > 1 and rsc.pending_operation is None:
-                flags.append("active on several nodes")
+                flags.append(SEVERAL_NODES)
             if rsc.lock_node is not None:
                 flags.append(f"locked to {rsc.lock_node.name}")
             if any(not node.online and node.unclean for node in rsc.active_nodes):
@@ -241,7 +265,7 @@ class Resources:
     def _reason(self, rsc: Primitive) -> str:
         """Return why a resource does not run, as far as the status tells. `crm why` finds the other reasons."""
         options = self._state.options
-        if options.stop_all_resources or parse_role(rsc.meta.get("target-role")) is Role.STOPPED or rsc.removed:
+        if options.stop_all_resources or _target(rsc) is Role.STOPPED or rsc.removed:
             return ""
         # A reason that holds on all nodes goes before the reasons of single nodes.
         if setting := own_setting(self._state, rsc):
@@ -272,9 +296,7 @@ class Resources:
 
         Failures are left out, because the status lists them.
         """
-        if not self._complete or len(self._state.all_resources) > MAX_EXPLAINED:
-            return ""
-        same = self._explanation.state.by_id.get(rsc.id)
+        same = self._explained(rsc)
         if not isinstance(same, Primitive):
             return ""
         if node := self._explanation.to_start(same):
@@ -296,6 +318,10 @@ def _closed(state: ClusterState) -> str:
         elif node.online and node.maintenance and not node.is_remote:
             found.append(f"{node.name} is in maintenance (end it: crm node ready {node.name})")
     return ", and ".join(found[:_MAX_REASONS]) if found else "no node may run resources"
+
+
+def _target(rsc: Resource) -> Role | None:
+    return parse_role(rsc.meta.get("target-role"))
 
 
 def _active(rsc: Resource) -> bool:

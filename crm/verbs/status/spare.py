@@ -9,10 +9,12 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from crm.policy.failed_actions import finds_no_software
 from crm.policy.model import ClusterState, Group, Node, Primitive, Resource
 from crm.policy.reasons.words import listed
 from crm.verbs.hands_off import services_on
 from crm.verbs.status.bans import read_bans
+from crm.verbs.status.findings import Code
 from crm.verbs.status.model import Ban, Level, Notice
 from crm.verbs.status.standby import command_to_end
 
@@ -46,7 +48,7 @@ def _last_node(state: ClusterState) -> Iterator[Notice]:
         are = "is" if len(resting) == 1 else "are"
         names = listed([node.name for node in resting], MAX_NAMED)
         text = f"No other node can take over from {working[0].name}: {names} {are} on standby."
-        yield Notice(Level.WARNING, text, f"To end the standby:  {command_to_end(resting[0])}")
+        yield Notice(Level.WARNING, text, f"To end the standby:  {command_to_end(resting[0])}", code=Code.NO_SPARE_NODE)
 
 
 def _bans(state: ClusterState) -> list[Ban]:
@@ -66,7 +68,7 @@ def _about(state: ClusterState, rsc: Resource, bans: Sequence[Ban]) -> Notice | 
     for node in state.nodes:
         if node is here or node.is_remote or node.is_guest:
             continue
-        obstacle = _obstacle(rsc, leaves, node, bans)
+        obstacle = _obstacle(rsc, leaves, node, bans) or _missing_software(state, leaves, node)
         if obstacle is not None:
             found.append(obstacle)
         elif node.online and not (node.standby or node.maintenance or node.unclean or node.shutdown):
@@ -75,7 +77,23 @@ def _about(state: ClusterState, rsc: Resource, bans: Sequence[Ban]) -> Notice | 
         return None
     reasons = " and ".join(reason for reason, _ in found)
     commands = dict.fromkeys(command for _, command in found)
-    return Notice(Level.NOTICE, f"{rsc.id} can run on {here.name} only: {reasons}.", "\n".join(commands))
+    return Notice(
+        Level.NOTICE,
+        f"{rsc.id} can run on {here.name} only: {reasons}.",
+        "\n".join(commands),
+        about=(rsc.id,),
+        code=Code.NO_SPARE_NODE,
+    )
+
+
+def _missing_software(state: ClusterState, leaves: Sequence[Primitive], node: Node) -> tuple[str, str] | None:
+    """Return the probe that has not found a service's software on a node, with the command that repeats it, or None."""
+    for failed in state.failed_ops:
+        if failed.node is node and failed.resource in leaves and finds_no_software(failed):
+            name = failed.resource.config_id
+            command = f"If it is to run there, install them. Then:  crm resource refresh {name} {node.name}"
+            return f"{node.name} lacks the software or settings of {name}", command
+    return None
 
 
 def _obstacle(rsc: Resource, leaves: Sequence[Primitive], node: Node, bans: Sequence[Ban]) -> tuple[str, str] | None:

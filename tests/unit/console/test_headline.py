@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+from crm.verbs.status.findings import Code
 from crm.verbs.status.headline import Health, headline
 from crm.verbs.status.model import (
     ON_LOST_NODE,
@@ -77,7 +78,7 @@ def test_many_failed_services_are_counted() -> None:
 
 def test_without_quorum_that_is_the_reason() -> None:
     text = "No quorum: 1 of 3 votes. no-quorum-policy=stop: all resources are stopped."
-    notice = Notice(Level.ERROR, text, effect=Effect.NOTHING_STARTS)
+    notice = Notice(Level.ERROR, text, effect=Effect.NOTHING_STARTS, code=Code.NO_QUORUM)
     nodes = (NODES[0], replace(NODES[1], state="UNCLEAN"))
     found = headline(cluster(service("web", State.STOPPED), quorate=False, notices=(notice,), nodes=nodes))
     assert (found.health, found.text) == (Health.DOWN, "web is down")

@@ -120,7 +120,9 @@ def test_a_resource_stopped_on_purpose_can_be_started_on_the_overview() -> None:
     shown = Overview(Html()).parts(Snapshot(status(power, shop)), DocumentTarget(None, check=False))
     assert "power is stopped on purpose, so it cannot switch off a node that is lost" in shown["notices"]
     assert "Start shop" in shown["notices"]
-    assert 'class="headline off"' in shown["headline"]
+    assert 'class="headline warning"' in shown["headline"]
+    alone = Overview(Html()).parts(Snapshot(status(shop)), DocumentTarget(None, check=False))
+    assert 'class="headline off"' in alone["headline"]
     (service,), _ = grid.grid(status(shop))
     assert {(row.text, str(row.health)) for row in service.rows} == {("Stopped on purpose", "off")}
 

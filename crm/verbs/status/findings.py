@@ -1,0 +1,142 @@
+"""The values of the verdict of health: codes, severities, findings.
+
+Programs and alarm rules match the codes, so a code keeps its name. docs/reference/health.md lists them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import Final
+
+
+class Level(StrEnum):
+    """The severity of a finding. Errors and warnings need attention."""
+
+    ERROR = "error"
+    WARNING = "warning"
+    NOTICE = "notice"
+
+
+class Health(StrEnum):
+    """The health of a service or of the cluster. `off`: an operator has stopped the service."""
+
+    GOOD = "good"
+    BUSY = "busy"
+    WARNING = "warning"
+    UNKNOWN = "unknown"
+    DOWN = "down"
+    OFF = "off"
+
+
+class Code(StrEnum):
+    """The kind of a finding."""
+
+    SERVICE_DOWN = "service-down"
+    SERVICE_CHANGING = "service-changing"
+    SERVICE_DEGRADED = "service-degraded"
+    SERVICE_DISABLED = "service-disabled"
+    SERVICE_IN_MAINTENANCE = "service-in-maintenance"
+    SERVICE_UNMANAGED = "service-unmanaged"
+    RESOURCE_BLOCKED = "resource-blocked"
+    MULTIPLE_ACTIVE = "multiple-active"
+    OPERATION_FAILED = "operation-failed"
+    SLOW_STOP = "slow-stop"
+    NO_SPARE_NODE = "no-spare-node"
+    TICKET_MISSING = "ticket-missing"
+    TICKET_RISK = "ticket-risk"
+    REPLICA_BEHIND = "replica-behind"
+
+    NODE_LOST = "node-lost"
+    NODE_OFFLINE = "node-offline"
+    NODE_JOINING = "node-joining"
+    NODE_WITHOUT_CRM = "node-without-crm"
+    NODE_NEVER_JOINED = "node-never-joined"
+    NODE_MISNAMED = "node-misnamed"
+    NODE_REFUSED = "node-refused"
+    NODE_HELD_UP = "node-held-up"
+    REMOTE_UNWATCHED = "remote-unwatched"
+
+    NO_QUORUM = "no-quorum"
+    NO_DC = "no-dc"
+    NO_ANSWER = "no-answer"
+    NEXT_FAULT_RISK = "next-fault-risk"
+    LINK_SILENT = "link-silent"
+    DAEMON_DOWN = "daemon-down"
+    MIXED_VERSIONS = "mixed-versions"
+
+    FENCING_DISABLED = "fencing-disabled"
+    FENCING_REQUIRED = "fencing-required"
+    FENCING_WAITS = "fencing-waits"
+    FENCING_CHECK = "fencing-check"
+    NO_FENCE_DEVICE = "no-fence-device"
+    FENCE_DEVICE_FAILED = "fence-device-failed"
+    FENCE_DEVICE_DISABLED = "fence-device-disabled"
+    NODE_NOT_FENCEABLE = "node-not-fenceable"
+
+    MAINTENANCE_MODE = "maintenance-mode"
+    ALL_STOPPED = "all-stopped"
+    CIB_LOST = "cib-lost"
+    CIB_ON_DISK = "cib-on-disk"
+    CIB_KEPT_ASIDE = "cib-kept-aside"
+    LOCAL_FILES = "local-files"
+    LAST_CHANGE = "last-change"
+    RESTRICTED = "restricted"
+    OTHER = "other"
+    """For notices that other programs make. Vigil's own notices have a code."""
+
+
+_DOWN: Final = frozenset(
+    (Code.SERVICE_DOWN, Code.NO_QUORUM, Code.NO_FENCE_DEVICE, Code.FENCING_REQUIRED, Code.CIB_LOST)
+)
+"""A service is down, or the cluster starts nothing."""
+UNCERTAIN: Final = frozenset((Code.RESTRICTED, Code.NO_DC, Code.NO_ANSWER))
+"""The status is incomplete, or may be out of date."""
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """One fact about the health of one subject.
+
+    `subject`: a resource, a node or a daemon; "" for the whole cluster. `cause`: what is wrong and why, in sentences.
+    `remedy`: what to do, one step in each line.
+    """
+
+    code: Code
+    severity: Level
+    subject: str
+    cause: str
+    remedy: str
+
+
+@dataclass(frozen=True, slots=True)
+class Verdict:
+    """The health of the cluster, and the findings that lead to it, worst first."""
+
+    health: Health
+    findings: tuple[Finding, ...] = ()
+
+    @classmethod
+    def of(cls, findings: Iterable[Finding]) -> Verdict:
+        """Return the verdict that follows from the findings."""
+        ordered = tuple(sorted(findings, key=lambda each: list(Level).index(each.severity)))
+        codes = {each.code for each in ordered if each.severity is not Level.NOTICE}
+        if codes & _DOWN:
+            return cls(Health.DOWN, ordered)
+        if codes & UNCERTAIN:
+            return cls(Health.UNKNOWN, ordered)
+        if Code.SERVICE_CHANGING in codes:
+            return cls(Health.BUSY, ordered)
+        return cls(Health.WARNING if codes else Health.GOOD, ordered)
+
+    @property
+    def problems(self) -> tuple[Finding, ...]:
+        """The findings that need attention."""
+        return tuple(each for each in self.findings if each.severity is not Level.NOTICE)
+
+    @property
+    def summary(self) -> str:
+        """The health with the codes of its problems: `down (service-down, node-offline)`."""
+        codes = ", ".join(dict.fromkeys(each.code for each in self.problems))
+        return f"{self.health} ({codes})" if codes else str(self.health)

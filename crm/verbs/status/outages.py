@@ -1,0 +1,198 @@
+"""Explains a service that is down: since when, why, and which steps repair it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from typing import Final
+
+from agents.hints import reported_error
+from crm.policy.reasons.words import listed
+from crm.verbs.status.findings import Code, Health
+from crm.verbs.status.model import (
+    ON_LOST_NODE,
+    TO_START,
+    ClusterStatus,
+    Effect,
+    Failure,
+    Level,
+    NodeStatus,
+    Notice,
+    ResourceStatus,
+    State,
+    decide_again,
+)
+from crm.verbs.status.services import (
+    first_down,
+    leaves,
+    names_of,
+    reason_of,
+    states_of,
+)
+from crm.verbs.status.words import short, where_mounted
+
+MOUNTS: Final = ":Filesystem"
+_CANNOT: Final = {"start": "cannot start it", "stop": "cannot stop it", "promote": "cannot promote it"}
+LATER: Final = re.compile(r",? then: crm resource cleanup \S+$")
+"""Clean-up command at the end of a hint. The headline shows it as a separate step."""
+_FAILED: Final = re.compile(r"(?:\S+ )?failed (?:too often )?on ")
+"""Beginning of a reason that only repeats a failed operation."""
+_NO_AGENT: Final = re.compile(r"agent (\S+) is not installed")
+AWAY: Final = frozenset(("offline", "UNCLEAN"))
+
+
+@dataclass(frozen=True, slots=True)
+class Headline:
+    """The first sentence of a status. `about`: the resource or node that needs attention.
+
+    `since` is in seconds since 1970; 0 if unknown. `steps`: what to do, in order. A command is at the end of a step,
+    after a colon and two spaces.
+    """
+
+    health: Health
+    text: str
+    reason: str = ""
+    since: int = 0
+    about: str = ""
+    steps: tuple[str, ...] = ()
+
+
+def outage(status: ClusterStatus, down: Sequence[ResourceStatus]) -> Headline:
+    """Return the headline if services are down, with the reason of the first one and the steps that repair it."""
+    first = down[0]
+    parts = {leaf.id for leaf in leaves(first)} | {first.id}
+    failures = failures_of(status, [first])
+    # A remote node is away because its connection is down. Only after a failure is it the other way round.
+    lost = [node for node in status.nodes if node.state in AWAY and (failures or node.name not in parts)]
+    unknown = {node for leaf in leaves(first) if ON_LOST_NODE in leaf.flags for node in leaf.nodes}
+    times = [each.when for each in failures if each.when] + [
+        began for node in lost if (began := _lost_since(status, node.name))
+    ]
+    times = times or [leaf.since for leaf in leaves(first) if leaf.since]
+    waiting = waits_for(status, parts | unknown)
+    if (error := obstacle(status)) is not None:
+        reason, steps = error.text, steps_of(error)
+        if lost and not status.quorate and not error.about:
+            names = listed([node.name for node in lost])
+            more = "services may run only where more than half of the votes are"
+            reason = f"{names} {'is' if len(lost) == 1 else 'are'} lost, and {more}. {reason}"
+            if not any("switch " in each for each in steps):
+                steps = (f"Switch {names} on, or repair the network to {'it' if len(lost) == 1 else 'them'}.", *steps)
+    elif unknown:
+        names = listed(sorted(unknown))
+        reason = (
+            f"it ran on {names}, and the connection to {names} is lost. "
+            f"The cluster starts it elsewhere when {names} is known to be off"
+        )
+        steps = steps_of(waiting)
+    elif waiting is not None and waiting.reason and (not failures or waiting.effect is Effect.WAITS):
+        reason, steps = waiting.reason, steps_of(waiting)
+    else:
+        reasons = [*_other_reason(status, first, failures), *_reasons(failures, lost)]
+        reason, steps = ", and ".join(reasons), tuple(_repairs(status, failures, first))
+    banned = [ban for ban in status.bans if ban.resource in parts and not ban.prefers and not ban.expired]
+    if not steps and banned:
+        where = listed(sorted({ban.node for ban in banned}))
+        steps = (f"Somebody has kept it off {where}. Allow it there again:  crm resource clear {banned[0].resource}",)
+    if not reason:
+        reason = reason_of(first)
+    if not steps and reason.startswith(TO_START):
+        steps = (decide_again(first_down(first)),)
+    verb = "is" if len(down) == 1 else "are"
+    return Headline(
+        Health.DOWN, f"{names_of(down)} {verb} down", reason.rstrip("."), min(times, default=0), first.id, steps
+    )
+
+
+def _other_reason(status: ClusterStatus, read: ResourceStatus, failures: Sequence[Failure]) -> Iterator[str]:
+    """Yield the reason why a service does not run on the nodes where it has not failed."""
+    failed = {each.node for each in failures}
+    reason = reason_of(read)
+    untried = any(node.state == "online" and not node.kind and node.name not in failed for node in status.nodes)
+    if (untried or read.reason or not failed) and reason and not _FAILED.match(reason):
+        yield reason
+
+
+def failures_of(status: ClusterStatus, found: Sequence[ResourceStatus]) -> list[Failure]:
+    parts = {leaf.id for each in found for leaf in leaves(each)} | {each.id for each in found}
+    return [each for each in status.failures if each.resource in parts and not each.ignored]
+
+
+def _lost_since(status: ClusterStatus, node: str) -> int:
+    """Return when the fencing of a lost node began, in seconds since 1970; 0: unknown. Earlier losses do not count."""
+    events = [each for each in status.fencing if each.target == node]
+    done = [place for place, each in enumerate(events) if each.outcome == "done"]
+    first = done[-1] + 1 if done and done[-1] + 1 < len(events) else done[-1] if done else 0
+    return events[first].began if events else 0
+
+
+def obstacle(status: ClusterStatus) -> Notice | None:
+    """Return the notice about the reason why the cluster starts no resources."""
+    return next((notice for notice in status.notices if notice.effect is Effect.NOTHING_STARTS), None)
+
+
+def waits_for(status: ClusterStatus, names: set[str]) -> Notice | None:
+    """Return the notice about a condition for which these resources or nodes wait."""
+    notices = (
+        notice for notice in status.notices if notice.level is not Level.NOTICE and notice.code is not Code.SLOW_STOP
+    )
+    return next((notice for notice in notices if names.intersection(notice.about)), None)
+
+
+def _repairs(status: ClusterStatus, failures: Sequence[Failure], read: ResourceStatus) -> Iterator[str]:
+    """Yield the necessary repair on each node, and the command that comes afterwards."""
+    parts = {leaf.id for leaf in leaves(read)} | {read.id}
+    disks = {
+        node: leaf.id
+        for leaf in leaves(read)
+        if leaf.agent.endswith(MOUNTS)
+        for node in leaf.nodes
+        if read.kind == "group"
+    }
+    alike: dict[str, set[str]] = {}
+    for each in failures:
+        if each.hint:
+            alike.setdefault(LATER.sub("", each.hint), set()).add(each.node)
+    for hint, nodes in alike.items():
+        yield f"On {where_mounted(sorted(nodes), disks)}: {hint}"
+    blocked = sorted(parts & {count.resource for count in status.fail_counts if count.banned})
+    blocked += sorted({each.resource for each in failures if not blocked and each.operation == "stop"})
+    if blocked:
+        yield (
+            f"{'Then' if alike else 'When the cause is repaired, let the cluster try again'}:  crm resource "
+            f"cleanup {blocked[0]}"
+        )
+
+
+def steps_of(notice: Notice | None) -> tuple[str, ...]:
+    """Return the steps in a notice's hint, one for each line."""
+    return tuple(notice.hint.splitlines()) if notice is not None else ()
+
+
+def _reasons(failures: Sequence[Failure], lost: Sequence[NodeStatus], beginning: str = "") -> Iterator[str]:
+    """Yield the last failure of each node, and the nodes that are lost. `beginning` replaces `n1 cannot start it`."""
+    gone = [node.name for node in lost]
+    if gone:
+        yield f"{' and '.join(gone)} {'is' if len(gone) == 1 else 'are'} lost"
+    last = {
+        each.node: (each.operation, short(reported_error(each.reason) or each.reason or each.text))
+        for each in failures
+        if each.node not in gone
+    }
+    alike: dict[tuple[str, str], list[str]] = {}
+    for node, what in last.items():
+        alike.setdefault(what, []).append(node)
+    for (operation, reason), nodes in alike.items():
+        where = listed(sorted(nodes))
+        if (agent := _NO_AGENT.fullmatch(reason.rstrip("."))) is not None:
+            yield f"{where} {'lacks' if len(nodes) == 1 else 'lack'} {agent[1]}, the program that starts and stops it"
+        else:
+            cannot = f"{where} {_CANNOT.get(operation, 'saw it fail')}"
+            yield f"{beginning.format(where) or cannot}: {reason}"
+
+
+def failed_before(status: ClusterStatus, busy: Sequence[ResourceStatus]) -> str:
+    """Return the failures after which services are starting now; "" if there are none."""
+    starting = [each for each in busy if State.STARTING in states_of(each)]
+    return ", and ".join(_reasons(failures_of(status, starting), (), "it failed on {}"))

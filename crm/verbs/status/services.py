@@ -1,0 +1,96 @@
+"""Tells whether a service runs. A service is a top-level resource that is not a fence device."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from crm.policy.reasons.words import listed
+from crm.verbs.status.findings import Health
+from crm.verbs.status.model import (
+    NONE_PROMOTED,
+    ON_LOST_NODE,
+    ClusterStatus,
+    ResourceStatus,
+    State,
+)
+
+FENCING: Final = "stonith:"
+MAX_NAMED: Final = 3
+"""Maximum number of services that a sentence names. The others are counted."""
+BUSY: Final = frozenset((State.STARTING, State.STOPPING, State.MIGRATING, State.PROMOTING, State.DEMOTING))
+
+
+def services(status: ClusterStatus) -> list[ResourceStatus]:
+    """Return the cluster's services: the top-level resources without fence devices."""
+    return [each for each in status.resources if not all(leaf.agent.startswith(FENCING) for leaf in leaves(each))]
+
+
+def leaves(read: ResourceStatus) -> list[ResourceStatus]:
+    """Return the resources at the lowest level inside a resource, or the resource itself if it contains none."""
+    return [leaf for child in read.children for leaf in leaves(child)] if read.children else [read]
+
+
+def everything(reads: Sequence[ResourceStatus]) -> Iterator[ResourceStatus]:
+    """Yield resources with all that they contain."""
+    for read in reads:
+        yield read
+        yield from everything(read.children)
+
+
+def reason_of(read: ResourceStatus) -> str:
+    """Return the first reason why a resource or one of its parts does not run; "" if none is known."""
+    return next((each.reason for each in everything([read]) if each.reason), "")
+
+
+def health(read: ResourceStatus) -> Health:
+    """Return the health of a resource.
+
+    A clone or bundle is down if no instance runs, or if none is promoted although one should be. Resources
+    on a lost node are not usable.
+    """
+    if "disabled" in read.flags:
+        return Health.OFF
+    states = states_of(read)
+    if states == {State.MIXED}:
+        return Health.OFF  # It has no members, or may have no instances.
+    if NONE_PROMOTED in read.flags:
+        return Health.BUSY if states & BUSY else Health.DOWN
+    if read.kind in ("clone", "bundle"):
+        parts = {health(child) for child in read.children}
+        if Health.GOOD in parts:
+            # An anonymous clone often runs on some nodes only. Numbered instances are all meant to run.
+            numbered = read.kind == "bundle" or "unique" in read.flags
+            return Health.WARNING if State.FAILED in states or (numbered and Health.DOWN in parts) else Health.GOOD
+    if states & BUSY:
+        return Health.BUSY
+    if State.FAILED in states or any(ON_LOST_NODE in leaf.flags for leaf in leaves(read)):
+        return Health.DOWN
+    off = [leaf for leaf in leaves(read) if leaf.state is State.STOPPED]
+    if not off:
+        return Health.GOOD
+    return Health.OFF if all("disabled" in leaf.flags for leaf in off) else Health.DOWN
+
+
+def states_of(read: ResourceStatus) -> set[State]:
+    return {leaf.state for leaf in leaves(read)}
+
+
+def first_down(read: ResourceStatus) -> str:
+    """Return the id of the first resource in a group that is down. The others wait for it.
+
+    For other resources, return their own id.
+    """
+    if read.kind != "group":
+        return read.id
+    return next((leaf.id for leaf in leaves(read) if health(leaf) is Health.DOWN), read.id)
+
+
+def names_of(found: Sequence[ResourceStatus]) -> str:
+    return listed([each.id for each in found], MAX_NAMED)
+
+
+def doing(busy: Sequence[ResourceStatus]) -> str:
+    """Return a sentence about the operations that services are in: `web is starting`."""
+    states = sorted({state.lower() for each in busy for state in states_of(each) & BUSY})
+    return f"{names_of(busy)} {'is' if len(busy) == 1 else 'are'} {' and '.join(states)}"
