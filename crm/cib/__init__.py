@@ -5,5 +5,6 @@
 - `schema` and `upgrades` convert old syntax.
 - `editor`, `operations`, `acl`, `nvpairs` and `patchset` change the document.
 - `wire`, `replica` and `lineage` keep the members' copies equal.
+- `history` reads the operations in the status section, and `states` says where a resource may be active.
 - `store` saves the document to disk.
 """

@@ -14,10 +14,8 @@ from typing import Final, cast
 from lxml import etree
 
 from crm.cib import xml
+from crm.cib.history import MORE_THAN_PROBED
 
-_TELLING: Final = etree.XPath(
-    "lrm_resource[lrm_rsc_op[not(@rc-code = '7' and @operation = 'monitor' and @interval = '0')]]"
-)
 _MAKES_NODES: Final = etree.XPath(
     "self::template or self::bundle or descendant-or-self::primitive[(@class = 'ocf' and @provider = 'pacemaker' "
     "and @type = 'remote')"
@@ -78,7 +76,7 @@ def _of_node(node: etree._Element, names: Iterable[str]) -> etree._Element:
         lrm = _bare(part)
         kept.append(lrm)
         for resources in part.iterchildren("lrm_resources"):
-            found = [_OF_ONE(resources, name=name) for name in names] if names else [_TELLING(resources)]
+            found = [_OF_ONE(resources, name=name) for name in names] if names else [MORE_THAN_PROBED(resources)]
             lrm.append(_with(resources, [child for each in found for child in cast("list[etree._Element]", each)]))
     return kept
 

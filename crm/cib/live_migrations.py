@@ -18,30 +18,31 @@ from typing import Final
 
 from lxml import etree
 
+from crm.cib.history import is_pending
+
 SOURCE: Final = "migrating-from"
 """The attribute of an `lrm_resource`: the node from which the resource may have arrived."""
 ORDERED: Final = "migrating_from"
 """The meta-attribute of an order that names the source node, because the target's executor cannot notice the arrival.
 """
-PENDING: Final = "-1"
 
 
 def is_sending(history: etree._Element | None) -> bool:
     """Return whether a live migration away from a node is under way. `history`: the resource's `lrm_resource` there."""
     return history is not None and any(
-        entry.get("operation") == "migrate_to" and entry.get("op-status") == PENDING for entry in history
+        entry.get("operation") == "migrate_to" and is_pending(entry) for entry in history
     )
 
 
 def without_results(history: etree._Element) -> None:
     """Remove all results from a history, because the resource may have arrived since then. Pending operations stay."""
-    for entry in [each for each in history if each.get("op-status") != PENDING]:
+    for entry in [each for each in history if not is_pending(each)]:
         history.remove(entry)
 
 
 def without_orders(history: etree._Element) -> None:
     """Remove all pending operations from a history, because its node has reported that it does not run them."""
-    for entry in [each for each in history if each.get("op-status") == PENDING]:
+    for entry in [each for each in history if is_pending(each)]:
         history.remove(entry)
 
 

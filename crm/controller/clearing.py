@@ -33,14 +33,14 @@ from typing import Final
 from lxml import etree
 
 from crm.cib import connections, xml
+from crm.cib.history import is_plain_probe, sorted_entries
+from crm.cib.states import State, last_known_state, reported_state, state_of
 from crm.controller import failures, remote, status
 from crm.controller.shutdown import SHUTDOWN
 from crm.controller.status import Attributes, ForgetOperation, ForgetResource, Update
 
 _HISTORIES: Final = "lrm/lrm_resources/lrm_resource"
-_RUNS_AFTER: Final = ("start", "monitor", "migrate_from", "reload", "reload-agent")
-_GONE: Final = (("migrate_to", "0"), ("monitor", "7"))
-"""Operations with a result that says that the resource no longer runs on the node."""
+_COLLECTIVES: Final = ("group", "clone", "master", "bundle")
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +51,25 @@ class Cleared:
     history: etree._Element
     counts: Mapping[str, str | None]
     updates: tuple[Update, ...]
+
+
+def primitives_of(document: etree._Element, resource: str, *, alone: bool = False) -> set[str]:
+    """Return the ids of the primitives in a resource. Unless `alone`, include those of the whole group or clone.
+
+    A resource that is not in the configuration counts as a primitive.
+    """
+    section, name = xml.section(document, "resources"), failures.base(resource)
+    known = () if section is None else section.iter("primitive", *_COLLECTIVES)
+    top = next((each for each in known if each.get("id") == name), None)
+    if top is None:
+        return {name}
+    while not alone and (parent := top.getparent()) is not None and parent.tag in _COLLECTIVES:
+        top = parent
+    found = {primitive.get("id", "") for primitive in top.iter("primitive")}
+    if top.tag == "bundle":
+        recorded = (each.get("id", "") for each in document.iterfind(f"status/node_state/{_HISTORIES}"))
+        found |= {each for each in recorded if connections.is_of_bundle(top.get("id", ""), each)}
+    return found
 
 
 def clear(
@@ -131,20 +150,19 @@ def _left_running(document: etree._Element, node_id: str, group: Collection[int]
     state = status.node_state(document, node_id) if node_id.isdecimal() else None
     if state is None:
         return frozenset()
-    if int(node_id) not in group:
-        return may_run_on(document, node_id)
-    if SHUTDOWN not in status.transient_attributes(document, node_id):
+    absent = int(node_id) not in group
+    if not absent and SHUTDOWN not in status.transient_attributes(document, node_id):
         return frozenset()
-    has_order = state.get("expected") == "down"
+    is_gone = absent or state.get("expected") == "down"
     running = (each for each in state.iterfind(_HISTORIES) if _may_run(each))
-    return frozenset(each.get("id", "") for each in running if has_order or not any(map(_is_failure, each)))
+    return frozenset(each.get("id", "") for each in running if is_gone or not _has_failure(each))
 
 
 def may_run_on(document: etree._Element, node_id: str) -> frozenset[str]:
     """Return the ids of the resources that may run on a cluster node, as its history says."""
     state = status.node_state(document, node_id)
     known = () if state is None else state.iterfind(_HISTORIES)
-    return frozenset(each.get("id", "") for each in known if _may_run(each))
+    return frozenset(each.get("id", "") for each in known if state_of(each).may_be_active and _outlives_daemons(each))
 
 
 def _carriers(document: etree._Element, remote_nodes: Iterable[str]) -> frozenset[str]:
@@ -161,16 +179,8 @@ def _working_connections(document: etree._Element) -> Iterator[str]:
     """Yield the remote nodes to which a member is connected, as the histories of the members say."""
     for state in xml.elements(xml.section(document, xml.STATUS), "node_state"):
         for history in state.iterfind(_HISTORIES) if state.get("crmd") == "online" else ():
-            if connections.is_remote(history):
-                results = (each for each in history.iterchildren("lrm_rsc_op") if each.get("op-status") != "-1")
-                last = max(results, key=_newest_with_failures_last, default=None)
-                if last is not None and last.get("operation") != "stop" and last.get("rc-code") == "0":
-                    yield history.get("id", "")
-
-
-def _newest_with_failures_last(entry: etree._Element) -> tuple[int, bool]:
-    """Sort by age. A failed monitor has the call id of its last success, and counts as newer."""
-    return status.recency(entry), _is_failure(entry)
+            if connections.is_remote(history) and last_known_state(history) in (State.ACTIVE, State.SENT):
+                yield history.get("id", "")
 
 
 def _leading_to_services(document: etree._Element, configured: Collection[str]) -> set[str]:
@@ -193,44 +203,33 @@ def _to_look_again(history: etree._Element) -> Iterator[str]:
     Without these entries, the resource still counts as running, and the cluster orders its monitors again at once.
     Yield nothing if the resource does not run, has just failed, or is not monitored.
     """
-    last = max(
-        (each for each in history if each.get("interval", "0") == "0" and not _is_failure(each)),
-        key=status.recency,
-        default=None,
-    )
-    if last is None or last.get("operation") not in _RUNS_AFTER or last.get("rc-code") != "0":
+    entries = sorted_entries(history)
+    single = [each for each in entries if not each.interval_ms and not each.is_last_failure]
+    if not single or not single[-1].succeeded or reported_state(history) is not State.ACTIVE:
         return
-    told = [each for each in history if each.get("interval", "0") != "0" or _is_failure(each)]
-    monitored = any(not _is_failure(each) for each in told)
-    if monitored and not any(_is_failure(each) and status.recency(each) > status.recency(last) for each in told):
-        yield from (each.get("id", "") for each in told)
+    told = [each for each in entries if each not in single]
+    monitored = any(not each.is_last_failure for each in told)
+    if monitored and not any(each.is_last_failure and each.call_id > single[-1].call_id for each in told):
+        yield from (each.id for each in told)
 
 
 def _may_run(history: etree._Element) -> bool:
-    """Return whether the resource may still run on an absent node.
+    """Return whether the entries of a history show that the resource may still run on an absent node.
 
-    Fence devices and connections to remote nodes end with the node's daemons.
+    An empty history and the mark of a live migration say so, too. They need no protection, because no deletion removes
+    them.
     """
-    last = max(history.iterchildren("lrm_rsc_op"), key=status.recency, default=None)
-    if last is None or status.found_inactive(history) or (last.get("operation"), last.get("rc-code")) in _GONE:
-        return False
+    return len(history) > 0 and reported_state(history).may_be_active and _outlives_daemons(history)
+
+
+def _outlives_daemons(history: etree._Element) -> bool:
+    """Return whether a resource can run without its node's daemons. Fence devices and connections cannot."""
     return history.get("class") != "stonith" and not connections.is_remote(history)
 
 
-def _is_failure(entry: etree._Element) -> bool:
-    return entry.get("id", "").endswith("_last_failure_0")
-
-
-def _has_failure(history: etree._Element, task: str | None, interval_ms: int | None) -> bool:
-    for entry in history.iterchildren("lrm_rsc_op"):
-        if task is not None and (entry.get("operation"), entry.get("interval", "0")) != (task, str(interval_ms or 0)):
-            continue
-        if _is_failure(entry):
-            return True
-        target = (entry.get("transition-key") or "").split(":")
-        expected = target[2] if len(target) == 4 else "0"
-        if entry.get("op-status") not in ("0", "-1") or (
-            entry.get("rc-code") != expected and entry.get("interval") != "0"
-        ):
-            return True
-    return False
+def _has_failure(history: etree._Element, task: str | None = None, interval_ms: int | None = None) -> bool:
+    return not is_plain_probe(history) and any(
+        entry.is_last_failure or entry.failed
+        for entry in sorted_entries(history)
+        if task is None or (entry.operation, entry.interval_ms) == (task, interval_ms or 0)
+    )

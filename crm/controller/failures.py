@@ -15,6 +15,7 @@ from collections.abc import Mapping
 from lxml import etree
 
 from crm.cib import failure_times
+from crm.cib.history import read_entry
 from crm.controller.graph import INFINITY
 from crm.controller.properties import number
 
@@ -92,15 +93,14 @@ def forgiven(lrm: str | None, attributes: Mapping[str, str]) -> list[tuple[str, 
     found: list[tuple[str, str]] = []
     if lrm is None or "_last_failure_0" not in lrm:  # a large history takes long to parse
         return found
-    for entry in etree.fromstring(lrm).iter("lrm_rsc_op"):
-        owner, identity = entry.getparent(), entry.get("id", "")
-        if owner is None or not identity.endswith("_last_failure_0"):
+    for element in etree.fromstring(lrm).iter("lrm_rsc_op"):
+        owner = element.getparent()
+        if owner is None or not element.get("id", "").endswith("_last_failure_0"):
             continue
-        resource, task, interval = owner.get("id", ""), entry.get("operation", ""), entry.get("interval", "0")
-        rc, op_status = int(entry.get("rc-code", "1")), int(entry.get("op-status", "0"))
-        counted = counts_as_failure(task, int(interval), op_status, rc, -1)
-        if counted and f"fail-count-{resource}#{task}_{interval}" not in attributes:
-            found.append((resource, identity))
+        resource, entry = owner.get("id", ""), read_entry(element)
+        counted = counts_as_failure(entry.operation, entry.interval_ms, entry.status, entry.rc, -1)
+        if counted and f"fail-count-{resource}#{entry.operation}_{entry.interval_ms}" not in attributes:
+            found.append((resource, entry.id))
     return found
 
 

@@ -25,21 +25,13 @@ from lxml import etree
 
 from crm.cib import xml
 from crm.cib.connections import containers, remote_nodes
+from crm.cib.history import is_pending, sorted_entries
+from crm.cib.states import found_inactive
 from crm.controller import clearing, membership, properties, remote, status
 from crm.controller.election import Facts
 from crm.controller.graph import CONNECTION, Action, ActionKind
 from crm.controller.messages import Changes, Order, Orders, Refusal
-from crm.controller.status import (
-    PENDING_STATUS,
-    UNSEEING,
-    EraseNode,
-    ForgetOperation,
-    History,
-    NodeState,
-    Operation,
-    found_inactive,
-    last_operation,
-)
+from crm.controller.status import EraseNode, ForgetOperation, History, NodeState, Operation
 from crm.interlock.table import Interlock, Row, Step
 from messaging.types import View
 
@@ -50,6 +42,7 @@ Places = dict[str, dict[str, list[str] | None] | None]
 instead of the orders: it is not active. None instead of the resources: the node is off."""
 
 NOT_RUNNING: Final = "7"
+UNSEEING: Final = ("2", "5")
 PROMOTED: Final = ("8", "9", "191")
 ARRIVING: Final = " arriving"
 STARTS_EARLY: Final = frozenset(("nothing", "quorum", "unfencing"))
@@ -119,7 +112,7 @@ class Guard:
         text = history() if doubtful else None  # usually there are none, and a large history takes long
         lrm = () if text is None else etree.fromstring(text).iter("lrm_resource")
         wanted = (each for each in lrm if each.get("id") in doubtful)
-        known = {resource.get("id", "") for resource in wanted if last_operation(resource) == ("stop", "0")}
+        known = {resource.get("id", "") for resource in wanted if _was_stopped(resource)}
         stopped = {what for what in known if not self.is_taken(self._me, _arrival(what))}
         for what, may_run in self.own.items():
             if may_run and what.partition(" ")[0] in stopped:
@@ -286,7 +279,7 @@ class Guard:
         orders = {
             f"{update.uname} {update.entry.get('transition-key')}": update.uname
             for update in message.updates
-            if isinstance(update, Operation) and update.entry.get("op-status") == str(PENDING_STATUS)
+            if isinstance(update, Operation) and is_pending(update.entry)
         }
         return [
             Step(order, what, node)
@@ -307,6 +300,12 @@ class Guard:
         for resource in () if told.lrm is None else etree.fromstring(told.lrm).iter("lrm_resource"):
             self._interlock.found(node, resource.get("id", ""), not found_inactive(resource))
             self._interlock.found(node, _arrival(resource.get("id", "")), False)
+
+
+def _was_stopped(history: etree._Element) -> bool:
+    """Return whether a stop has ended the resource, and not only a probe has missed it."""
+    single = [entry.operation for entry in sorted_entries(history) if not entry.interval_ms]
+    return single[-1:] == ["stop"] and found_inactive(history)
 
 
 def _remotes_in(message: Changes) -> Iterator[str]:

@@ -154,12 +154,12 @@ def encode(message: Message) -> bytes:
         case CibCopy(digest, packed):
             return _dump({"t": "cib", "digest": digest}) + b"\n" + packed
         case MyHistory(updates):
-            return _dump({"t": "history", "u": [status.encode(update) for update in updates]})
+            return _dump({"t": "history", "u": status.encode_all(updates)})
         case Changes():
             return _dump(
                 {
                     "t": "changes",
-                    "u": [status.encode(update) for update in message.updates],
+                    "u": status.encode_all(message.updates),
                     "r": [[result.transition_key, result.ok, result.text] for result in message.results],
                     "why": message.reason,
                     "expected": message.expected,
@@ -179,7 +179,7 @@ def encode(message: Message) -> bytes:
                     "t": "orders",
                     "n": message.transition,
                     "o": [[order.transition_key, encode_action(order.action)] for order in message.orders],
-                    "u": [status.encode(update) for update in message.updates],
+                    "u": status.encode_all(message.updates),
                     "cause": message.cause,
                 }
             )
@@ -195,10 +195,10 @@ def decode(payload: bytes) -> Message:
             case "cib":
                 return CibCopy(data["digest"], body)
             case "history":
-                return MyHistory(tuple(status.decode(item) for item in data["u"]))
+                return MyHistory(status.decode_all(data["u"]))
             case "changes":
                 return Changes(
-                    tuple(status.decode(item) for item in data["u"]),
+                    status.decode_all(data["u"]),
                     tuple(Result(*item) for item in data["r"]),
                     data["why"],
                     data["expected"],
@@ -216,7 +216,7 @@ def decode(payload: bytes) -> Message:
                 return Orders(
                     data["n"],
                     tuple(Order(key, decode_action(action), cause) for key, action in data["o"]),
-                    tuple(status.decode(item) for item in data["u"]),
+                    status.decode_all(data["u"]),
                     cause,
                 )
             case other:

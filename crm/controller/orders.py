@@ -25,6 +25,8 @@ from dataclasses import replace
 from typing import Final
 
 from crm.cib import live_migrations, slow_stops
+from crm.cib.history import CANCELLED, NOT_RUNNING, rc_of
+from crm.cib.states import State, state_of
 from crm.controller import failures, membership, properties, remote, status
 from crm.controller.effects import CibPort, Effect, Execute, Forget, Record
 from crm.controller.graph import CONNECTION
@@ -36,8 +38,6 @@ from crm.controller.status import Attributes, ForgetOperation, ForgetResource, O
 from crm.controller.types import Identity, OperationReport
 from messaging.types import View
 
-CANCELLED: Final = 1
-"""The `op-status` of an operation without a result."""
 LARGE: Final = 16
 """Number of orders to one member above which a transition counts as large."""
 GATHER_MS: Final = 100
@@ -262,9 +262,8 @@ class LocalOrders:
             return False
         if not self._guard.is_taken(order.action.node or "", report.resource.id):
             return False  # a later result has shown that it is not there
-        known = self._cib.history(node_id, report.resource.id)
-        arrives = known is not None and known.get(live_migrations.SOURCE) is not None
-        return arrives and order.action.meta(live_migrations.ORDERED) is None and report.entry.get("rc-code") == "7"
+        arrives = state_of(self._cib.history(node_id, report.resource.id)) is State.ARRIVING
+        return arrives and order.action.meta(live_migrations.ORDERED) is None and rc_of(report.entry) == NOT_RUNNING
 
     def _failure(self, report: OperationReport, identity: str, name: str, epoch_s: int) -> Attributes:
         assert report.resource is not None

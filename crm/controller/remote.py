@@ -20,6 +20,7 @@ from lxml import etree
 
 from crm.cib import live_migrations, xml
 from crm.cib.connections import HOLDER, UNREACHABLE, is_of_bundle, remote_nodes
+from crm.cib.history import is_pending, rc_of, status_of
 from crm.controller import failures, properties, status
 from crm.controller.graph import Graph
 from crm.controller.messages import Changes, Result
@@ -127,8 +128,8 @@ def changes_when_up(
     counted: dict[str, str | None] = {HOLDER: holder, UNREACHABLE: None}
     for resource, entry in () if fresh else _unheard(document, name, lrm):
         key, task = entry.get("transition-key", ""), entry.get("operation", "")
-        rc, target = int(entry.get("rc-code", "0")), expected_rc(key)
-        op_status, interval_ms = int(entry.get("op-status", "0")), int(entry.get("interval", "0"))
+        rc, target = rc_of(entry), expected_rc(key)
+        op_status, interval_ms = status_of(entry), int(entry.get("interval", "0"))
         failed = failures.counts_as_failure(task, interval_ms, op_status, rc, target)
         if not entry.get("id", "").endswith("_last_failure_0"):
             results.append(Result(key, op_status == 0 and rc == target, entry.get("exit-reason", "")))
@@ -234,7 +235,7 @@ def _unheard(document: etree._Element, name: str, lrm: str | None) -> Iterator[t
     for resource in () if lrm is None else etree.fromstring(lrm).iter("lrm_resource"):
         identity = resource.get("id", "")
         for entry in resource.iterchildren("lrm_rsc_op"):
-            if entry.get("op-status") == str(status.PENDING_STATUS):
+            if is_pending(entry):
                 continue
             recorded = status.entry_of(known.get(identity), entry.get("id", ""))
             if recorded is None or _end(recorded) != _end(entry):

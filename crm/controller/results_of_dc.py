@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from crm.cib.history import TIMED_OUT, result_attributes
 from crm.controller import failures, properties, status
 from crm.controller.messages import Changes, Result
 from crm.controller.status import Attributes, ForgetOperation, Operation, Update
@@ -14,7 +15,6 @@ if TYPE_CHECKING:
     from crm.controller.graph import Action
     from crm.events.causes import Causes
 
-TIMED_OUT: Final = 2
 UNKNOWN_ERROR: Final = 1
 
 
@@ -47,7 +47,7 @@ def no_result(document: etree._Element, action: Action, key: str, epoch_s: int, 
     entry = dict(operation.entry)
     suffix = f"{action.task}_{action.interval_ms}" if action.interval_ms else "last_0"
     entry["id"] = f"{operation.resource.id}_{suffix}"
-    entry["rc-code"], entry["op-status"] = str(UNKNOWN_ERROR), str(TIMED_OUT)
+    entry |= result_attributes(UNKNOWN_ERROR, TIMED_OUT)
     entry["transition-magic"] = f"{TIMED_OUT}:{UNKNOWN_ERROR};{key}"
     entry["last-rc-change"] = str(epoch_s)
     entry["exit-reason"] = "the node gave no result"

@@ -40,6 +40,7 @@ from typing import Final
 
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
 from crm.cib.empty_histories import IF_ACTIVE
+from crm.cib.history import is_pending
 from crm.cib.live_migrations import ORDERED
 from crm.executor import definitions, history, results, state
 from crm.executor.history import Entry
@@ -289,9 +290,7 @@ class Executor:
                 effects += self._probe(resource, saved.definition, now_ms, epoch_s)
                 continue
             # A postponed operation is ordered again, with the rest of its delay.
-            resource.entries = {
-                name: dict(entry) for name, entry in saved.entries.items() if not history.pending(entry)
-            }
+            resource.entries = {name: dict(entry) for name, entry in saved.entries.items() if not is_pending(entry)}
             resource.active, resource.definition = saved.active, saved.definition
             for repeat in saved.repeats:
                 order = repeat.order

@@ -17,6 +17,7 @@ from lxml import etree
 
 from agents.types import AgentId, ExecStatus, OcfCode, OperationResult
 from crm.cib.digest import digested_parameters, only, operation_digest, without
+from crm.cib.history import is_pending, result_attributes
 from crm.cib.xml import FEATURE_SET, ORIGIN
 from crm.executor.types import RELOAD, Order
 
@@ -70,8 +71,7 @@ def entries(
         "exit-reason": result.exit_reason,
         "on_node": node,
         "call-id": str(call_id),
-        "rc-code": str(int(result.rc)),
-        "op-status": str(int(result.status)),
+        **result_attributes(result.rc, result.status),
         "interval": str(order.interval_ms),
         "last-rc-change": str(changed_epoch),
         "exec-time": str(result.run_ms),
@@ -107,8 +107,7 @@ def pending_entry(order: Order, node: str) -> Entry:
         "transition-magic": f"{status}:{rc};{order.transition_key}",
         "on_node": node,
         "call-id": "-1",
-        "rc-code": str(rc),
-        "op-status": str(status),
+        **result_attributes(rc, status),
         "interval": str(order.interval_ms),
         "op-digest": operation_digest(digested_parameters(order.parameters, order.interval_ms)),
         **_places(order),
@@ -124,16 +123,12 @@ def postponed_entry(order: Order, call_id: int, node: str) -> Entry:
     return {**pending_entry(order, node), **own, "crm_feature_set": FEATURE_SET, **digests(order)}
 
 
-def pending(entry: Entry) -> bool:
-    return entry.get("op-status") == str(int(ExecStatus.PENDING))
-
-
 def is_superseded(entry: Entry | None, order: Order) -> bool:
     """Return whether the entry of a recurring operation has no result of this order.
 
     The entry of a former order may have other parameters. The cluster would then order the operation again and again.
     """
-    return entry is not None and (pending(entry) or entry.get("transition-key") != order.transition_key)
+    return entry is not None and (is_pending(entry) or entry.get("transition-key") != order.transition_key)
 
 
 def digests(order: Order) -> dict[str, str]:

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from lxml.etree import SubElement, _Element
 
 from crm.cib.clones import is_unique
+from crm.cib.history import result_attributes
 from crm.cib.live_migrations import SOURCE
 from crm.policy.graph import FEATURE_SET
 from crm.policy.values import parse_integer, to_integer
@@ -187,8 +188,7 @@ def _result(entry_id: str, name: str, spec: OperationSpec, call: int, now: int) 
         "exit-reason": "Simulated action result" if spec.rc else "",
         "on_node": spec.node,
         "call-id": str(call),
-        "rc-code": str(spec.rc),
-        "op-status": "0",
+        **result_attributes(spec.rc),
         "interval": str(spec.interval_ms),
         "last-rc-change": str(now),
         "exec-time": "0",

@@ -23,6 +23,8 @@ from dataclasses import dataclass, field
 from enum import IntEnum, StrEnum
 from typing import TYPE_CHECKING, TypeAlias
 
+from crm.cib.history import HistoryEntry as HistoryEntry
+
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
@@ -164,43 +166,6 @@ class OpConfig:
     interval_ms: int
     enabled: bool
     xml: _Element
-
-
-@dataclass(slots=True, eq=False)
-class HistoryEntry:
-    """The content of one `lrm_rsc_op` element (spec: Order of history entries; Interpreting an entry)."""
-
-    id: str
-    key: str  # operation_key, or the id
-    operation: str
-    interval_ms: int
-    call_id: int
-    rc: int
-    status: int  # op-status; -1 pending
-    expected_rc: int  # from transition-key; -1 unknown
-    last_rc_change: int  # epoch seconds; -1 unknown
-    on_node: str | None
-    xml: _Element
-
-    @property
-    def is_probe(self) -> bool:
-        return self.operation == "monitor" and self.interval_ms == 0
-
-    @property
-    def is_failed_probe(self) -> bool:
-        """Whether a probe has failed, so that the state of the resource is unknown.
-
-        If the agent is missing or not configured, the state is known: the resource is inactive.
-        """
-        return self.is_probe and self.rc not in (0, 2, 5, 7, 8, 190, 191)
-
-    @property
-    def is_postponed(self) -> bool:
-        """Whether the node's executor has accepted the operation and will run it for the first time later.
-
-        Only our executor reports this, not Pacemaker's.
-        """
-        return self.status == -1 and "start-delay" in self.xml.attrib
 
 
 @dataclass(slots=True, eq=False)
@@ -622,7 +587,7 @@ class ClusterState:
     unfencing_in_use: bool = False  # 5
     dc_node: Node | None = None
     before_tickets: ClusterState | None = None  # what listings show: the state without what lost tickets demand
-    given_up: frozenset[str] | None = None  # only in a running DC: remote nodes that it must not spare
+    given_up: frozenset[str] = frozenset()  # remote nodes that the DC must not spare
     spared_remotes: list[Node] = field(default_factory=list)  # see `history.guests` and `history.removed_remotes`
     unseen: dict[Node, dict[str, str]] = field(default_factory=dict)
     """The resources that may run on a node: its history names them, but has no result that counts.

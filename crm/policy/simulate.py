@@ -12,22 +12,20 @@ from __future__ import annotations
 import heapq
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
-from typing import Final, cast
+from typing import cast
 
-from lxml.etree import SubElement, XPath, _Element
+from lxml.etree import SubElement, _Element
 
 from crm.cib.digest import digested_parameters
+from crm.cib.history import WITH_PENDING, pending_entries, result_attributes
 from crm.cib.live_migrations import SOURCE
 from crm.policy.actions.model import PSEUDO, Action
 from crm.policy.digests import attribute_digest
 from crm.policy.graph import FEATURE_SET
-from crm.policy.history.entries import PENDING, pending_entries
 from crm.policy.inject import NO_UUID, OperationSpec, child, count_failure
 from crm.policy.model import INFINITY, Primitive
 from crm.policy.schedule import Transition
 from crm.policy.values import base_name, parse_integer
-
-_WITH_PENDING: Final = XPath(f'lrm/lrm_resources/lrm_resource[lrm_rsc_op/@op-status="{PENDING}"]')
 
 
 @dataclass(slots=True)
@@ -267,8 +265,7 @@ class _Simulation:
             "exit-reason": "" if outcome == rc else "User-injected result",
             "on_node": node.name,
             "call-id": "",
-            "rc-code": str(outcome),
-            "op-status": "0",
+            **result_attributes(outcome),
             "interval": str(interval),
             "last-rc-change": str(self.now),
             "op-digest": digest,
@@ -432,7 +429,7 @@ class _StatusSection:
     def finish_operations(self, node: str) -> None:
         """Replace each pending operation of a node by its expected result."""
         state = self.by_name.get(node)
-        for history in [] if state is None else cast("list[_Element]", _WITH_PENDING(state)):
+        for history in [] if state is None else cast("list[_Element]", WITH_PENDING(state)):
             for entry in pending_entries(history):
                 history.remove(entry.xml)
                 task, rc = _recorded_as(entry.operation), max(entry.expected_rc, 0)
@@ -440,8 +437,7 @@ class _StatusSection:
                     "id": _entry_id(history.get("id", ""), task, entry.interval_ms),
                     "operation": task,
                     "transition-magic": f"0:{rc};{entry.xml.get('transition-key', '')}",
-                    "rc-code": str(rc),
-                    "op-status": "0",
+                    **result_attributes(rc),
                     "last-rc-change": str(self.now),
                 }
                 _store(history, {**{str(name): str(value) for name, value in entry.xml.items()}, **result})

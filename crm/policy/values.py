@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import re
 
+from crm.cib.integers import parse_integer as parse_integer
+from crm.cib.integers import to_integer as to_integer
 from crm.policy.model import INFINITY, Role
 
-_INTEGER = re.compile(r"\s*([+-]?[0-9]+)")
 _VERSION = re.compile(r"\s*([0-9]+(?:\.[0-9]+)*)")
-_MAX_INTEGER = 2**63 - 1
 _CHUNKS = re.compile(r"[0-9]+|[^0-9]", re.DOTALL)
 _TRUE = frozenset(("true", "on", "yes", "y", "1"))
 _FALSE = frozenset(("false", "off", "no", "n", "0"))
@@ -50,21 +50,6 @@ def show_score(score: int) -> str:
     if score >= INFINITY:
         return "INFINITY"
     return "-INFINITY" if score <= -INFINITY else str(score)
-
-
-def to_integer(digits: str) -> int:
-    """Return a number, limited to 64 bits. Text of any length is safe."""
-    if len(digits) <= 18:
-        return int(digits)
-    return max(-_MAX_INTEGER - 1, min(_MAX_INTEGER, int(digits[:4000])))
-
-
-def parse_integer(text: str | None) -> int | None:
-    """Return the decimal number at the beginning of a text. None if there is none."""
-    match = _INTEGER.match(text) if text else None
-    if match is None:
-        return None
-    return to_integer(match.group(1))
 
 
 def parse_count(text: str | None, default: int) -> int:

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from agents.types import ExecStatus, OcfCode
+from crm.cib.history import read_entry
 from crm.tools import exits
 from crm.tools.command import Failure
 
@@ -52,14 +53,12 @@ class Watcher:
 def _operations(cib: _Element) -> Iterator[tuple[tuple[str, ...], dict[str, str]]]:
     for state in cib.iterfind("status/node_state"):
         for entry in state.iterfind("lrm/lrm_resources/lrm_resource/lrm_rsc_op"):
-            status, holder = entry.get("op-status", "0"), entry.getparent()
-            if status == str(int(ExecStatus.PENDING)) or holder is None:
+            read, holder = read_entry(entry), entry.getparent()
+            if read.status == ExecStatus.PENDING or holder is None:
                 continue
-            key = (state.get("uname", ""), holder.get("id", ""), entry.get("id", ""), entry.get("call-id", ""))
-            rc = entry.get("rc-code", "0")
-            wanted = entry.get("transition-key", "").split(":")
-            done = status == str(int(ExecStatus.DONE))
-            words = OcfCode.text_of(int(rc)) if done else ExecStatus.text_of(int(status))
+            key = (state.get("uname", ""), holder.get("id", ""), read.id, str(read.call_id))
+            rc, status = str(read.rc), str(read.status)
+            words = OcfCode.text_of(read.rc) if read.status == ExecStatus.DONE else ExecStatus.text_of(read.status)
             yield (
                 (*key, rc, status),
                 {
@@ -68,7 +67,7 @@ def _operations(cib: _Element) -> Iterator[tuple[tuple[str, ...], dict[str, str]
                     "task": entry.get("operation", ""),
                     "desc": words,
                     "rc": rc,
-                    "target_rc": wanted[2] if len(wanted) > 2 else "0",
+                    "target_rc": str(max(read.expected_rc, 0)),
                     "status": status,
                 },
             )

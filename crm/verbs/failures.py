@@ -5,9 +5,8 @@ Fail counts are attributes of a node that end with its restart, one for each ope
 
 from __future__ import annotations
 
-from typing import Final
-
-from crm.cib import xml
+from crm.cib.history import sorted_entries
+from crm.cib.states import state_of
 from crm.verbs import attributes, values
 from crm.verbs.nodes import name_of
 from crm.verbs.problems import SEVERAL, VerbError, bad_request
@@ -17,10 +16,6 @@ if TYPE_CHECKING:
     from lxml.etree import _Element
 
     from crm.verbs.target import Target
-
-_COLLECTIVES: Final = ("group", "clone", "master", "bundle")
-_PROBED: Final = ("0", "7", "8")
-"""Results of a probe that are no failure: running, stopped, promoted."""
 
 
 def set_count(
@@ -50,56 +45,45 @@ def set_count(
     return there
 
 
-def forget_in(cib: _Element, resource: str | None, node: str | None, *, alone: bool = False) -> bool:
-    """Delete failures from a copy of the CIB, to show the effect of a clean-up. Return whether there were any.
+def forget_in(
+    cib: _Element,
+    resource: str | None,
+    node: str | None,
+    *,
+    alone: bool = False,
+    refresh: bool = False,
+    operation: str | None = None,
+    interval_ms: int | None = None,
+) -> bool:
+    """Make a clean-up or a refresh in a copy of the CIB, to show its effect. Return whether it clears anything.
 
-    After a real clean-up, the cluster would probe the resource. The copy keeps the last successful operation instead,
-    so a running resource counts as running. For a member of a group or clone, this is done for the whole group or
-    clone, unless `alone` is set.
+    The rule is that of the daemon (`crm.controller.clearing`). The cluster then probes the resource, which a copy
+    cannot do. So the copy keeps the results that the probe will probably confirm.
     """
-    names = None if resource is None else _members(cib, values.base_name(resource), alone=alone)
-    found = False
-    for state in cib.iterfind("status/node_state"):
-        if node not in (None, state.get("uname"), state.get("id")):
-            continue
-        gone = [pair for pair in state.iterfind("transient_attributes//nvpair") if _counts(pair, names)]
-        for history in state.iterfind("lrm/lrm_resources/lrm_resource"):
-            if names is None or values.base_name(history.get("id", "")) in names:
-                gone += [entry for entry in history.iterchildren("lrm_rsc_op") if _is_failure(entry)]
-        for each in gone:
-            parent = each.getparent()
-            if parent is not None:
-                parent.remove(each)
-        found = found or bool(gone)
-    return found
+    from crm.controller import clearing, status  # Few commands need these, and they take long to load.
+
+    wanted = None if resource is None else clearing.primitives_of(cib, resource, alone=alone)
+    cleared = list(clearing.clear(cib, wanted, node, operation, interval_ms, only_failed=not refresh))
+    updates: list[status.Update] = []
+    for each in cleared:
+        place = each.state.get("id", ""), each.history.get("id", "")
+        for update in each.updates:
+            if isinstance(update, status.ForgetResource) and _good_results_hold(each.history):
+                failed = (entry.id for entry in sorted_entries(each.history) if entry.failed)
+                updates += [*(status.ForgetOperation(*place, entry) for entry in failed), status.Lock(*place, None)]
+            else:
+                updates.append(update)
+    status.apply(cib, updates)
+    return bool(cleared)
 
 
-def _members(cib: _Element, resource: str, *, alone: bool) -> set[str]:
-    """Return the ids of the primitives that are cleaned up together with a resource."""
-    found = {resource}
-    for element in xml.elements(xml.section(cib, "resources")):
-        names = {each.get("id", "") for each in element.iter("primitive", *_COLLECTIVES)}
-        if resource in names:
-            top = next(each for each in element.iter() if each.get("id") == resource) if alone else element
-            found |= {each.get("id", "") for each in top.iter("primitive")}
-    return found
+def _good_results_hold(history: _Element) -> bool:
+    """Return whether to expect that a probe confirms the good results of a history.
 
-
-def _counts(pair: _Element, names: set[str] | None) -> bool:
-    """Return whether an attribute of a node belongs to a failure: `fail-count-web#start_0`, `last-failure-web#...`."""
-    name = pair.get("name") or ""
-    for begins in ("fail-count-", "last-failure-"):
-        if name.startswith(begins):
-            resource = values.base_name(name.removeprefix(begins).partition("#")[0])
-            return names is None or resource in names
-    return False
-
-
-def _is_failure(entry: _Element) -> bool:
-    if entry.get("id", "").endswith("_last_failure_0") or entry.get("op-status") not in ("0", "-1"):
-        return True
-    code = entry.get("rc-code", "0")
-    if entry.get("operation") == "monitor" and entry.get("interval", "0") == "0":
-        return code not in _PROBED
-    key = (entry.get("transition-key") or "").split(":")
-    return code not in ("0", key[2] if len(key) == 4 else "0") and entry.get("op-status") != "-1"
+    They do not hold after a failed start, or if the resource has died. After other failures only the agent knows. The
+    resource then counts as running, so that a plan shows its interruption.
+    """
+    return any(
+        not last.failed or (last.operation != "start" and state_of(history).may_be_active)
+        for last in sorted_entries(history)[-1:]
+    )

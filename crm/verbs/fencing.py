@@ -23,6 +23,7 @@ from crm.api import errors
 from crm.api.client import DEFAULT_RUN_DIR
 from crm.api.errors import ApiError
 from crm.cib import xml
+from crm.cib.states import state_of
 from crm.verbs import agents, quorum
 from crm.verbs.problems import NOT_SO, VerbError
 from crm.verbs.target import read
@@ -328,7 +329,7 @@ def _disk_trouble(target: Target) -> str:
 
 
 def affected(target: Target, node: str) -> list[str]:
-    """Return the resources that run on a node. Raise VerbError if it is this node, or unknown."""
+    """Return the resources that may run on a node. Raise VerbError if it is this node, or unknown."""
     status = target.call("status")
     names = [each["name"] for each in status["nodes"]]
     if node not in names:
@@ -336,16 +337,9 @@ def affected(target: Target, node: str) -> list[str]:
     if node == status["node"]:
         text = f"{node} is this node: it would not live to see the end; run it on another one"
         raise VerbError(NOT_SO, text, subject="node", known=[name for name in names if name != node])
-    document = read(target)
-    found = set()
-    for state in xml.elements(xml.section(document, xml.STATUS), "node_state"):
-        for resource in state.iter("lrm_resource") if state.get("uname") == node else ():
-            last = max(
-                resource.iterchildren("lrm_rsc_op"), key=lambda entry: int(entry.get("call-id", "0")), default=None
-            )
-            if last is not None and last.get("operation") != "stop" and last.get("rc-code") in ("0", "8"):
-                found.add(resource.get("id", ""))
-    return sorted(found)
+    states = xml.elements(xml.section(read(target), xml.STATUS), "node_state")
+    histories = (each for state in states if state.get("uname") == node for each in state.iter("lrm_resource"))
+    return sorted({each.get("id", "") for each in histories if state_of(each).may_be_active})
 
 
 def rehearse(target: Target, node: str, action: str = "reboot") -> Iterator[Step]:

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from agents.types import ExecStatus
 from crm.cib import xml
+from crm.cib.history import read_entry
 from crm.policy.model import Clone, ClusterState, Node, Primitive, Resource, Role
 from crm.policy.state import effective_now, unpack
 from crm.verbs.problems import no_node, no_resource
@@ -123,7 +124,7 @@ def history(state: ClusterState, resource: str = "", node: str = "") -> Iterator
 def _record(state: ClusterState, owner: _Element, entry: _Element, node: str) -> Record:
     name = owner.get("id", "")
     rsc = next((r for r in state.all_resources if isinstance(r, Primitive) and name in (r.id, r.history_name)), None)
-    changed, status = entry.get("last-rc-change", ""), entry.get("op-status", "")
+    read = read_entry(entry)
     return Record(
         resource=name,
         agent=":".join(filter(None, (owner.get("class"), owner.get("provider"), owner.get("type")))),
@@ -131,10 +132,10 @@ def _record(state: ClusterState, owner: _Element, entry: _Element, node: str) ->
         key=entry.get("operation_key", ""),
         node=node,
         call=entry.get("call-id", ""),
-        rc=entry.get("rc-code", ""),
-        changed_s=int(changed) if changed.isdigit() else None,
+        rc=str(read.rc),
+        changed_s=read.last_rc_change if read.last_rc_change >= 0 else None,
         run_ms=int(entry.get("exec-time", "0") or 0),
-        status=ExecStatus.text_of(int(status)) if status.lstrip("-").isdigit() else status,
+        status=ExecStatus.text_of(read.status),
     )
 
 

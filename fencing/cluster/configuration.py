@@ -22,6 +22,7 @@ from lxml import etree
 from agents.types import AgentId
 from crm.cib import xml
 from crm.cib.inventory import Inventory
+from crm.cib.states import last_known_state
 from crm.controller import properties
 from crm.controller.durations import duration_ms
 from fencing import topology
@@ -29,7 +30,6 @@ from fencing.cluster.owners import with_owner
 from fencing.devices import AgentAbilities, Device, Problem, read
 from fencing.topology import Level, LevelProblem
 
-_RUNNING: Final = frozenset(("start", "monitor"))
 _DEVICES: Final = etree.XPath("lrm/lrm_resources/lrm_resource[@class='stonith']")
 """XPath for the devices in a node's state. A large cluster has tens of thousands of other histories."""
 
@@ -125,9 +125,7 @@ def where_running(document: etree._Element) -> dict[str, str]:
         if state.get("crmd") == "offline":
             continue
         for resource in cast("list[etree._Element]", _DEVICES(state)):
-            entries = [entry for entry in resource.iterchildren("lrm_rsc_op") if entry.get("call-id", "-1") != "-1"]
-            last = max(entries, key=lambda entry: properties.number(entry.get("call-id"), 0), default=None)
-            if last is not None and last.get("operation") in _RUNNING and last.get("rc-code") == "0":
+            if last_known_state(resource).is_running:
                 found[resource.get("id", "")] = state.get("uname", "")
     return found
 

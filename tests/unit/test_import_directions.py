@@ -106,7 +106,7 @@ ALLOWED: dict[str, set[str]] = {
         "messaging",
     },
     "crm.verbs": {
-        *("crm.api", "crm.cib", "crm.policy", "crm.config", "fencing.cluster"),
+        *("crm.api", "crm.cib", "crm.policy", "crm.config", "crm.controller", "fencing.cluster"),
         *("messaging", "agents", "agents.durations", "fencing", "fencing.poison"),
     },
     "crm.why": {"agents", "crm.api", "crm.cib", "crm.policy", "crm.rehearsal", "crm.verbs"},

@@ -7,28 +7,24 @@ deterministic and uses nothing but the document, and all copies stay equal to th
 Pacemaker's, so that the policy engine and existing tools can read them.
 """
 
+from crm.cib.states import found_inactive
 from crm.controller.status.applying import Applier, apply
 from crm.controller.status.migrations import migration_targets, with_arrival, with_forgotten_arrivals
 from crm.controller.status.reading import (
-    UNSEEING,
     entry_of,
-    found_inactive,
     histories_by_id,
     history_of,
     is_under_way,
-    last_operation,
     lrm_resource,
     node_name,
     node_state,
     node_state_by_name,
     permanent_attributes,
-    recency,
     transient_attributes,
 )
 from crm.controller.status.updates import (
     DECLARED,
     LOCK,
-    PENDING_RC,
     PENDING_STATUS,
     Attributes,
     EraseNode,
@@ -38,20 +34,21 @@ from crm.controller.status.updates import (
     Lock,
     NodeState,
     Operation,
+    Probe,
     Quorum,
     Update,
     decode,
+    decode_all,
     decode_resource,
     encode,
+    encode_all,
     encode_resource,
     lock,
     pending,
 )
 
 __all__ = [
-    "PENDING_RC",
     "PENDING_STATUS",
-    "UNSEEING",
     "LOCK",
     "DECLARED",
     "NodeState",
@@ -60,12 +57,15 @@ __all__ = [
     "Operation",
     "ForgetOperation",
     "ForgetResource",
+    "Probe",
     "Lock",
     "Attributes",
     "Quorum",
     "Update",
     "encode",
     "decode",
+    "encode_all",
+    "decode_all",
     "encode_resource",
     "decode_resource",
     "pending",
@@ -85,7 +85,5 @@ __all__ = [
     "migration_targets",
     "apply",
     "Applier",
-    "recency",
     "found_inactive",
-    "last_operation",
 ]

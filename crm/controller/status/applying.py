@@ -15,15 +15,15 @@ from typing import Final, cast
 
 from lxml import etree
 
-from crm.cib import live_migrations
+from crm.cib.history import is_pending
+from crm.cib.states import State, state_of
 from crm.cib.xml import ORIGIN
 from crm.controller.status.elements import drop_entry, ensure_histories, ensure_state, set_attributes, set_values
 from crm.controller.status.histories import replace_history
 from crm.controller.status.migrations import follow_migration
-from crm.controller.status.reading import entry_of, found_inactive, lrm_resource, node_state, node_states
+from crm.controller.status.reading import entry_of, lrm_resource, node_state, node_states
 from crm.controller.status.updates import (
     LOCK,
-    PENDING_STATUS,
     Attributes,
     EraseNode,
     ForgetOperation,
@@ -32,6 +32,7 @@ from crm.controller.status.updates import (
     Lock,
     NodeState,
     Operation,
+    Probe,
     Quorum,
     Update,
 )
@@ -81,6 +82,10 @@ class Applier:
         return lrm_resource(document, node_id, resource_id)
 
     def _apply(self, document: etree._Element, update: Update) -> bool:
+        if isinstance(update, Probe):
+            for part in update.spelled_out:  # So the document equals that of an older member.
+                self._apply(document, part)
+            return True
         if isinstance(update, ForgetResource):
             return _forget(document, update, self._find)
         if isinstance(update, History | EraseNode):
@@ -216,7 +221,7 @@ def _record(resource: etree._Element, update: Operation) -> bool:
     if definition.standard and not definition.provider:
         changed |= bool(resource.attrib.pop("provider", ""))  # It had an OCF agent before.
     key = update.entry.get("operation_key", "")
-    if update.entry.get("op-status") != str(PENDING_STATUS):
+    if not is_pending(update.entry):
         changed |= drop_entry(resource, f"pending-{key}")
     entry_id = update.entry["id"]
     old = entry_of(resource, entry_id)
@@ -241,7 +246,7 @@ def _forget(
         known = find(state, update.resource_id)
         if known is None:
             continue
-        if known.get(live_migrations.SOURCE) is not None or not found_inactive(known):
+        if state_of(known) is not State.STOPPED:
             changed |= len(known) > 0 or LOCK in known.attrib
             del known[:]
             known.attrib.pop(LOCK, "")

@@ -14,18 +14,19 @@ from typing import Final
 from lxml import etree
 
 from crm.cib import connections, live_migrations, xml
+from crm.cib.history import CANCELLED, NOT_CONNECTED, PENDING, is_pending, status_of
+from crm.cib.states import State, found_inactive, reported_state
 from crm.controller.graph import CONNECTION, Action
 from crm.controller.status.elements import ensure_histories, set_values
 from crm.controller.status.reading import (
     child_with_id,
-    found_inactive,
     lrm_resource,
     node_state_by_name,
 )
-from crm.controller.status.updates import PENDING_STATUS, Operation
+from crm.controller.status.updates import Operation
 
-SILENT: Final = ("-1", "1", "8")
-"""Values of `op-status` without information about the resource: pending, cancelled, not connected to its machine."""
+SILENT: Final = (PENDING, CANCELLED, NOT_CONNECTED)
+"""Statuses of an operation that say nothing about its resource."""
 UNKNOWN_SOURCE: Final = "?"
 """The mark of a migration that only its target remembers. No node can have this name."""
 
@@ -50,7 +51,7 @@ def migration_targets(document: etree._Element) -> frozenset[str]:
     return frozenset(
         entry.get("migrate_target", "")
         for entry in entries
-        if entry.get("op-status") == str(PENDING_STATUS) and entry.get("operation") == "migrate_to"
+        if is_pending(entry) and entry.get("operation") == "migrate_to"
     )
 
 
@@ -62,7 +63,7 @@ def follow_migration(document: etree._Element, resource: etree._Element, update:
     entry = update.entry
     if entry.get("operation") == "migrate_to":
         return _expect_arrival(document, update)
-    answered = entry.get("op-status") not in SILENT
+    answered = status_of(entry) not in SILENT
     if resource.get(live_migrations.SOURCE) is None or not answered or _may_still_arrive(document, resource):
         return False
     del resource.attrib[live_migrations.SOURCE]
@@ -99,7 +100,7 @@ def with_arrivals(
             told = copy(before)
             live_migrations.without_orders(told)
             resources.append(told)
-        elif len(told) and not found_inactive(told):
+        elif reported_state(told) not in (State.UNSEEN, State.STOPPED):
             continue
         told.set(live_migrations.SOURCE, before.get(live_migrations.SOURCE, ""))
         if not _is_on_its_way(document, told):

@@ -2,18 +2,14 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Iterator
 from typing import Final
 
 from lxml import etree
 
 from crm.cib import xml
-from crm.controller.status.updates import PENDING_STATUS
+from crm.cib.history import is_pending
 
-UNSEEING: Final = ("2", "5")
-"""Exit codes of a probe that could not examine the resource, because the agent is missing or refuses the parameters. An
-executor reports them only if the resource was not started there, and cannot have arrived by live migration."""
 _BY_ID: Final = etree.XPath("*[@id=$identity][1]")
 
 
@@ -105,28 +101,4 @@ def entry_of(resource: etree._Element | None, identity: str) -> etree._Element |
 def is_under_way(document: etree._Element, node_id: str, resource_id: str) -> bool:
     """Return whether an operation on the resource was ordered on this node and has not ended."""
     known = lrm_resource(document, node_id, resource_id)
-    return known is not None and any(each.get("op-status") == str(PENDING_STATUS) for each in known)
-
-
-def recency(entry: etree._Element) -> int:
-    """Return a number that orders operations by age. Operations without a result are the newest."""
-    call = entry.get("call-id", "")
-    return sys.maxsize if entry.get("op-status") == "-1" else int(call) if call.isdecimal() else -1
-
-
-def found_inactive(resource: etree._Element) -> bool:
-    """Return whether the last result on the node was a successful stop, or a probe that found nothing active.
-
-    A probe that could not examine the resource counts, too (`UNSEEING`). A recurring monitor counts only if the
-    history has nothing else, as that of the role `Stopped` can.
-    """
-    operation, rc = last_operation(resource)
-    if operation is None:
-        return len(resource) > 0 and all(entry.get("rc-code") == "7" for entry in resource)
-    return (operation, rc) == ("stop", "0") or (operation == "monitor" and rc in ("7", *UNSEEING))
-
-
-def last_operation(resource: etree._Element) -> tuple[str | None, str | None]:
-    """Return the name and result of the last operation that does not recur."""
-    last = max((each for each in resource if each.get("interval", "0") == "0"), key=recency, default=None)
-    return (None, None) if last is None else (last.get("operation"), last.get("rc-code"))
+    return known is not None and any(map(is_pending, known))

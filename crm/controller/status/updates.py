@@ -6,17 +6,17 @@ results stay known until the new result replaces the pending entry.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
 from lxml import etree
 
 from crm.cib.digest import digested_parameters, operation_digest
+from crm.cib.history import PENDING, PENDING_RC, result_attributes
 from crm.cib.xml import ORIGIN
 from crm.controller.graph import Action, ResourceDefinition
 
-PENDING_RC: Final = 193
 PENDING_STATUS: Final = -1
 LOCK: Final = "shutdown-lock"
 DECLARED: Final = "asyncmon"
@@ -85,6 +85,21 @@ class ForgetResource:
 
 
 @dataclass(frozen=True, slots=True)
+class Probe(ForgetResource):
+    """Make a resource unseen on a node. It is then probed there, even if the cluster saves probes."""
+
+    node_id: str
+    uname: str
+    resource: ResourceDefinition
+
+    @property
+    def spelled_out(self) -> tuple[Operation, ForgetResource]:
+        """The form in messages, which members of all versions know: a history that may be active, and its deletion."""
+        entry = {"id": "probe", "operation": "start", **result_attributes(PENDING_RC, PENDING)}
+        return Operation(self.node_id, self.uname, self.resource, entry), ForgetResource(self.node_id, self.resource_id)
+
+
+@dataclass(frozen=True, slots=True)
 class Lock:
     """A shutdown lock: the resource was stopped because its node shuts down, and waits for this node.
 
@@ -136,6 +151,24 @@ _KINDS: Final[dict[str, type[Any]]] = {
 _NAMES: Final = {kind: name for name, kind in _KINDS.items()}
 
 
+def encode_all(updates: Iterable[Update]) -> list[list[Any]]:
+    """Return the updates of a message as a JSON value."""
+    return [encode(part) for each in updates for part in (each.spelled_out if isinstance(each, Probe) else (each,))]
+
+
+def decode_all(data: Iterable[list[Any]]) -> tuple[Update, ...]:
+    """Return the updates of a message. Raise ValueError if one is invalid."""
+    updates: list[Update] = []
+    for update in map(decode, data):
+        if isinstance(update, ForgetResource) and updates and isinstance(last := updates[-1], Operation):
+            probe = Probe(last.node_id, update.resource_id, last.uname, last.resource)
+            if probe.spelled_out == (last, update):
+                updates[-1] = probe
+                continue
+        updates.append(update)
+    return tuple(updates)
+
+
 def encode(update: Update) -> list[Any]:
     """Return an update as a JSON value: the kind, then the fields in order."""
     fields: list[Any] = [getattr(update, name) for name in update.__slots__]
@@ -179,11 +212,10 @@ def pending(action: Action, transition_key: str) -> Operation | None:
         "operation": action.task,
         "crm-debug-origin": ORIGIN,
         "transition-key": transition_key,
-        "transition-magic": f"{PENDING_STATUS}:{PENDING_RC};{transition_key}",
+        "transition-magic": f"{PENDING}:{PENDING_RC};{transition_key}",
         "on_node": action.node,
         "call-id": "-1",
-        "rc-code": str(PENDING_RC),
-        "op-status": str(PENDING_STATUS),
+        **result_attributes(PENDING_RC, PENDING),
         "interval": str(action.interval_ms),
         # Without the digest, the next DC would conclude that the pending operation has other parameters.
         "op-digest": operation_digest(digested_parameters(action.parameters, action.interval_ms)),

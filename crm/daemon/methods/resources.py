@@ -2,25 +2,23 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
-from typing import Any, Final
+from collections.abc import Mapping
+from typing import Any
 
 from lxml import etree
 
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.api.server import Call
-from crm.cib import connections, xml
+from crm.cib import xml
+from crm.cib.history import NOT_RUNNING, is_pending, rc_of, result_attributes
 from crm.controller import failures, status
-from crm.controller.clearing import clear
-from crm.controller.failures import base
+from crm.controller.clearing import clear, primitives_of
 from crm.controller.graph import ResourceDefinition
 from crm.controller.messages import Changes
 from crm.controller.status import Attributes, Operation, Update
 from crm.daemon.clock import epoch_s
 from crm.daemon.methods.base import NodeMethods
-
-_COLLECTIVES: Final = ("group", "clone", "master", "bundle")
 
 
 class ResourceMethods(NodeMethods):
@@ -40,7 +38,9 @@ class ResourceMethods(NodeMethods):
         resource, node_name = call.text("resource"), call.text("node")
         task, interval_ms = call.text("operation"), call.integer("interval_ms")
         await self.synchronised()
-        wanted = None if resource is None else self._leaves(resource, alone=call.boolean("alone"))
+        wanted = (
+            None if resource is None else primitives_of(self.node.cib.document, resource, alone=call.boolean("alone"))
+        )
         document, visitor = self.node.cib.document, self.visitor(call)
         if node_name is not None and not _is_node(document, node_name):
             raise ApiError(errors.NOT_FOUND, f"Node '{node_name}' not found")
@@ -101,29 +101,6 @@ class ResourceMethods(NodeMethods):
         await self.publish(Changes(updates, (), f"{resource} on {name} was declared failed"))
         return {"resource": resource, "node": name}
 
-    def _leaves(self, resource: str, *, alone: bool) -> set[str]:
-        """Return the ids of the primitives in a resource. Unless `alone`, include those of the whole group or clone.
-
-        A resource that is not in the configuration counts as a primitive.
-        """
-        section = xml.section(self.node.cib.document, "resources")
-        found: set[str] = set()
-        for element in () if section is None else section.iter("primitive", *_COLLECTIVES):
-            if element.get("id") == base(resource):
-                top = element
-                while not alone and (parent := top.getparent()) is not None and parent.tag in _COLLECTIVES:
-                    top = parent
-                found |= {primitive.get("id", "") for primitive in top.iter("primitive")}
-                if top.tag == "bundle":
-                    bundle = top.get("id", "")
-                    found |= {each for each in self._known_from_history() if connections.is_of_bundle(bundle, each)}
-        return found or {base(resource)}
-
-    def _known_from_history(self) -> Iterator[str]:
-        for state in xml.elements(xml.section(self.node.cib.document, xml.STATUS), "node_state"):
-            for history in state.iterfind("lrm/lrm_resources/lrm_resource"):
-                yield history.get("id", "")
-
 
 def _is_node(document: etree._Element, name: str) -> bool:
     """Return whether the configuration or the status section has a node with this name or id."""
@@ -139,7 +116,7 @@ def _pairs(state: etree._Element, names: Mapping[str, str | None]) -> list[etree
 def _ran(history: etree._Element) -> bool:
     """Return whether the resource has ever run there. A probe that found nothing does not count."""
     return any(
-        (entry.get("operation"), entry.get("rc-code")) != ("monitor", "7") and entry.get("op-status") != "-1"
+        (entry.get("operation"), rc_of(entry)) != ("monitor", NOT_RUNNING) and not is_pending(entry)
         for entry in history.iterchildren("lrm_rsc_op")
     )
 
@@ -165,8 +142,7 @@ def _failure(history: etree._Element, node: str, now: int, crm_id: str) -> dict[
         "exit-reason": "declared failed",
         "on_node": node,
         "call-id": str(call_id),
-        "rc-code": "1",
-        "op-status": "0",
+        **result_attributes(1),
         "interval": "0",
         "last-rc-change": str(max(now, changed + 1)),
     }

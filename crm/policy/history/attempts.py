@@ -2,7 +2,7 @@
 
 Theory of operation. A remote machine that may run resources is fenced when all members have failed to connect. But a
 failure can expire while the next member is still trying. Then some member is always allowed to try, the machine is
-never fenced, and all services wait. So a running DC lets these failures count until each member has had its turn. They
+never fenced, and all services wait. So the DC lets these failures count until each member has had its turn. They
 still expire after that, so the attempts go on if the fencing fails.
 """
 
@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from crm.policy.history.entries import PENDING
+from crm.cib.history import PENDING
 from crm.policy.model import ClusterState, Node, NodeKind, Primitive
 
 

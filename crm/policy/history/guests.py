@@ -1,7 +1,7 @@
 """Keeps a guest running whose connection has ended with the daemons of its host (spec: Guests without a connection).
 
 Theory of operation. In maintenance nothing restores a connection. Afterwards the guest is offline and has active
-resources, for which Pacemaker restarts its container. A running DC first connects again. Until then the guest counts as
+resources, for which Pacemaker restarts its container. The DC first connects again. Until then the guest counts as
 in maintenance, so its resources stay and start nowhere else. If the connection fails, the container restarts after all.
 While the container itself is unmanaged, nothing can restart the guest. So it stays in maintenance while it is offline.
 """
@@ -15,7 +15,7 @@ from crm.policy.model import ClusterState, HistoryEntry, Node, Primitive
 def await_connection(state: ClusterState, guest: Node) -> bool:
     """Put an offline guest into maintenance for this decision, if nothing says that it is broken. Return whether so."""
     connection, container = guest.connection, container_of(guest)
-    if state.given_up is None or guest.remote_reset:
+    if guest.remote_reset:
         return False
     if container is None or container.failed or len(container.active_nodes) != 1:
         return False

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING
 
 from lxml import etree
 
+from crm.cib.history import sorted_entries
 from crm.policy.history.activity import needs_fencing
 from crm.policy.history.bans import ban_everywhere
-from crm.policy.history.entries import sorted_entries
 from crm.policy.model import Bundle, Cause, Clone, Kind, Node, NodeKind, Primitive, Resource
 from crm.policy.nodes import add_node, find_node
 from crm.policy.resources.clone import extra_instance, mark_removed

@@ -13,10 +13,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from crm.cib.history import DONE, ERROR, NOT_CONNECTED, PENDING, TIMED_OUT, UNSEEING, is_admitted
 from crm.policy.digests import Change
 from crm.policy.history import migration
 from crm.policy.history.bans import ban, ban_everywhere, ban_target, replace_by_ban
-from crm.policy.history.entries import DONE, PENDING, is_admitted
 from crm.policy.history.fencing import can_fence
 from crm.policy.history.onfail import NOT_INSTALLED, on_fail, role_after_failure
 from crm.policy.model import (
@@ -37,11 +37,8 @@ from crm.policy.resources.meta import is_promotable
 if TYPE_CHECKING:
     from crm.policy.history.reader import Reader
 
-TIMED_OUT: Final = 2
-ERROR: Final = 4
 HARD_ERROR: Final = 5
 FATAL_ERROR: Final = 6
-NOT_CONNECTED: Final = 8
 NOT_SUPPORTED: Final = 3
 _NO_DEVICE: Final = (10, 11)
 _CLEARED: Final = frozenset((OnFail.BLOCK, OnFail.IGNORE, OnFail.DEMOTE, OnFail.RESTART, OnFail.RESTART_CONTAINER))
@@ -74,7 +71,7 @@ class Interpreter:
         if not is_admitted(entry):
             return
         rsc, rc, status = self.rsc, entry.rc, entry.status
-        maskable = entry.is_probe and (rc in (2, 5) or status == NOT_INSTALLED) and not in_bundle(rsc)
+        maskable = entry.is_probe and (rc in UNSEEING or status == NOT_INSTALLED) and not in_bundle(rsc)
         expired = self._is_expired(entry)
         if rc in (190, 191):
             rc = 0 if rc == 190 else 8
@@ -121,7 +118,7 @@ class Interpreter:
                 # The count is cleared only when this entry expires, too. A failed probe has no count, and is repeated
                 # then.
                 state.config.changes.append(entry.last_rc_change + timeout)
-        last_failure = entry.id.endswith("_last_failure_0")
+        last_failure = entry.is_last_failure
         reason: str | None = None
         if expired:
             if counts.total(rsc, self.node) > 0:

@@ -13,9 +13,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from crm.cib.history import DONE, PENDING, compare
 from crm.cib.xml import ORIGIN
 from crm.policy.history.activity import add_active_node
-from crm.policy.history.entries import DONE, PENDING, compare
 from crm.policy.model import HistoryEntry, Node, NodeKind, Primitive, Role
 from crm.policy.nodes import find_node
 
@@ -45,10 +45,6 @@ def _together(one: HistoryEntry, other: HistoryEntry) -> bool:
 def _replaces(entry: HistoryEntry) -> bool:
     """Return whether an entry takes the place of a start or a stop. A history keeps only the last of these results."""
     return (entry.is_probe and entry.status == DONE) or entry.operation in ("promote", "demote")
-
-
-def _succeeded(entry: HistoryEntry) -> bool:
-    return entry.rc == 0 and entry.status == DONE
 
 
 def _is_running_stop(entry: HistoryEntry) -> bool:
@@ -152,7 +148,7 @@ def migrated_to(reader: Reader, rsc: Primitive, node: Node, entry: HistoryEntry)
     move.came = came = move.find_partner("migrate_from")
     since = move.moves_after(move.source, entry)
     # The stop on the source is the last step of the migration. Until it has a result, it changes nothing.
-    if came is not None and _succeeded(came) and all(_is_running_stop(each) for each in since):
+    if came is not None and came.succeeded and all(_is_running_stop(each) for each in since):
         rsc.role = Role.STOPPED
         rsc.dangling_sources.append(node)
         return

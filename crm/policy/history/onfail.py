@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from crm.policy.model import ClusterState, Node, Primitive
 
 NOT_INSTALLED: Final = 7
-"""The `op-status` for a missing agent. A stop with this status was not tried."""
+"""The status for a missing agent. A stop with this status was not tried."""
 _VALUES: Final = {
     "block": OnFail.BLOCK,
     "fence": OnFail.FENCE,

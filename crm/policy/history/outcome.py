@@ -23,10 +23,10 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
 from crm.cib import connections
+from crm.cib.history import PENDING, active_window, is_plain_probe, pending_entries, sorted_entries
 from crm.cib.live_migrations import SOURCE
 from crm.policy.history.activity import add_active_node
 from crm.policy.history.bans import ban
-from crm.policy.history.entries import PENDING, active_window, is_plain_probe, pending_entries, sorted_entries
 from crm.policy.history.fencing import request_fencing
 from crm.policy.history.guests import await_connection
 from crm.policy.history.instances import add_removed, find_resource, is_deleted
@@ -137,10 +137,9 @@ def _take_entries(reader: Reader, rsc: Primitive, history: LrmResource, active: 
         interpreter.take(entry)
     if active or (interpreter.ends_with_expired and not node.online and not node.is_remote):
         rsc.role = max(rsc.role, Role.STARTED)
-    for_dc = reader.state.given_up is not None  # Only a running DC decides while operations are under way.
-    if entries and rsc.role is Role.UNKNOWN and _leaves_open(entries, for_dc):
+    if entries and rsc.role is Role.UNKNOWN and _leaves_open(entries):
         _note_unseen(reader.state, node, history.id)
-        if for_dc and rsc.managed and _is_stopped_unseen(reader, node, history.xml):
+        if rsc.managed and _is_stopped_unseen(reader, node, history.xml):
             rsc.role = Role.STARTED
     _note_recurring(reader, history)
     _Outcome(reader, rsc, node, interpreter.reaction).settle()
@@ -152,13 +151,13 @@ def _take_entries(reader: Reader, rsc: Primitive, history: LrmResource, active: 
     rsc.role = max(role_before, rsc.role)
 
 
-def _leaves_open(entries: Sequence[HistoryEntry], for_dc: bool) -> bool:
+def _leaves_open(entries: Sequence[HistoryEntry]) -> bool:
     """Return whether entries that give no role leave open if their resource runs.
 
-    Usually an operation under way decides that. A running DC waits for it only if a result has shown the resource.
+    Usually an operation under way decides that. The DC waits for it only if a result has shown the resource.
     """
     running = [entry.operation for entry in entries if entry.status == PENDING]
-    return set(running) <= {"monitor"} or (for_dc and len(running) == len(entries))
+    return set(running) <= {"monitor"} or len(running) == len(entries)
 
 
 def _take_plain_probe(reader: Reader, rsc: Primitive, node: Node) -> None:

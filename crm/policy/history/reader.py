@@ -11,8 +11,8 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from crm.cib.history import read_entry
 from crm.cib.live_migrations import SOURCE, is_sending
-from crm.policy.history.entries import read_entry
 from crm.policy.history.failcounts import FailCounts
 from crm.policy.model import ForceStop, HistoryEntry, Node, Primitive, Resource
 from crm.policy.nodes import find_node

@@ -1,7 +1,7 @@
 """Keeps the connection to a removed remote node while an unmanaged service runs there (spec: Removed connections).
 
 Theory of operation. A removed connection cannot start again. If it ended first, only fencing could stop the service
-when it is managed again. So a running DC leaves the connection alone as long as it leaves the service alone. All other
+when it is managed again. So the DC leaves the connection alone as long as it leaves the service alone. All other
 resources leave the node at once. The connection holds neither its member nor the container of its guest.
 """
 
@@ -13,8 +13,6 @@ from crm.policy.model import ClusterState, Node, Resource
 
 def keep_needed_connections(state: ClusterState) -> None:
     """Make the removed connections unmanaged that a later stop of a service needs."""
-    if state.given_up is None:
-        return
     for node in state.nodes:
         connection = node.connection
         if connection is None or not connection.removed or node.name in state.given_up:

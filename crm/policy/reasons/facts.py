@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from lxml.etree import Comment, Element
 
+from crm.cib.history import is_pending
 from crm.policy.dates import DAY, ahead_of_utc
 from crm.policy.model import Assignment, Clone, ClusterState, Node, Primitive, Resource
 from crm.policy.rules import Context, passes
@@ -36,8 +37,6 @@ _AGENT_ATTRIBUTES: Final = {
 }
 """Agents that set a node attribute, with its default name. The parameter `name` of the resource can change it."""
 _COMPARED: Final = {"lt": "below", "lte": "not above", "gt": "above", "gte": "not below"}
-_PENDING: Final = "-1"
-"""`op-status` of an operation that has no result yet."""
 _MAX_FACTS: Final = 4
 _MAX_USERS: Final = 4
 
@@ -300,14 +299,14 @@ def pending_since(state: ClusterState, rsc: Primitive) -> int:
         if history.get("id") in (rsc.id, rsc.config_id, rsc.history_name)
         for entry in history.iterchildren("lrm_rsc_op")
     ]
-    pending = [each for each in entries if each.get("op-status") == _PENDING and _transition(each)]
+    pending = [each for each in entries if is_pending(each) and _transition(each)]
     if not pending:
         return 0
     own = parse_integer(pending[0].get("last-rc-change")) or 0
     before = [
         (parse_integer(each.get("last-rc-change")) or 0) + (parse_integer(each.get("exec-time")) or 0) // 1000
         for each in entries
-        if each.get("op-status") != _PENDING and _transition(each) == _transition(pending[0])
+        if not is_pending(each) and _transition(each) == _transition(pending[0])
     ]
     return own or max(before, default=0)
 

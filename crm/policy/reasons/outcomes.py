@@ -15,9 +15,9 @@ _OUTCOMES: Final = {
     10: "no secrets",
     12: "not connected",
 }
-"""Words for values of `op-status`. For all others, the exit code is described."""
+"""Words for some statuses of an operation. For all others, the exit code is described."""
 
 
 def outcome(rc: int, status: int = 0) -> str:
-    """Return the result of an operation by its exit code and its `op-status`."""
+    """Return the result of an operation by its exit code and its status."""
     return _OUTCOMES.get(status) or _EXIT.get(rc, f"exit code {rc}")

@@ -118,7 +118,6 @@ def test_an_absent_node_may_still_run_its_resources(absent: dict[str, str]) -> N
     [
         ("vm_last_0", "stop", 0, 0, 9),
         ("vm_last_failure_0", "monitor", 10000, 7, 9),
-        ("vm_last_0", "migrate_to", 0, 0, 9),
     ],
 )
 def test_the_history_of_a_stopped_resource_on_an_absent_node_is_forgotten(
@@ -139,6 +138,7 @@ def test_the_history_of_a_stopped_resource_on_an_absent_node_is_forgotten(
         ("vm_last_0", "start", 0, 1, 9),
         ("vm_last_0", "start", 0, 193, 9),
         ("vm_last_0", "promote", 0, 0, 9),
+        ("vm_last_0", "migrate_to", 0, 0, 9),
     ],
 )
 def test_a_failure_does_not_prove_that_an_absent_node_runs_nothing(last: tuple[str, str, int, int, int]) -> None:

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from lxml import etree
 
-from crm.policy.history.entries import active_window, compare, expected_rc, is_admitted, read_entry, sorted_entries
+from crm.cib.history import active_window, compare, expected_rc, is_admitted, read_entry, sorted_entries
 from crm.policy.model import HistoryEntry
 
 UUIDS = ("11111111-2222-3333-4444-555555555555", "66666666-7777-8888-9999-000000000000")
