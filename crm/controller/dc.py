@@ -14,7 +14,8 @@ times it is carried out, and the change then aborts it. So a stream of changes c
 cannot take back that it has left. So it leaves with running resources only after a decision that knew the present
 configuration: their maintenance may have ended meanwhile.
 
-After some transitions, such as those with a stop, the DC decides once more (`surprises.second_decision`).
+After each transition with real actions the DC decides again, until the graph is empty. `crm.policy.rounds` ends plans
+that alternate. Each new event begins new rounds.
 
 A plan that has failed several times is tried again after a pause (`crm.controller.pace`). If the interlock of a node
 refuses an order, the status section is wrong about the place of a resource. If later results do not correct it, the DC
@@ -33,7 +34,7 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from crm.cib import xml
-from crm.controller import clearing, failures, membership, properties, remote, status, surprises
+from crm.controller import clearing, membership, properties, remote, status, surprises
 from crm.controller.dispatch import FENCING_PATIENCE_MS, FENCING_RETRY_MS, Dispatch, Hands
 from crm.controller.effects import AddNodes, CibPort, Decide, Disable, Effect, Record, Resign, UseFeatures
 from crm.controller.election import Facts, common_features
@@ -42,15 +43,19 @@ from crm.controller.graph import INFINITY, ActionKind, Graph
 from crm.controller.limits import Limits
 from crm.controller.memory import Memory
 from crm.controller.messages import Changes, Orders, Refusal
-from crm.controller.pace import FREE
+from crm.controller.pace import FREE, plan_key
 from crm.controller.plan import plan
 from crm.controller.shutdown import SHUTDOWN
-from crm.controller.status import Attributes, EraseNode, Quorum, Update
+from crm.controller.status import Quorum, Update
 from crm.controller.transition import Outcome, Run, State, Transition
 from crm.events import causes as causal
 from crm.events.causes import Causes
+from crm.policy.rounds import Rounds
+from messaging.errors import invariant
 from messaging.types import View
 
+NEXT_ROUND: Final = "the last transition may have left more to do"
+"""The reason of a decision that no event has asked for."""
 MAX_OVERTAKEN: Final = 3
 LIGHT_FACTOR: Final = 4
 """The value of `Limits.light_factor`, unless `node-action-limit` is set."""
@@ -97,6 +102,7 @@ class Coordinator:
     transition: Transition | None = None
     _dispatch: Dispatch = field(init=False)
     _need: str | None = "the view changed"
+    """Why the next decision is needed. It follows when the current transition has ended."""
     _need_causes: Causes = ()
     _deciding: int | None = None
     _deciding_causes: Causes = ()
@@ -110,10 +116,7 @@ class Coordinator:
     _recheck_ms: int | None = None
     _fence_again_ms: int | None = None
     """When fencing is tried again after `fencing-max-attempts` have failed."""
-    _afterwards: str | None = None
-    """Why a new decision is needed after the current transition. This does not abort the transition."""
-    _decides_again: bool = False
-    """Whether the latest decision is a second one. No third follows, because some placements never come to rest."""
+    _rounds: Rounds = field(default_factory=Rounds)
     _again_ms: int | None = None
     """When a plan that has failed is tried again."""
     _setback: int = 0
@@ -223,23 +226,14 @@ class Coordinator:
                 else:
                     self.transition.fail(number, result.text)
                     self._setback = max(self._setback, 1)
-        if self.transition is not None and surprises.found_where_it_had_failed(self.cib.document, effective):
-            self._afterwards = "a resource with a fail count was probed"
         for refusal in changes.refused:
             effects += self._on_refused(refusal, changes.causes)
         if changes.expected:
             # Decisions may begin once the membership of this view is in the status section.
             if sender == self.me and any(isinstance(update, Quorum) for update in changes.updates):
                 effects += self._on_membership(changes.reason, changed=bool(effective))
-            if any(
-                isinstance(update, Attributes) and failures.cleared_resources(update.values) for update in effective
-            ):
-                self._later("a fail count was cleared", changes.causes)
-            elif matched and any(isinstance(update, EraseNode) for update in effective):
-                # The transition has left unmanaged and blocked resources of that node alone. They can start now.
-                self._later(changes.reason, changes.causes)
-            elif changes.results and effective and not matched:
-                # Only the transition that ordered it has expected this, such as an unfencing of a former DC.
+            if changes.results and effective and not matched:
+                # No action waits for this. Examples are a cleared fail count, and an unfencing of a former DC.
                 self._later(changes.reason, changes.causes)
         elif surprises.connected_as_planned(self.transition, changes, effective):
             self._later(changes.reason, changes.causes)
@@ -263,10 +257,9 @@ class Coordinator:
 
     def _later(self, reason: str, causes: Causes) -> None:
         """Ask for a new decision after the current transition. Do not abort it."""
-        if self.transition is not None:
-            self._afterwards = reason
-        else:
-            self.need(reason, causes)
+        self._need_causes = causal.joined(self._need_causes, causes)
+        if self._need in (None, NEXT_ROUND):
+            self._need = reason
 
     def _gathers(self, now_ms: int) -> bool:
         """Return whether the DC still waits for related events before it decides (`transition-delay`).
@@ -274,7 +267,7 @@ class Coordinator:
         It does not wait without quorum. The other side may start the same services after `cut-off-grace`.
         """
         delay_ms = properties.transition_delay_ms(self.cib.document)
-        if not delay_ms or not self.view.quorate:
+        if not delay_ms or not self.view.quorate or self._need == NEXT_ROUND:
             return False
         if self._gathering_ms is None:
             self._gathering_ms = self._not_before_ms = now_ms + delay_ms
@@ -300,11 +293,11 @@ class Coordinator:
 
         `connecting`: connections to remote nodes are still made.
         """
-        self._need_causes = causal.joined(self._need_causes, causes)
         if self.transition is not None:
+            if self.transition.aborted is None:
+                self._need = reason  # It says more than a reason that could wait.
             self.transition.abort(INFINITY, reason, connecting)
-        if self._need in (None, surprises.SECOND_DECISION):
-            self._need = reason
+        self._later(reason, causes)
 
     def _on_refused(self, refusal: Refusal, causes: Causes) -> list[Effect]:
         """Find out where a resource is, because an interlock has refused to start it.
@@ -348,6 +341,7 @@ class Coordinator:
         """Begin the transition that the policy engine has decided on, or note why there is none."""
         if number != self._deciding:
             return []
+        invariant(self.transition is None, "the DC has decided during a transition")
         self._deciding = None
         self._decision_ms = now_ms - self._asked_ms
         causes, self._deciding_causes = self._deciding_causes, ()
@@ -374,6 +368,12 @@ class Coordinator:
         if self._again_ms is not None:
             fields = {"number": number, "wait_ms": self._again_ms - now_ms, "plan": plan(graph)}
             return [Record("transition_held", fields, causal.name_of(causes)), *self.pump(now_ms)]
+        if (key := plan_key(graph)) and not self._rounds.admit(key):
+            fields = {"number": number, "plan": plan(graph)}
+            return [Record("transition_dropped", fields, causal.name_of(causes)), *self.pump(now_ms)]
+        return self._begin_transition(number, graph, causes, now_ms)
+
+    def _begin_transition(self, number: int, graph: Graph, causes: Causes, now_ms: int) -> list[Effect]:
         limits = self._limits(graph)
         absent = frozenset(self._expected.restarting_names(self.cib.document))
         staying = self._staying(absent)
@@ -476,8 +476,7 @@ class Coordinator:
             self._fence_again_ms = now_ms + pause_ms
             fields = {"target": target, "attempts": attempts, "reason": text, "again_ms": pause_ms}
             return [Record("fencing_given_up", fields, cause or self._cause), *self.pump(now_ms)]
-        self._need = self._need or text
-        self._need_causes = causal.joined(self._need_causes, (cause,))
+        self._later(text, (cause,))
         self._not_before_ms = max(self._not_before_ms, now_ms + FENCING_RETRY_MS * attempts)
         return self.pump(now_ms)
 
@@ -591,7 +590,8 @@ class Coordinator:
             self._deciding = self.memory.transitions
             self._connecting_since_ms, self._reconfigured = 0, False
             self._asked_ms = now_ms
-            self._decides_again = self._need == surprises.SECOND_DECISION
+            if self._need != NEXT_ROUND:
+                self._rounds = Rounds()
             panics = self.memory.had_quorum and not self.view.quorate
             newcomers = membership.never_quorate(self.cib.document, self.view, self.facts.values())
             effects.append(Decide(self._deciding, self._need, self._need_causes, panics, newcomers))
@@ -649,14 +649,10 @@ class Coordinator:
         # A failed action asks for a new decision. Abandoned fencing does not.
         if self._need is None and transition.counts[State.FAILED] > len(transition.given_up):
             self._need = reason
-        if outcome is Outcome.COMPLETE and self._afterwards is None:
-            self._afterwards = surprises.left_unprobed(self.cib.document, transition)
-            if self._afterwards is None and not self._decides_again:
-                self._afterwards = surprises.second_decision(self.cib.document, transition.graph)
-        afterwards = self._need is None and self._afterwards is not None
-        self._need, self._afterwards = self._need or self._afterwards, None
-        if self._need is not None and (afterwards or outcome is not Outcome.COMPLETE):
-            # The next decision continues this unfinished transition, so it inherits the causes.
+        if self._need is None and transition.has_acted:
+            self._need = NEXT_ROUND
+        if self._need is not None:
+            # The next decision continues this transition, so it inherits the causes.
             self._need_causes = causal.joined(transition.causes, self._need_causes)
         if outcome is Outcome.INCOMPLETE:
             keys = [action.key for action in transition.unreachable()]

@@ -14,7 +14,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from typing import Final
 
-from crm.controller.graph import ActionKind, Graph
+from crm.controller.graph import Graph
 
 FREE: Final = 3
 """The number of attempts without a pause."""
@@ -28,10 +28,10 @@ MAX_PLANS: Final = 100
 _Plan = frozenset[tuple[str, str | None]]
 
 
-def _plan_of(graph: Graph) -> _Plan:
+def plan_key(graph: Graph) -> _Plan:
     """Return a key for a plan: its actions that a node or device must execute, with their nodes."""
     actions = (synapse.action for synapse in graph.synapses)
-    return frozenset((action.key, action.node) for action in actions if action.kind is not ActionKind.PSEUDO)
+    return frozenset((action.key, action.node) for action in actions if not action.is_mark)
 
 
 @dataclass(slots=True)
@@ -47,7 +47,7 @@ class Pace:
 
     def waits_until_ms(self, graph: Graph, now_ms: int) -> int:
         """Return the earliest time at which this plan may be carried out. 0: now."""
-        attempts, ended_ms = self.failed.get(_plan_of(graph), (0, 0)) if self.failed else (0, 0)
+        attempts, ended_ms = self.failed.get(plan_key(graph), (0, 0)) if self.failed else (0, 0)
         if attempts < FREE or now_ms - ended_ms >= FORGET_MS:
             return 0
         return ended_ms + min(PAUSE_MS << min(attempts - FREE, 10), PAUSE_LIMIT_MS)
@@ -59,7 +59,7 @@ class Pace:
         """
         if not (failures or self.failed):
             return
-        plan = _plan_of(graph)
+        plan = plan_key(graph)
         before, ended_ms = self.failed.pop(plan, (0, now_ms))
         if not failures:
             return

@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from lxml import etree
 
-from crm.controller import failures, membership, properties, remote, status
+from crm.controller import membership, properties, remote, status
 from crm.controller.graph import Action, Graph
 from crm.controller.messages import Changes, Refusal, Result
 from crm.controller.status import (
@@ -21,8 +19,6 @@ from crm.controller.status import (
 )
 from crm.controller.transition import Transition, expected_rc
 from messaging.types import View
-
-SECOND_DECISION: Final = "resources have stopped or started, so others may start now"
 
 
 def unforeseen(changes: Changes, effective: list[Update], matched: set[str]) -> str | None:
@@ -82,66 +78,6 @@ def connected_as_planned(transition: Transition | None, changes: Changes, effect
         for action in transition.in_flight
         if action.resource is not None and action.is_of_connection and action.task == "start"
     }
-
-
-def found_where_it_had_failed(document: etree._Element, effective: list[Update]) -> bool:
-    """Return whether a probe has found a resource on a node where it has a fail count.
-
-    Only now can the policy engine judge whether that count has expired.
-    """
-    return any(
-        failures.cleared_attributes(
-            status.transient_attributes(document, update.node_id), failures.base(update.resource.id)
-        )
-        for update in effective
-        if isinstance(update, Operation) and update.entry.get("operation_key") == f"{update.resource.id}_monitor_0"
-    )
-
-
-def left_unprobed(document: etree._Element, transition: Transition) -> str | None:
-    """Return why a new decision is needed after histories were deleted. None if it is not needed.
-
-    A resource loses its histories when it gets another agent, and one of them when its shutdown lock ends. It then has
-    to be probed.
-    """
-    actions = [each.action for each in transition.graph.synapses]
-    unlocked = ((each.node_id, each.resource.id) for each in actions if each.task == "lrm_delete" and each.resource)
-    for node_id, name in unlocked:
-        history = status.lrm_resource(document, node_id or "", name)
-        if history is None or len(history) == 0:
-            return f"the shutdown lock of {name} has ended"
-    deleted = {failures.base(each.resource.id) for each in actions if each.task == "delete" and each.resource}
-    replaced = deleted.difference(remote.not_configured(document, deleted)) if deleted else ()
-    return f"{min(replaced)} has another agent" if replaced else None
-
-
-def second_decision(document: etree._Element, graph: Graph) -> str | None:
-    """Return why a new decision is needed after a complete transition. None if it is not needed.
-
-    The policy engine can find more to do in the state that its own plan has left. A stop may end a ban, make a
-    blocked start possible, or leave the history of a removed resource. A demotion postpones a reload. With a limited
-    capacity, a start may change the order of placing. A promotion score on a node that was not probed counts only after
-    the start. A probe postpones the deletion of an expired shutdown lock. Without this decision, such work would wait
-    for the next recheck.
-    """
-    limited = properties.option(document, "placement-strategy") not in (None, "default")
-    tasks = ("start", "stop", "demote") if limited else ("stop", "demote")
-    actions = (each.action for each in graph.synapses)
-    due = any(each.task in tasks or (each.task == "start" and each.meta("promoted_max")) for each in actions)
-    return SECOND_DECISION if due or _has_probed_a_lock(document, graph) else None
-
-
-def _has_probed_a_lock(document: etree._Element, graph: Graph) -> bool:
-    """Return whether a transition has probed a resource on a node on which it has a shutdown lock."""
-    if not properties.shutdown_lock(document):
-        return False
-    locked = {
-        (state.get("id"), history.get("id"))
-        for state in document.iterfind("status/node_state")
-        for history in state.iterfind(f"lrm/lrm_resources/lrm_resource[@{status.LOCK}]")
-    }
-    probes = (each.action for each in graph.synapses if each.action.is_probe)
-    return any((each.node_id, each.resource.id) in locked for each in probes if each.resource)
 
 
 def to_find_out(document: etree._Element, view: View, refusal: Refusal, graph: Graph | None) -> list[Update]:

@@ -152,6 +152,14 @@ class Transition:
         )
 
     @property
+    def has_acted(self) -> bool:
+        """Whether a real action has succeeded. The result of one for which nobody waits is a later event."""
+        return any(
+            state is State.CONFIRMED and not (synapse.action.is_mark or synapse.action.no_wait)
+            for state, synapse in zip(self._state, self.graph.synapses, strict=True)
+        )
+
+    @property
     def finishes_migration(self) -> bool:
         """Whether the last step of a live migration is in flight: the stop on its source."""
         synapses = self.graph.synapses

@@ -70,7 +70,7 @@ GROUPS: Final[Mapping[str, frozenset[str]]] = {
     "decision": frozenset(
         (
             *("decide", "decision_failed", "transition", "transition_end", "transition_left", "transition_stuck"),
-            *("transition_held", "interlock"),
+            *("transition_held", "transition_dropped", "interlock"),
         )
     ),
     "observer": frozenset(("alert_failed", "alerts_dropped", "events_dropped")),

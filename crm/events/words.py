@@ -58,6 +58,7 @@ _WARNINGS: Final = frozenset(
             "backing_off",
             "kept_stopped",
             "transition_held",
+            "transition_dropped",
         ),
     )
 )
@@ -265,6 +266,7 @@ SENTENCES: Final[dict[str, Callable[[Record], str]]] = {
     "transition_held": lambda r: (
         f"tries this again in {r['wait_ms'] / 1000:g} s, since it has failed: {', '.join(r['plan'])}"
     ),
+    "transition_dropped": lambda r: f"leaves this to the next event, since the plans repeat: {', '.join(r['plan'])}",
     "interlock": lambda r: f"internal error: {r['operation']} of {r['resource']} was ordered; {r['text']}",
     "fenced": _fenced,
     "fence_failed": lambda r: f"fencing of {r['target']} failed" + _tail(r.get("text")),
