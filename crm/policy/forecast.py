@@ -1,30 +1,67 @@
-"""Computes the transitions that a running DC would carry out after a first one, until the cluster is idle."""
+"""Computes the transitions that a DC would carry out until the cluster is idle, if every action succeeds.
+
+Theory of operation. `rounds` is the only loop of this kind. Plans of commands, rehearsals and the proposals of
+`crm why` all use it. A forecast knows the attributes that agents have set so far, but not those that they will set.
+`left_to_agents` names the resources for which that matters.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import islice
 from typing import Final
 
 from lxml.etree import _Element
 
+from crm.policy.actions.model import Action
+from crm.policy.model import Clone, Primitive
 from crm.policy.schedule import Transition, schedule
 from crm.policy.simulate import execute
 
-MAX_ROUNDS: Final = 6
-"""Maximum number of further transitions. More are rare, and some configurations never come to rest."""
+MAX_ROUNDS: Final = 12
+"""Maximum number of transitions. A cluster that is not idle by then moves its resources back and forth."""
+
+
+@dataclass(frozen=True, slots=True)
+class Round:
+    """One transition and those of its actions that could run. `at_rest`: they have changed nothing."""
+
+    transition: Transition
+    executed: Sequence[Action]
+    at_rest: bool
+
+
+def rounds(
+    cib: _Element, now: int, *, first: Transition | None = None, masked: bool = True, unfenceable: Collection[str] = ()
+) -> Iterator[Round]:
+    """Decide and execute until nothing changes, and yield each round. Changes the given CIB.
+
+    The caller may change the CIB between two rounds. `first`: a decision that the caller has made already, perhaps
+    before such a change. `masked`: see `schedule`. `unfenceable`: nodes whose fencing never ends.
+    """
+    for _ in range(MAX_ROUNDS):
+        transition = first or schedule(cib, now, masked=masked)
+        execution = execute(cib, transition, now, realistic=True, unfenceable=unfenceable)
+        at_rest = first is None and not execution.had_effect
+        yield Round(transition, execution.executed, at_rest)
+        if at_rest:
+            return
+        first = None
 
 
 def until_idle(cib: _Element, first: Transition, now: int, *, masked: bool = True) -> Iterator[Transition]:
-    """Yield the transitions after the first one, if every action succeeds. Changes the given CIB.
+    """Yield the transitions with actions that follow the first one. Changes the given CIB."""
+    later = islice(rounds(cib, now, first=first, masked=masked), 1, None)
+    return (each.transition for each in later if not each.transition.idle)
 
-    `masked`: see `schedule`.
-    """
-    transition = first
-    for _ in range(MAX_ROUNDS):
-        # The first transition may not be that of a running DC, so another one can follow it in any case.
-        if not execute(cib, transition, now, realistic=True).had_effect and transition is not first:
-            return
-        transition = schedule(cib, now, masked=masked, for_dc=True)
-        if transition.idle:
-            return
-        yield transition
+
+def left_to_agents(actions: Iterable[Action]) -> tuple[str, ...]:
+    """Return the promotable primitives that these actions start. Their agents then set new promotion scores."""
+    started = (each.rsc for each in actions if each.task == "start" and isinstance(each.rsc, Primitive))
+    return tuple(sorted({rsc.config_id for rsc in started if isinstance(rsc.top, Clone) and rsc.top.promotable}))
+
+
+def agent_decides(name: str) -> str:
+    """Return the sentence for a result of `left_to_agents`."""
+    return f"The agent of {name} decides whether an instance that starts can be promoted."

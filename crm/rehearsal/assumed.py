@@ -11,7 +11,7 @@ from crm.policy import inject
 from crm.policy.inject import OperationSpec
 from crm.policy.model import Primitive
 from crm.policy.state import unpack
-from crm.policy.values import truthy
+from crm.policy.values import base_name, truthy
 
 SCORE = "1"
 """Promotion score of an instance that may be promoted. In a running cluster, the agents set it."""
@@ -30,12 +30,16 @@ def all_is_well(cib: _Element) -> None:
             inject.node_up(cib, node.get("uname", ""))
 
 
-def agents_are_content(cib: _Element) -> None:
-    """Assume the values that only agents set: promotion scores, and attributes that rules ask for.
+def agents_are_content(cib: _Element) -> tuple[str, ...]:
+    """Assume the values that the agents of new resources will set: promotion scores, and attributes that rules ask for.
 
-    Changes the given CIB.
+    Return the names of these attributes. Without a new resource, a missing attribute stays missing. Changes the CIB.
     """
     new_ones_can_be_promoted(cib)
+    services = (each for each in cib.iterfind("configuration/resources//primitive") if each.get("class") != "stonith")
+    if {each.get("id") for each in services} <= _with_history(cib):
+        return ()
+    awaited: set[str] = set()
     known = {pair.get("name") for pair in cib.iterfind("configuration/nodes/node/instance_attributes/nvpair")}
     known |= {pair.get("name") for pair in cib.iterfind("status/node_state/transient_attributes//nvpair")}
     for constraint in cib.findall("configuration/constraints/rsc_location"):
@@ -43,8 +47,15 @@ def agents_are_content(cib: _Element) -> None:
         parent = constraint.getparent()
         # The agent's future value is unknown. Assume that it finds no problem, so that the constraint keeps no resource
         # away.
-        if parent is not None and any(name not in known and not name.startswith("#") for name in asked):
+        if parent is not None and (missing := {name for name in asked - known if not name.startswith("#")}):
             parent.remove(constraint)
+            awaited |= missing
+    return tuple(sorted(awaited))
+
+
+def _with_history(cib: _Element) -> set[str]:
+    histories = cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource")
+    return {base_name(history.get("id", "")) for history in histories}
 
 
 def agents_are_missing(cib: _Element, node: str, resources: Iterable[str], now: int) -> None:
@@ -66,10 +77,7 @@ def _active_on(cib: _Element, node: str, now: int) -> Iterator[Primitive]:
 
 def new_ones_can_be_promoted(cib: _Element) -> None:
     """Give a promotion score to every promotable clone that has never run. Changes the given CIB."""
-    known = {
-        (history.get("id") or "").partition(":")[0]
-        for history in cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource")
-    }
+    known = _with_history(cib)
     promotable = [
         name
         for clone in cib.iterfind("configuration/resources//*")

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from itertools import combinations
 from typing import Final
 
-from crm.policy.model import ClusterState, OpConfig, Primitive, Role
+from crm.policy.model import ClusterState, NodeKind, OpConfig, Primitive, Role
 
 MAX_SPLITS: Final = 64
 """Maximum number of splits.
@@ -50,6 +50,10 @@ def of(state: ClusterState, *, tie_breaker: bool) -> tuple[list[Fault], list[Unw
     """Return every single fault of an idle cluster, and the resources without a monitor."""
     nodes = sorted(node.name for node in state.nodes if node.connection is None and node.online)
     found = [Fault("node", name) for name in nodes]
+    for node in state.nodes:
+        if node.kind is NodeKind.REMOTE and node.online and isinstance(node.connection, Primitive):
+            monitor = _monitor(node.connection)
+            found.append(Fault("node", node.name, interval_ms=monitor.interval_ms if monitor else 0))
     if tie_breaker:
         found.append(Fault("tie-breaker", "tie-breaker"))
     found += [Fault("network", ",".join(half)) for half in _halves(nodes)]
@@ -84,7 +88,7 @@ def _resources(state: ClusterState) -> tuple[list[Fault], list[Unwatched]]:
             or rsc.is_internal
             or rsc.removed
             or rsc.standard == "stonith"
-            or not rsc.active_nodes
+            or not any(node.online for node in rsc.active_nodes)
         ):
             continue
         if not rsc.managed:

@@ -47,11 +47,7 @@ def services(cib: _Element) -> dict[str, tuple[str, ...]]:
     found: dict[str, tuple[str, ...]] = {}
     for element in cib.iterfind("configuration/resources/*"):
         if element.tag in SERVICES and element.get("class") != "stonith":
-            inside = (
-                [element, *element.iterdescendants("primitive")]
-                if element.tag == "primitive"
-                else element.iterdescendants("primitive")
-            )
+            inside = list(element.iter("primitive")) or ([element] if element.tag == "bundle" else [])
             parts = tuple(str(each.get("id")) for each in inside if each.get("class") != "stonith")
             if parts:
                 found[str(element.get("id"))] = parts
@@ -61,7 +57,9 @@ def services(cib: _Element) -> dict[str, tuple[str, ...]]:
 def compare(parts: tuple[str, ...], before: Placement, after: Stage) -> Outcome:
     """Return the worst effect on a part of the service, and the parts that have it."""
     effects = {
-        part: _of_part(before.get(part, ()), after.placement.get(part, ()), part in after.touched) for part in parts
+        part: _of_part(before.get(part, ()), after.placement.get(part, ()), part in after.touched)
+        for part in parts
+        if part not in after.dead_remotes  # The connection to a dead machine is no loss of its own.
     }
     worst = max(effects.values(), key=ORDER.index, default=Effect.NONE)
     if worst is Effect.NONE:
@@ -89,4 +87,7 @@ def _promoted(places: tuple[Place, ...]) -> set[str]:
 
 
 def all_outcomes(known: Mapping[str, tuple[str, ...]], before: Placement, after: Stage) -> dict[str, Outcome]:
-    return {service: compare(parts, before, after) for service, parts in known.items()}
+    """Return the effect on each service. It is down if it would be after the victory of either side of a split."""
+    found = {service: compare(parts, before, after) for service, parts in known.items()}
+    other = {} if after.rival is None else all_outcomes(known, before, after.rival)
+    return found | {service: each for service, each in other.items() if each.effect is Effect.DOWN}

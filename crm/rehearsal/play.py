@@ -1,30 +1,33 @@
-"""Simulate a fault: let the policy engine decide, and apply its transitions to a copy of the CIB until it is idle."""
+"""Simulate a fault: enter it into a copy of the CIB, and follow the forecast until the cluster is idle.
+
+Theory of operation. Only members that are online vote and fence. A node that dies or is fenced stays off. After a
+split, each side decides for itself. If one side may fence, its result counts. If both may, either can be faster, so
+both results count (`Stage.rival`). If none may, the services that either side keeps are still up.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from lxml.etree import _Element
+from lxml.etree import SubElement, _Element
 
 from crm.cib import slow_stops
-from crm.policy import inject
+from crm.policy import forecast, inject
 from crm.policy.actions.model import PSEUDO, Action
 from crm.policy.inject import OperationSpec
-from crm.policy.model import ClusterState, Primitive, Role
-from crm.policy.schedule import Transition, schedule
-from crm.policy.simulate import execute
+from crm.policy.model import Bundle, ClusterState, Primitive, Role
+from crm.policy.schedule import Transition
+from crm.policy.state import unpack
+from crm.policy.values import base_name, truthy
 from crm.rehearsal.faults import Fault
 from crm.rehearsal.votes import Names, Votes
 from crm.verbs import fence_reach
+from crm.verbs.fence_reach import NO_DEFECTS, Defects
 
-MAX_TRANSITIONS: Final = 12
-"""Maximum number of transitions.
-
-A cluster that is not idle by then never will be, because its constraints move resources back and forth.
-"""
+MAX_TRANSITIONS: Final = forecast.MAX_ROUNDS
 FAILED: Final = 1
 
 
@@ -77,7 +80,7 @@ def recorded(cib: _Element) -> dict[tuple[str, str], int]:
 class Stage:
     """State of an idle cluster.
 
-    `nodes` are those that are online and have quorum. `done_ms`: when each resource was last started or stopped, since
+    `nodes` are the members that are online. `done_ms`: when each resource was last started or stopped, since
     the fault.
     """
 
@@ -89,47 +92,106 @@ class Stage:
     touched: frozenset[str] = frozenset()
     done_ms: Mapping[str, int] = field(default_factory=dict)
     unfenced: Names = frozenset()
-    """Lost nodes that no device can fence. Their services wait."""
+    """Lost nodes that are not fenced. Their services wait."""
+    defects: Defects = NO_DEFECTS
+    rival: Stage | None = None
+    """The result if the other side of a split fences first."""
+    left_to_agents: tuple[str, ...] = ()
+    """See `forecast.left_to_agents`."""
+    dead_remotes: Names = frozenset()
 
 
-def begin(cib: _Element, now: int, votes: Votes) -> tuple[Stage, ClusterState]:
-    """Return the state of the cluster after it has finished its pending actions."""
-    return _settle(deepcopy(cib), now, frozenset(votes.ids), Times(), 0)
+def begin(cib: _Element, now: int, votes: Votes, without_watchdog: Names = frozenset()) -> tuple[Stage, ClusterState]:
+    """Return the state of the cluster after it has finished its pending actions.
+
+    A member that is lost now stays unfenced. Its fencing may have been failing for hours.
+    """
+    state = unpack(cib, now, masked=False)
+    lost = frozenset(node.name for node in state.nodes if node.unclean and not (node.online or node.is_remote))
+    defects = Defects(fence_reach.broken_devices(state), without_watchdog)
+    present = Stage(deepcopy(cib), _online(state).intersection(votes.ids), {}, unfenced=lost, defects=defects)
+    return _settle(present, now, votes, Times(), 0)
 
 
 def play(stage: Stage, fault: Fault, now: int, votes: Votes, times: Times) -> Stage:
     """Return the state after a fault. The given state is not changed."""
-    if fault.kind == "tie-breaker":
-        return _without_tie_breaker(stage, now, votes, times)
-    cib = deepcopy(stage.cib)
+    stage = replace(stage, touched=frozenset(), done_ms={}, rival=None, left_to_agents=())
     if fault.kind == "resource":
-        places = stage.placement.get(fault.what.partition(":")[0], ())
-        node = (
-            fault.node
-            if any(place.node == fault.node for place in places)
-            else next((place.node for place in places), "")
-        )
-        if not node:
-            return replace(stage, touched=frozenset(), done_ms={})
-        spec = OperationSpec(fault.what, "monitor", fault.interval_ms, node, FAILED)
-        fail(cib, spec, now)
-        after, _ = _settle(cib, now, stage.nodes, times, fault.interval_ms, stage.unfenced)
-        return replace(after, tie_breaker=stage.tie_breaker)
+        return _after_failure(stage, fault, now, votes, times)
+    if fault.kind == "tie-breaker":
+        return _divided(replace(stage, tie_breaker=False), [stage.nodes], now, votes, times)
+    if fault.kind == "node" and fault.what not in votes.ids:
+        return _without_remote(stage, fault, now, votes, times)
     half = frozenset(fault.what.split(",")) & stage.nodes
     others = stage.nodes - half
     if not half or (not others and fault.kind == "network"):
-        return replace(stage, touched=frozenset(), done_ms={})
-    sides = [others] if fault.kind == "node" else [half, others]
-    winners = votes.winners([side for side in sides if side], tie_breaker=stage.tie_breaker)
-    survivors = winners[0] if winners else frozenset()
-    lost = stage.nodes - (survivors or others)
-    for name in lost:
-        inject.node_fail(cib, name)
-    if not survivors:
-        inject.quorum(cib, "false")
-    unfenced = stage.unfenced | lost.intersection(fence_reach.beyond_reach(cib, now, survivors) if survivors else ())
-    after, _ = _settle(cib, now, survivors, times, times.notice_ms, unfenced)
-    return replace(after, tie_breaker=stage.tie_breaker)
+        return stage
+    return _divided(stage, [others] if fault.kind == "node" else [others, half], now, votes, times)
+
+
+def _after_failure(stage: Stage, fault: Fault, now: int, votes: Votes, times: Times) -> Stage:
+    name = base_name(fault.what)
+    nodes = [place.node for place in stage.placement.get(name, ())]
+    if not nodes:
+        return stage
+    node, cib = fault.node if fault.node in nodes else nodes[0], deepcopy(stage.cib)
+    fail(cib, OperationSpec(fault.what, "monitor", fault.interval_ms, node, FAILED), now)
+    after, _ = _settle(replace(stage, cib=cib), now, votes, times, fault.interval_ms)
+    if name in after.touched:
+        return after
+    # With `on-fail=ignore` the cluster takes the resource for active, but nobody has repaired it.
+    places = tuple(place for place in after.placement.get(name, ()) if place.node != node)
+    return replace(after, placement={**after.placement, name: places})
+
+
+def _without_remote(stage: Stage, fault: Fault, now: int, votes: Votes, times: Times) -> Stage:
+    """Return the state after the death of a remote machine: its connection fails, and no member can start it again."""
+    cib = deepcopy(stage.cib)
+    constraints = inject.child(inject.child(cib, "configuration"), "constraints")
+    for node in sorted(stage.nodes):
+        ban = {"id": f"{fault.what}-is-dead-for-{node}", "rsc": fault.what, "node": node, "score": "-INFINITY"}
+        SubElement(constraints, "rsc_location", ban)
+    dead = replace(stage, cib=cib, dead_remotes=stage.dead_remotes | {fault.what})
+    return _after_failure(dead, replace(fault, interval_ms=fault.interval_ms or times.notice_ms), now, votes, times)
+
+
+def _divided(stage: Stage, sides: Sequence[Names], now: int, votes: Votes, times: Times) -> Stage:
+    """Return the state after the members have lost all nodes but those of their own side."""
+    quorate = votes.winners([side for side in sides if side], tie_breaker=stage.tie_breaker)
+    acting = list(quorate)
+    if len(sides) > 1 and not votes.resets and unpack(stage.cib, now).options.no_quorum_policy == "ignore":
+        acting += [side for side in sides if side not in quorate]
+    results = []
+    for side in acting or sides:
+        alone = _reduced(replace(stage, cib=deepcopy(stage.cib)), side, votes, quorate=side in quorate)
+        results.append(_settle(alone, now, votes, times, times.notice_ms)[0])
+    fencing = [each for each in results if acting and not each.unfenced & stage.nodes]
+    first, *others = fencing or results
+    if not others:
+        return first
+    if fencing:
+        return replace(first, rival=others[0])
+    both = {name: _sorted([*places, *others[0].placement.get(name, ())]) for name, places in first.placement.items()}
+    return replace(first, placement=both)
+
+
+def _reduced(stage: Stage, side: Names, votes: Votes, *, quorate: bool) -> Stage:
+    """Record that only these members are left. Changes the CIB of the stage."""
+    left = frozenset() if votes.resets and not quorate and _has_quorum(stage.cib) else side
+    for name in stage.nodes - left:
+        inject.node_fail(stage.cib, name)
+    if not quorate and _has_quorum(stage.cib):
+        inject.quorum(stage.cib, "false")
+        stage.cib.set("no-quorum-panic", "1")  # as the DC tells its policy engine that it had quorum before
+    return replace(stage, nodes=left)
+
+
+def _has_quorum(cib: _Element) -> bool:
+    return truthy(cib.get("have-quorum"))
+
+
+def _online(state: ClusterState) -> Names:
+    return frozenset(node.name for node in state.nodes if node.online and not node.is_remote)
 
 
 def fail(cib: _Element, spec: OperationSpec, now: int) -> None:
@@ -154,48 +216,49 @@ def fail(cib: _Element, spec: OperationSpec, now: int) -> None:
             entry.set("op-digest", digest)
 
 
-def _without_tie_breaker(stage: Stage, now: int, votes: Votes, times: Times) -> Stage:
-    """Return the state after the loss of the tie-breaker.
-
-    It only matters if the votes alone are no quorum, as after the loss of one of two nodes.
-    """
-    lost = replace(stage, tie_breaker=False, touched=frozenset(), done_ms={})
-    if not stage.nodes or votes.goes_on(stage.nodes, tie_breaker=False):
-        return lost
-    cib = deepcopy(stage.cib)
-    inject.quorum(cib, "false")
-    after, _ = _settle(cib, now, frozenset(), times, times.notice_ms, stage.unfenced)
-    return replace(after, tie_breaker=False)
-
-
 def rest(cib: _Element, now: int, nodes: Names) -> Stage:
-    """Return the state of the cluster when it is idle. Changes the given CIB."""
-    return _settle(cib, now, nodes, Times(), 0)[0]
+    """Return the state of the cluster when it is idle, if all fencing succeeds. Changes the given CIB."""
+    return _after(Stage(cib, nodes, {}), list(forecast.rounds(cib, now, masked=False)), Times(), 0)
 
 
-def _settle(
-    cib: _Element, now: int, nodes: Names, times: Times, begun_ms: int, unfenced: Names = frozenset()
-) -> tuple[Stage, ClusterState]:
+def _settle(stage: Stage, now: int, votes: Votes, times: Times, begun_ms: int) -> tuple[Stage, ClusterState]:
+    """Follow the forecast with the votes and the fence devices that are left. Changes the CIB of the stage."""
+    unfenceable = stage.unfenced.union(fence_reach.beyond_reach(stage.cib, now, stage.nodes, stage.defects))
+    played = []
+    for each in forecast.rounds(stage.cib, now, masked=False, unfenceable=unfenceable):
+        played.append(each)
+        left = frozenset(name for name in stage.nodes if inject.node_state(stage.cib, name).get("crmd") != "offline")
+        if left != stage.nodes:  # A member that is fenced or shuts down takes its votes along.
+            quorate = bool(left) and votes.goes_on(left, tie_breaker=stage.tie_breaker)
+            stage = _reduced(replace(stage, nodes=left), left, votes, quorate=quorate)
+    state = played[-1].transition.state
+    unfenced = frozenset(node.name for node in state.nodes if node.unclean) & unfenceable
+    serving = {name: places if stage.nodes else () for name, places in placement_of(state, failed=False).items()}
+    return replace(_after(stage, played, times, begun_ms), placement=serving, unfenced=unfenced), state
+
+
+def _after(stage: Stage, played: Sequence[forecast.Round], times: Times, clock: int) -> Stage:
     touched: set[str] = set()
     done: dict[str, int] = {}
-    clock, restless = begun_ms, False
-    for _ in range(MAX_TRANSITIONS):
-        transition = schedule(cib, now, masked=False, for_dc=True)
-        if transition.idle:
-            break
-        execution = execute(cib, transition, now, realistic=True, unfenceable=unfenced)
-        if not execution.had_effect or (unfenced and all(action.flags & PSEUDO for action in execution.executed)):
-            break
-        clock = _follow(transition, execution.executed, times, clock, touched, done)
-    else:
-        restless = True
-    placement = placement_of(transition.state)
-    stage = Stage(cib, nodes, placement, restless=restless, touched=frozenset(touched), done_ms=done, unfenced=unfenced)
-    return stage, transition.state
+    for each in played:
+        clock = _follow(each.transition, each.executed, times, clock, touched, done)
+    return replace(
+        stage,
+        placement=placement_of(played[-1].transition.state),
+        restless=not played[-1].at_rest,
+        touched=frozenset(touched),
+        done_ms=done,
+        left_to_agents=forecast.left_to_agents(action for each in played for action in each.executed),
+    )
 
 
 def _follow(
-    transition: Transition, executed: list[Action], times: Times, clock: int, touched: set[str], done: dict[str, int]
+    transition: Transition,
+    executed: Sequence[Action],
+    times: Times,
+    clock: int,
+    touched: set[str],
+    done: dict[str, int],
 ) -> int:
     """Record when each action ends if all start as early as possible. Return the end of the last one."""
     ends: dict[int, int] = {}
@@ -213,12 +276,23 @@ def _follow(
     return max(ends.values(), default=clock)
 
 
-def placement_of(state: ClusterState) -> dict[str, tuple[Place, ...]]:
-    found: dict[str, list[Place]] = {}
+def placement_of(state: ClusterState, *, failed: bool = True) -> dict[str, tuple[Place, ...]]:
+    """Return where the primitives are active. `failed`: also those that have failed there.
+
+    A bundle without a primitive is active where its containers are.
+    """
+    parts: list[tuple[str, Primitive]] = []
     for rsc in state.all_resources:
         if isinstance(rsc, Primitive) and rsc.standard != "stonith" and not rsc.is_internal and not rsc.removed:
-            places = found.setdefault(rsc.config_id, [])
-            places += [Place(node.name, rsc.role is Role.PROMOTED) for node in rsc.active_nodes if node.online]
-    return {
-        name: tuple(sorted(places, key=lambda place: (place.node, place.promoted))) for name, places in found.items()
-    }
+            parts.append((rsc.config_id, rsc))
+        elif isinstance(rsc, Bundle) and rsc.inner_clone is None:
+            parts += [(rsc.id, replica.container) for replica in rsc.replicas]
+    found: dict[str, list[Place]] = {name: [] for name, _ in parts}
+    for name, part in parts:
+        if failed or not part.failed:
+            found[name] += [Place(node.name, part.role is Role.PROMOTED) for node in part.active_nodes if node.online]
+    return {name: _sorted(places) for name, places in found.items()}
+
+
+def _sorted(places: Sequence[Place]) -> tuple[Place, ...]:
+    return tuple(sorted(places, key=lambda place: (place.node, place.promoted)))

@@ -1,15 +1,16 @@
-"""Collect the data for a rehearsal of the running cluster."""
+"""Collect the data for a rehearsal. The shell, the console and the simulator all begin here."""
 
 from __future__ import annotations
 
 import time
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from crm.rehearsal import assumed
 from crm.rehearsal.play import Times, recorded
 from crm.rehearsal.run import Question
 from crm.rehearsal.votes import Votes
-from crm.verbs import quorum
+from crm.verbs import fence_reach, quorum
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -18,13 +19,28 @@ if TYPE_CHECKING:
 
 
 def of_cluster(target: Target, cib: _Element, *, double: bool = False) -> Question:
-    """Return the data for a rehearsal, with the live cluster's votes.
+    """Return the data for a rehearsal, with the live cluster's votes, tie-breaker and watchdogs.
 
     `cib` may be a configuration that is not committed yet. This function changes it.
     """
     standing, names = quorum.standing(quorum.messaging(target, "quorum"))
-    assumed.new_ones_can_be_promoted(cib)
-    votes = Votes({name: number for number, name in names.items()}, standing)
-    return Question(
-        cib, int(time.time()), votes, Times(operations=recorded(cib)), bool(standing.rules.tie_breaker), double
+    watchdogs = quorum.messaging(target, "watchdog")
+    votes = Votes({name: number for number, name in names.items()}, standing, resets=bool(watchdogs["own"].get("open")))
+    return replace(
+        _question(cib, votes, double),
+        tie_breaker=bool(standing.rules.tie_breaker),
+        without_watchdog=fence_reach.without_watchdog(watchdogs, names.values()),
     )
+
+
+def of_file(cib: _Element, *, double: bool = False) -> Question:
+    """Return the data for a CIB without a cluster. Without a status section, all nodes are online. Changes the CIB."""
+    if not assumed.has_status(cib):
+        assumed.all_is_well(cib)
+    nodes = (node for node in cib.iterfind("configuration/nodes/node") if node.get("type", "member") == "member")
+    return _question(cib, Votes({node.get("uname", ""): number for number, node in enumerate(nodes, start=1)}), double)
+
+
+def _question(cib: _Element, votes: Votes, double: bool) -> Question:
+    awaited = assumed.agents_are_content(cib)
+    return Question(cib, int(time.time()), votes, Times(operations=recorded(cib)), double=double, awaited=awaited)

@@ -78,7 +78,7 @@ class Records:
 def decide(cib: _Element, at_s: int) -> tuple[str, ...]:
     """Return the plan that a DC with the installed engine makes, or the error that prevented one."""
     try:
-        return tuple(plan(parse(schedule(cib, at_s, masked=False, for_dc=True).to_xml())))
+        return tuple(plan(parse(schedule(cib, at_s, masked=False).to_xml())))
     except Exception as error:  # A replay must also report an engine that fails.
         return (f"no decision: {type(error).__name__}: {error}",)
 

@@ -5,16 +5,18 @@ from __future__ import annotations
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ProcessPoolExecutor
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, fields
 from typing import Final
 
 from lxml import etree
 
 from crm.cib import xml
 from crm.policy.explain import Explanation
+from crm.policy.forecast import agent_decides
 from crm.policy.related import related
 from crm.policy.schedule import without_collection
-from crm.rehearsal import faults, outcome, play
+from crm.policy.state import unpack
+from crm.rehearsal import faults, outcome, play, present
 from crm.rehearsal.faults import Fault, Unwatched
 from crm.rehearsal.outcome import Effect, Outcome
 from crm.rehearsal.play import Stage, Times
@@ -22,6 +24,7 @@ from crm.rehearsal.votes import Votes
 
 WORTH_A_POOL: Final = 40
 """Number of faults from which several processes are faster than one."""
+RACE: Final = "In a split, either side may fence first. The worse result for each service is shown."
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +35,10 @@ class Question:
     times: Times
     tie_breaker: bool = False
     double: bool = False
+    without_watchdog: frozenset[str] = frozenset()
+    """Members whose watchdog the others cannot rely on."""
+    awaited: tuple[str, ...] = ()
+    """Node attributes that the agents of new resources are assumed to set."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +50,8 @@ class Result:
     restless: bool = False
     reasons: Mapping[str, str] = field(default_factory=dict)
     """Reasons why services stay down, after a single fault."""
+    depends_on: tuple[str, ...] = ()
+    """Sentences about what the cluster does not decide."""
 
     def down(self) -> tuple[str, ...]:
         return tuple(service for service, each in self.outcomes.items() if each.effect is Effect.DOWN)
@@ -55,14 +64,39 @@ class Rehearsal:
     unwatched: tuple[Unwatched, ...]
     idle: tuple[str, ...]
     """Services that do not run even without a fault."""
+    down_now: tuple[str, ...] = ()
+    """Services that are down already, wholly or in part, although nobody has stopped them."""
+    handicaps: tuple[str, ...] = ()
+    """Sentences about the nodes and devices that are gone already."""
+    awaited: tuple[str, ...] = ()
+    """See `Question.awaited`."""
+
+    @property
+    def fails(self) -> bool:
+        """Whether a service is down now, or would be after a fault."""
+        return bool(self.down_now) or any(result.down() for result in self.results)
+
+    @property
+    def all_clear(self) -> bool:
+        """Whether all services are known to survive each fault."""
+        return not (self.fails or self.unwatched or self.awaited or any(each.restless for each in self.results))
+
+    @property
+    def notes(self) -> tuple[str, ...]:
+        """Sentences about the state from which the rehearsal starts, and about what it cannot know."""
+        found = [f"Already DOWN: {', '.join(self.down_now)}."] if self.down_now else []
+        if self.handicaps:
+            found.append(f"Before any fault, {'; '.join(self.handicaps)}.")
+        found += [f"No node has the attribute {name}. This assumes that an agent will set it." for name in self.awaited]
+        return (*found, *dict.fromkeys(text for result in self.results for text in result.depends_on))
 
 
-class _Stageful:
-    """Data that every process needs: the idle cluster, and its possible faults."""
+class Rehearser:
+    """Plays the `faults` that are possible in a cluster, each from the same idle state."""
 
     def __init__(self, question: Question) -> None:
         self.question = question
-        self.start, self.state = play.begin(question.cib, question.now, question.votes)
+        self.start, self.state = play.begin(question.cib, question.now, question.votes, question.without_watchdog)
         self.services = outcome.services(question.cib)
         self.faults, self.unwatched = faults.of(self.state, tie_breaker=question.tie_breaker)
         self.related = related(question.cib)
@@ -73,8 +107,16 @@ class _Stageful:
     def judge(self, given: tuple[Fault, ...], stage: Stage) -> Result:
         outcomes = outcome.all_outcomes(self.services, self.start.placement, stage)
         down = [each for each in outcomes.values() if each.effect is Effect.DOWN] if len(given) == 1 else []
-        reasons = why_down(stage, [part for each in down for part in each.parts[:1]], self.question.now)
-        return Result(given, outcomes, stage.restless, reasons)
+        parts = [part for each in down for part in each.parts[:1]]
+        sides = [stage] if stage.rival is None else [stage.rival, stage]
+        reasons: dict[str, str] = {}
+        for side in sides:
+            lost = [
+                part for part in parts if outcome.compare((part,), self.start.placement, side).effect is Effect.DOWN
+            ]
+            reasons |= why_down(side, lost, self.question.now)
+        depends_on = [agent_decides(name) for side in sides for name in side.left_to_agents]
+        return Result(given, outcomes, stage.restless, reasons, (*depends_on, *([RACE] if stage.rival else [])))
 
     def from_first(self, number: int) -> list[Result]:
         """Return the result of a fault alone. If pairs are wanted, add its results with each later fault."""
@@ -108,12 +150,20 @@ def why_down(stage: Stage, parts: Sequence[str], now: int) -> dict[str, str]:
     """Return why each part is down: the constraints that leave it no node, else the policy engine's first reason."""
     if not parts:
         return {}
+    if not stage.nodes:
+        return dict.fromkeys(parts, "no member is left: a node without quorum may be reset or fenced, too")
     explanation = Explanation.of(stage.cib, now)
     found = {}
     for part in parts:
         rsc = explanation.resource(part)
         if held := sorted({node.name for node in rsc.active_nodes} & stage.unfenced):
             found[part] = f"{part} may still run on {held[0]}, and no device can fence {held[0]}"
+            continue
+        if not explanation.state.quorate and explanation.state.options.no_quorum_policy != "ignore":
+            found[part] = f"the rest of the cluster ({', '.join(sorted(stage.nodes))}) has no quorum"
+            continue
+        if any(leaf.failure_ignored or (leaf.failed and not leaf.managed) for leaf in rsc.leaves()):
+            found[part] = f"the cluster does not recover {part} after a failure (on-fail)"
             continue
         conflict = explanation.conflict(rsc)
         sentences = conflict.sentences if conflict is not None else explanation.why_stopped(rsc)
@@ -123,7 +173,7 @@ def why_down(stage: Stage, parts: Sequence[str], now: int) -> dict[str, str]:
 
 def rehearse(question: Question, progress: Callable[[int, int], None] = lambda done, of: None) -> Rehearsal:
     """Simulate all faults. `progress` gets the number of finished first faults, and their total."""
-    whole = _Stageful(question)
+    whole = Rehearser(question)
     results: list[Result] = []
     for done, found in enumerate(_all(question, whole), start=1):
         results += found
@@ -137,15 +187,18 @@ def rehearse(question: Question, progress: Callable[[int, int], None] = lambda d
         results=tuple(results),
         unwatched=tuple(whole.unwatched),
         idle=tuple(service for service in whole.services if service not in running),
+        down_now=present.services_down(unpack(question.cib, question.now, masked=False), whole.start),
+        handicaps=tuple(present.handicaps(whole.state, whole.start, question.votes)),
+        awaited=question.awaited,
     )
 
 
-_process: _Stageful | None = None
+_process: Rehearser | None = None
 
 
 def _prepare(cib: bytes, rest: tuple[object, ...]) -> None:
     global _process
-    _process = _Stageful(Question(xml.parse(cib), *rest))  # type: ignore[arg-type]
+    _process = Rehearser(Question(xml.parse(cib), *rest))  # type: ignore[arg-type]
 
 
 def _work(number: int) -> list[Result]:
@@ -153,13 +206,13 @@ def _work(number: int) -> list[Result]:
     return _process.from_first(number)
 
 
-def _all(question: Question, whole: _Stageful) -> Iterator[list[Result]]:
+def _all(question: Question, whole: Rehearser) -> Iterator[list[Result]]:
     count = len(whole.faults)
     processors = len(os.sched_getaffinity(0))
     if not question.double or count < WORTH_A_POOL or processors < 2:
         yield from (whole.from_first(number) for number in range(count))
         return
-    rest = (question.now, question.votes, question.times, question.tie_breaker, question.double)
+    rest = tuple(getattr(question, each.name) for each in fields(question)[1:])
     with ProcessPoolExecutor(processors, initializer=_prepare, initargs=(xml.to_bytes(question.cib), rest)) as pool:
         yield from pool.map(_work, range(count))
 

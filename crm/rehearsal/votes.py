@@ -19,11 +19,12 @@ class Votes:
     """Votes of the nodes. `ids`: node ids by name.
 
     `standing` is None for a CIB file without a cluster. Then more than half of the nodes have quorum. In a cluster of
-    two nodes, each node alone has quorum, too.
+    two nodes, each node alone has quorum, too. `resets`: a watchdog resets a node that loses quorum.
     """
 
     ids: Mapping[str, int]
     standing: Standing | None = None
+    resets: bool = False
 
     def goes_on(self, members: Names, *, tie_breaker: bool = True) -> bool:
         """Return whether these nodes have quorum when all others are dead."""
@@ -38,8 +39,8 @@ class Votes:
             found = [side for side in sides if 2 * len(side) > len(self.ids) or (len(self.ids) == 2 and side)]
         else:
             by_id = {frozenset(self.ids[name] for name in side): side for side in sides}
-            # Several sides may see the evidence. Assume the worst case, in which each of them does.
-            evidence = frozenset(self.ids.values()) if tie_breaker else frozenset()
+            # Several sides may see the evidence. Assume the worst case, in which each does that sees it now.
+            evidence = frozenset(self.ids.values()) - self.standing.silent if tie_breaker else frozenset()
             found = [
                 by_id[side.members]
                 for side in forecast.forecast(self.standing, list(by_id), evidence)

@@ -6,14 +6,16 @@ plans the fencing of each node as the fencer would (`fencing.cluster.review`), f
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any, Final
 
+from crm.policy.model import ClusterState, Primitive
 from crm.policy.reasons.words import listed
 from fencing.cluster.configuration import read_configuration
 from fencing.cluster.review import out_of_reach
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
+    from collections.abc import Collection, Iterable, Mapping, Sequence
 
     from lxml import etree
 
@@ -22,6 +24,30 @@ if TYPE_CHECKING:
 
 MAX_NAMED: Final = 6
 """Maximum number of nodes that a sentence names. The others are counted."""
+
+
+@dataclass(frozen=True, slots=True)
+class Defects:
+    """Configured ways to fence that do not work: these `devices`, and the `watchdogs` of these nodes."""
+
+    devices: frozenset[str] = frozenset()
+    watchdogs: frozenset[str] = frozenset()
+
+
+NO_DEFECTS: Final = Defects()
+
+
+def broken_devices(state: ClusterState) -> frozenset[str]:
+    """Return the fence devices that have failed, and work on no node now."""
+    devices = [rsc for rsc in state.all_resources if isinstance(rsc, Primitive) and rsc.standard == "stonith"]
+    working = {rsc.config_id for rsc in devices if rsc.active_nodes and not (rsc.failed or rsc.start_pending)}
+    return frozenset(rsc.config_id for rsc in devices if (rsc.failed or rsc.fail_counts) and not rsc.removed) - working
+
+
+def without_watchdog(answer: Mapping[str, Any], members: Iterable[str]) -> frozenset[str]:
+    """Return the members whose watchdog the others cannot rely on. `answer`: from `messaging.query watchdog`."""
+    own = answer["own"].get("open") and answer["own"].get("presumed_ms")
+    return frozenset(name for name in members if answer.get("problem") or not answer["peers"].get(name, own))
 
 
 def without_device(cib: etree._Element) -> bool:
@@ -55,10 +81,15 @@ def endangered(cib: etree._Element, now: int, leaving: Collection[str] = ()) -> 
     return [node for node in out_of_reach(configuration, absent) if node not in absent and present - {node}]
 
 
-def beyond_reach(cib: etree._Element, now: int, present: Collection[str]) -> list[str]:
+def beyond_reach(cib: etree._Element, now: int, present: Collection[str], defects: Defects = NO_DEFECTS) -> list[str]:
     """Return the nodes that the members in `present` could not fence. Empty if fencing is disabled."""
     configuration = read_configuration(cib, {}, now)
-    return out_of_reach(configuration, configuration.members.difference(present)) if configuration.enabled else []
+    if not configuration.enabled:
+        return []
+    absent = configuration.members.difference(present)
+    working = replace(configuration, devices=tuple(d for d in configuration.devices if d.id not in defects.devices))
+    without_devices = out_of_reach(replace(working, watchdog=False), absent)
+    return sorted(defects.watchdogs.intersection(without_devices).union(out_of_reach(working, absent)))
 
 
 def lost_by_edit(base: etree._Element, root: etree._Element, now: int) -> str:

@@ -13,7 +13,6 @@ from crm.api.errors import ApiError
 from crm.console.drafts import Draft, changed
 from crm.console.hidden_secrets import Cover, sealed
 from crm.console.pages.configuration import draft_of
-from crm.rehearsal import assumed
 from crm.rehearsal.faults import Fault
 from crm.rehearsal.outcome import ORDER, Effect
 from crm.rehearsal.question import of_cluster
@@ -76,7 +75,6 @@ def answer(target: Target, cib: _Element, draft: Draft | None = None) -> Answer 
 
 def _rehearse(target: Target, cib: _Element) -> Rehearsal:
     """Simulate all single faults, with the same assumptions as `crm rehearse`."""
-    assumed.agents_are_content(cib)
     return rehearse(of_cluster(target, cib))
 
 

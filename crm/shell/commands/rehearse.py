@@ -6,6 +6,7 @@ from __future__ import annotations
 import json
 import sys
 import time
+from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
@@ -22,7 +23,6 @@ if TYPE_CHECKING:
 
     from crm.rehearsal.play import Times
     from crm.rehearsal.run import Question
-    from crm.rehearsal.votes import Votes
 
 app = typer.Typer(add_completion=False)
 
@@ -38,9 +38,9 @@ def rehearse(
     page: Annotated[Path | None, typer.Option("--html", help="Write a page with every fault and service, too.")] = None,
     everything: Annotated[bool, typer.Option("--all", help="Show harmless faults, too.")] = False,
 ) -> None:
-    """Show what each single fault would do to the services. Exit code 1: a fault leaves a service down."""
+    """Show what each single fault would do to the services. Exit code 1: a service is down, or would be."""
     from crm.editing.review.data_risks import fencing_risks
-    from crm.rehearsal.run import beyond_single, rehearse
+    from crm.rehearsal.run import rehearse
     from crm.shell.pages import rehearsal
 
     shell = shell_of(context)
@@ -60,17 +60,15 @@ def rehearse(
         except OSError as error:
             raise ShellError(f"cannot write {page}: {error.strerror}") from None
         shell.say(f"wrote {page}")
-    if any(each.down() for each in result.results if len(each.faults) == 1) or beyond_single(result):
+    if result.fails:
         raise typer.Exit(1)
 
 
 def _question(shell: Shell, cib: etree._Element, *, double: bool) -> Question:
-    from crm.rehearsal import assumed
-    from crm.rehearsal.run import Question
+    from crm.rehearsal.question import of_cluster, of_file
 
-    votes, tie_breaker = _votes(shell, cib)
-    assumed.agents_are_content(cib)
-    return Question(cib, int(time.time()), votes, _times(shell, cib), tie_breaker, double)
+    question = of_cluster(shell.live, cib, double=double) if shell.session.live else of_file(cib, double=double)
+    return replace(question, times=_with_deadtime(shell, question.times))
 
 
 def _without_agents(shell: Shell, cib: etree._Element) -> list[str]:
@@ -96,36 +94,8 @@ def _without_agents(shell: Shell, cib: etree._Element) -> list[str]:
     return lines
 
 
-def _votes(shell: Shell, cib: etree._Element) -> tuple[Votes, bool]:
-    """Return the votes of the nodes, and whether the cluster has a tie-breaker.
-
-    A CIB file only has the names of the nodes. Without a status section, all of them are assumed to be online.
-    """
-    from crm.rehearsal import assumed
-    from crm.rehearsal.votes import Votes
-    from crm.verbs import quorum
-
-    if shell.session.live:
-        standing, names = quorum.standing(shell.live.call("messaging.query", name="quorum"))
-        return Votes({name: number for number, name in names.items()}, standing), bool(standing.rules.tie_breaker)
-    if not assumed.has_status(cib):
-        assumed.all_is_well(cib)
-    nodes = [
-        node.get("uname", "")
-        for node in cib.iterfind("configuration/nodes/node")
-        if node.get("type", "member") == "member"
-    ]
-    return Votes({name: number for number, name in enumerate(nodes, start=1)}), False
-
-
-def _times(shell: Shell, cib: etree._Element) -> Times:
-    """Return the durations for the rehearsal: of operations from the status section, and the deadtime from the daemon's
-    configuration."""
-    from dataclasses import replace
-
-    from crm.rehearsal.play import Times, recorded
-
-    times = Times(operations=recorded(cib))
+def _with_deadtime(shell: Shell, times: Times) -> Times:
+    """Return the durations with the deadtime from the daemon's configuration."""
     try:
         resolved = json.loads(Path(socket_path(shell.run_dir)).with_name("resolved.json").read_text(encoding="utf-8"))
         return replace(times, notice_ms=int(resolved["timers"]["deadtime_ms"]))

@@ -31,7 +31,8 @@ def describe(rehearsal: Rehearsal, *, everything: bool = False) -> Iterator[str]
         yield from (f"{fault:<{widths[0]}}  {time:>{widths[1]}}  {what}" for fault, what, time in rows)
         yield ""
     down = [result for result in singles if result.down()]
-    yield f"{len(singles)} single faults: {_count(len(down), 'leaves', 'leave')} a service down"
+    which = "another" if rehearsal.down_now else "a"
+    yield f"{len(singles)} single faults: {_count(len(down), 'leaves', 'leave')} {which} service down"
     yield from dict.fromkeys(f"  {reason.rstrip(':')}" for result in down for reason in result.reasons.values())
     pairs = [result for result in rehearsal.results if len(result.faults) == 2]
     if pairs:
@@ -44,6 +45,7 @@ def describe(rehearsal: Rehearsal, *, everything: bool = False) -> Iterator[str]
             yield f"  {result.faults[0]}, then {result.faults[1]}: {', '.join(services)} DOWN"
         if len(worse) > MAX_PAIRS:
             yield f"  and {len(worse) - MAX_PAIRS} more (--html FILE has all)"
+    yield from rehearsal.notes
     for each in rehearsal.unwatched:
         yield f"{each.resource} has no monitor: nobody would notice its death (op monitor interval=10s)"
     if rehearsal.idle:
@@ -91,6 +93,7 @@ def html(rehearsal: Rehearsal, name: str) -> str:
         results=sorted(rehearsal.results, key=lambda result: (len(result.faults), -ORDER.index(worst(result)))),
         unwatched=rehearsal.unwatched,
         idle=rehearsal.idle,
+        notes=rehearsal.notes,
         tell=_tell,
         kinds=[(effect.name.lower(), str(effect)) for effect in ORDER],
     )
