@@ -7,20 +7,22 @@ from collections.abc import Iterator
 from crm.policy.model import ClusterState, Primitive
 from crm.rehearsal.play import Stage
 from crm.rehearsal.votes import Votes
-from crm.verbs.status.headline import Health, health, services
-from crm.verbs.status.read import read
+from crm.verbs.status.findings import Code
+from crm.verbs.status.read import of_state
 
 
-def services_down(present: ClusterState, start: Stage) -> tuple[str, ...]:
-    """Return the services that `crm status` calls down when the pending actions are done (`start`).
+def services_down(present: ClusterState, idle: ClusterState) -> tuple[str, ...]:
+    """Return the services that `crm status` calls down when the pending actions are done (`idle`).
 
     A service that is down after a failure counts even if it is about to start. The next attempt may fail as well.
     """
     failing = {rsc.outermost.id for rsc in present.all_resources if isinstance(rsc, Primitive) and rsc.fail_counts}
-    found = [each.id for each in services(read(start.cib, None, present.now)) if health(each) is Health.DOWN]
-    at_present = services(read(present.cib, None, present.now)) if failing else ()
-    found += [each.id for each in at_present if each.id in failing and health(each) in (Health.DOWN, Health.BUSY)]
-    return tuple(dict.fromkeys(found))
+    retried = _subjects(present, Code.SERVICE_DOWN, Code.SERVICE_CHANGING) & failing if failing else set()
+    return tuple(sorted(_subjects(idle, Code.SERVICE_DOWN) | retried))
+
+
+def _subjects(state: ClusterState, *codes: Code) -> set[str]:
+    return {each.subject for each in of_state(state, state.cib, None).verdict.findings if each.code in codes}
 
 
 def handicaps(state: ClusterState, start: Stage, votes: Votes) -> Iterator[str]:

@@ -187,7 +187,7 @@ def rehearse(question: Question, progress: Callable[[int, int], None] = lambda d
         results=tuple(results),
         unwatched=tuple(whole.unwatched),
         idle=tuple(service for service in whole.services if service not in running),
-        down_now=present.services_down(unpack(question.cib, question.now, masked=False), whole.start),
+        down_now=present.services_down(unpack(question.cib, question.now, masked=False), whole.state),
         handicaps=tuple(present.handicaps(whole.state, whole.start, question.votes)),
         awaited=question.awaited,
     )
