@@ -7,12 +7,16 @@ died, the story begins with its last heartbeat, because its services were away f
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Container, Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from crm.console import plain_events
 from crm.events import words
+from crm.policy.reasons.words import listed
+from crm.verbs.status.findings import Health
+from crm.verbs.status.model import ClusterStatus, ResourceStatus
+from crm.verbs.status.services import MAX_NAMED, everything, health, leaves, names_of, services
 
 Record = Mapping[str, Any]
 FAILED: Final = frozenset(("peer_lost", "fenced", "fence_failed", "remote_lost", "crm_absent"))
@@ -35,7 +39,8 @@ class Step:
 class Story:
     """A story for the page History. `began_ms` is in milliseconds since 1970.
 
-    `away_ms`: time from the last sign of life to the last start of a service; 0: no service was away.
+    `away_ms`: time from the last sign of life to the last start of a service; 0: no service was away, or some did
+    not come back. `back`: the resources that did. `setback`: what went wrong with the others, in words.
     """
 
     cause: str
@@ -45,15 +50,19 @@ class Story:
     away_ms: int
     level: str
     steps: tuple[Step, ...]
+    back: str = ""
+    setback: str = ""
 
 
-def stories(records: Iterable[Record]) -> list[Story]:
+def stories(records: Iterable[Record], status: ClusterStatus | None = None) -> list[Story]:
     """Return the stories worth reading, newest first."""
     by_cause: dict[str, list[Record]] = {}
     for record in records:
         if record.get("cause"):
             by_cause.setdefault(str(record["cause"]), []).append(record)
-    found = [tell(cause, [*_before(each, by_cause), *each]) for cause, each in by_cause.items() if _matters(each)]
+    found = [
+        tell(cause, [*_before(each, by_cause), *each], status) for cause, each in by_cause.items() if _matters(each)
+    ]
     return sorted(found, key=lambda story: -story.began_ms)
 
 
@@ -72,8 +81,8 @@ def _matters(records: Sequence[Record]) -> bool:
     )
 
 
-def tell(cause: str, records: Sequence[Record]) -> Story:
-    """Return the story of these records."""
+def tell(cause: str, records: Sequence[Record], status: ClusterStatus | None = None) -> Story:
+    """Return the story of these records. The present `status` shows services that no node has tried to start."""
     told = sorted(
         (each for each in records if not words.is_detail(each)), key=lambda each: (_begin(each), each["order"])
     )
@@ -90,11 +99,38 @@ def tell(cause: str, records: Sequence[Record]) -> Story:
             continue
         steps.append(Step(at, int(each["time_ms"]) - begin - at, text, (node,), words.level(each)))
     end = max(int(each["time_ms"]) for each in told) - begin
-    lost = [each for each in told if each["event"] in ("peer_late", "peer_lost")]
-    starts = [int(each["time_ms"]) - begin for each in told if _brings_back(each)]
     levels = {step.level for step in steps}
     level = next((each for each in (words.ERROR, words.WARNING) if each in levels), words.INFO)
-    return Story(cause, _title(told), begin, end, max(starts, default=0) if lost else 0, level, tuple(steps))
+    story = Story(cause, _title(told), begin, end, 0, level, tuple(steps))
+    lost = any(each["event"] in ("peer_late", "peer_lost") for each in told)
+    return _with_outcome(story, told, status) if lost else story
+
+
+def _with_outcome(story: Story, records: Sequence[Record], status: ClusterStatus | None) -> Story:
+    """Add to the story of a lost node whether its services came back. The last result of each resource counts."""
+    found = [] if status is None else services(status)
+    devices = {part.id for part in everything(status.resources if status else ())}
+    devices -= {part.id for part in everything(found)}
+    last = {_resource(each): each for each in records if _decides(each) and _resource(each) not in devices}
+    back = {name: each for name, each in last.items() if each.get("ok")}
+    if failed := [name for name in last if name not in back]:
+        return replace(story, setback=f"{listed(failed, MAX_NAMED)} failed during the recovery")
+    if down := [each for each in found if _stayed_down(each, back, story.began_ms + story.lasted_ms)]:
+        return replace(story, setback=f"{names_of(down)} {'is' if len(down) == 1 else 'are'} down now")
+    if not back:
+        return story
+    away_ms = max(int(each["time_ms"]) for each in back.values()) - story.began_ms
+    return replace(story, away_ms=away_ms, back=listed(list(back), MAX_NAMED))
+
+
+def _stayed_down(service: ResourceStatus, back: Container[str], end_ms: int) -> bool:
+    """Return whether a service is down, and nothing shows that it ran at the end of a story."""
+    ran = (leaf.id in back or leaf.since * 1000 > end_ms for leaf in leaves(service))
+    return health(service) is Health.DOWN and not all(ran)
+
+
+def _resource(record: Record) -> str:
+    return str(record.get("resource", "")).partition(":")[0]
 
 
 def _begin(record: Record) -> int:
@@ -103,12 +139,11 @@ def _begin(record: Record) -> int:
     return int(record["time_ms"]) - int(took or 0)
 
 
-def _brings_back(record: Record) -> bool:
-    return (
-        record["event"] == "action_result"
-        and bool(record.get("ok"))
-        and record.get("operation") in ("start", "promote")
-    )
+def _decides(record: Record) -> bool:
+    """Return whether a record is the result of a start or a promotion, or a failure of a recurring monitor."""
+    if record["event"] != "action_result":
+        return False
+    return record.get("operation") in ("start", "promote") or (not record.get("ok") and bool(record.get("interval_ms")))
 
 
 def _title(records: Sequence[Record]) -> str:

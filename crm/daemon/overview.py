@@ -13,15 +13,15 @@ from crm.daemon.node import Node
 from messaging.types import View
 
 
-def overview(node: Node, dc: dict[str, Any] | None, visitor: Visitor) -> dict[str, Any]:
-    """Return the status, limited to what the visitor may read.
+def overview(node: Node, dc: dict[str, Any] | None, visitor: Visitor | None) -> dict[str, Any]:
+    """Return the status, limited to what the visitor may read. Without a visitor it is complete.
 
     `dc`: the DC's description of itself, None without a DC.
     """
     controller = node.controller
     view = controller.view
-    document = visitor.readable()
-    if not visitor.reads_everything:
+    document = node.cib.document if visitor is None else visitor.readable()
+    if visitor is not None and not visitor.reads_everything:
         hidden = {"controller": {"state": controller.state}, "transition": None, "cib": {}, "restricted": True}
         return {**_overview(node, dc, view, document), **hidden}
     return _overview(node, dc, view, document)

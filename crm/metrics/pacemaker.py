@@ -41,7 +41,11 @@ _WRITTEN: Final = "%a %b %d %H:%M:%S %Y"
 
 def families(document: etree._Element, epoch_s: int) -> list[Family]:
     """Return the metrics of the cluster in the state of this CIB."""
-    state = unpack(document, epoch_s)
+    return of_state(unpack(document, epoch_s), document)
+
+
+def of_state(state: ClusterState, document: etree._Element) -> list[Family]:
+    """Return the same as `families`, for a caller that has already unpacked the CIB."""
     enabled = float(state.options.fencing_enabled)
     return [
         _nodes(state),

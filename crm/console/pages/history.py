@@ -39,10 +39,11 @@ async def show(console: Console, request: web.Request, visitor: Visitor) -> web.
     """Show past events, grouped by cause, and the last versions of the configuration."""
     span = request.query.get("last", "1d")
     last_ms = SPANS.get(span, SPANS["1d"])
+    status = (await console.snapshot(visitor)).status
 
     def read(target: Target) -> tuple[list[Story], list[str], list[Version]]:
         found = target.call("events.query", last_ms=last_ms, limit=MAX_RECORDS)
-        return stories(found["events"]), found["missing"], versions(target)
+        return stories(found["events"], status), found["missing"], versions(target)
 
     told, missing, changes = await console.daemon.verb(visitor.session, read)
     body = console.html.render(
@@ -62,7 +63,7 @@ async def story(console: Console, request: web.Request, visitor: Visitor) -> web
     found = await console.daemon.verb(visitor.session, read)
     if not found:
         raise ApiError(errors.NOT_FOUND, f"nothing is on record about {cause}")
-    told = tell(cause, found)
+    told = tell(cause, found, (await console.snapshot(visitor)).status)
     body = console.html.render(
         "story.html", story=told, day=time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(told.began_ms / 1000))
     )

@@ -7,8 +7,11 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from crm.console.pages import grid
-from crm.verbs.status.headline import FENCING, Health, headline, health, leaves
+from crm.verbs.status.findings import Code, Finding, Health
+from crm.verbs.status.headline import Headline, headline
+from crm.verbs.status.services import FENCING, everything, health, leaves
 from crm.verbs.status.standby import AFTER_A_FAILURE
+from crm.verbs.status.verdict import judge
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -31,6 +34,9 @@ _TERMS: Final = {
 """Terms that newcomers do not know, with their explanation."""
 MAX_STOPPED: Final = 3
 """Maximum number of stopped resources with a button on the overview. Others have it on their own page."""
+MAX_FINDINGS: Final = 12
+"""Maximum number of findings below the headline. The others are counted."""
+_ELSEWHERE: Final = frozenset((Code.SERVICE_CHANGING, Code.SERVICE_DISABLED, Code.FENCE_DEVICE_DISABLED))
 _CONDITIONS: Final = ("If ", "Only if ", "Once ")
 """Beginnings of steps that are alternatives to each other."""
 
@@ -57,6 +63,18 @@ def out_of_service(status: ClusterStatus) -> list[str]:
         effect = "is stopped on purpose" + (", so it cannot switch off a node that is lost" if device else "")
         found.append(f"{each.id} {effect}:  crm resource start {each.id}")
     return found
+
+
+def further(status: ClusterStatus, head: Headline) -> list[Finding]:
+    """Return the findings that neither the headline nor `out_of_service` shows, each text once."""
+    found = {each.cause.rstrip("."): each for each in judge(status).findings if each.code not in _ELSEWHERE}
+    covered = {part.id for top in status.resources if top.id == head.about for part in everything([top])}
+    return [
+        each
+        for text, each in found.items()
+        if not (head.reason and (head.reason in text or text in head.reason))
+        and not (each.code in (Code.SERVICE_DOWN, Code.OPERATION_FAILED) and each.subject in covered)
+    ]
 
 
 def explained(*texts: str) -> tuple[str, ...]:
@@ -91,7 +109,9 @@ class Overview:
             "headline": view.headline(
                 head, status, snapshot.may_change, fenced, ordered(head.steps), explained(head.reason, *head.steps)
             ),
-            "notices": view.notices(status, head, snapshot.may_change, out_of_service(status)),
+            "notices": view.notices(
+                further(status, head), MAX_FINDINGS, head, snapshot.may_change, out_of_service(status)
+            ),
             "tickets": view.tickets(snapshot.tickets),
             "nodes": view.nodes(nodes, narrow),
             "columns": view.columns(nodes, narrow),

@@ -12,6 +12,7 @@ from crm.daemon.methods.base import NodeMethods
 from crm.daemon.overview import membership, overview
 from crm.daemon.replication import DISK_HANGS
 from messaging.client import QueryFailed
+from messaging.silent_links import silent_links
 from messaging.types import READ_ONLY
 
 WAIT_DEFAULT_MS: Final = 120_000
@@ -33,10 +34,24 @@ class ClusterMethods(NodeMethods):
 
     async def status(self, call: Call) -> dict[str, Any]:
         call.only()
+        return await self.overview(call)
+
+    async def overview(self, call: Call | None = None) -> dict[str, Any]:
+        """Return the answer of `status` to a client; without a call, the complete one."""
         dc = await self._dc_description()
-        found = overview(self.node, dc, self.visitor(call))
-        found["quorum"] |= await self._outlook()
-        return {**found, "dc_state": None if dc is None else dc.get("state")}
+        found = overview(self.node, dc, None if call is None else self.visitor(call))
+        found["dc_state"] = None if dc is None else dc.get("state")
+        found["unanswered"] = [f"the DC {found['dc']}"] if found["dc"] and dc is None else []
+        unsaved = [f"{text}. {self._advice(text)}" for text in self.node.cib.replica.unsaved]
+        found["quorum"]["risks"], found["silent_links"] = unsaved, []
+        try:
+            found["quorum"] |= await self._outlook(unsaved)
+            found["silent_links"] = silent_links(await self.ask_messaging("links", {}))
+        except (ApiError, TimeoutError) as error:
+            # Messaging on corosync refuses questions that it has no answer to.
+            if not (isinstance(error, ApiError) and error.code == errors.REFUSED):
+                found["unanswered"].append("messaging")
+        return found
 
     def _advice(self, unsaved: str) -> str:
         """Return what the operator can do about a disk that does not save the configuration."""
@@ -44,17 +59,13 @@ class ClusterMethods(NodeMethods):
             return WAITS
         return STAYS_OUT if self.node.stays_out else GOES_ON
 
-    async def _outlook(self) -> dict[str, Any]:
+    async def _outlook(self, unsaved: list[str]) -> dict[str, Any]:
         """Return the present risks, and which nodes had quorum last.
 
         With a risk, the next fault could cost the cluster its quorum, fencing by watchdogs, or a saved change.
         """
-        unsaved = [f"{text}. {self._advice(text)}" for text in self.node.cib.replica.unsaved]
-        try:
-            answer = await self.ask_messaging("risks", {})
-            watchdog = await self.ask_messaging("watchdog", {})
-        except (ApiError, TimeoutError):
-            return {"risks": unsaved}
+        answer = await self.ask_messaging("risks", {})
+        watchdog = await self.ask_messaging("watchdog", {})
         writable = self.node.cib.writable.is_set()  # if not, `unsaved` says more about this node's disk
         found = [*unsaved, *(text for text in answer["risks"] if writable or READ_ONLY not in text)]
         hungry = (watchdog.get("own") or {}).get("not_fed", "")

@@ -95,7 +95,7 @@ class WatchStatusRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class Status(_message.Message):
-    __slots__ = ("cluster", "node", "dc", "quorate", "quorum_reason", "activity", "version", "notices", "nodes", "resources", "failures", "tickets")
+    __slots__ = ("cluster", "node", "dc", "quorate", "quorum_reason", "activity", "version", "notices", "nodes", "resources", "failures", "tickets", "health", "findings")
     CLUSTER_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     DC_FIELD_NUMBER: _ClassVar[int]
@@ -108,6 +108,8 @@ class Status(_message.Message):
     RESOURCES_FIELD_NUMBER: _ClassVar[int]
     FAILURES_FIELD_NUMBER: _ClassVar[int]
     TICKETS_FIELD_NUMBER: _ClassVar[int]
+    HEALTH_FIELD_NUMBER: _ClassVar[int]
+    FINDINGS_FIELD_NUMBER: _ClassVar[int]
     cluster: str
     node: str
     dc: str
@@ -120,7 +122,23 @@ class Status(_message.Message):
     resources: _containers.RepeatedCompositeFieldContainer[Resource]
     failures: _containers.RepeatedCompositeFieldContainer[Failure]
     tickets: _containers.RepeatedCompositeFieldContainer[Ticket]
-    def __init__(self, cluster: _Optional[str] = ..., node: _Optional[str] = ..., dc: _Optional[str] = ..., quorate: _Optional[bool] = ..., quorum_reason: _Optional[str] = ..., activity: _Optional[str] = ..., version: _Optional[str] = ..., notices: _Optional[_Iterable[_Union[Notice, _Mapping]]] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., resources: _Optional[_Iterable[_Union[Resource, _Mapping]]] = ..., failures: _Optional[_Iterable[_Union[Failure, _Mapping]]] = ..., tickets: _Optional[_Iterable[_Union[Ticket, _Mapping]]] = ...) -> None: ...
+    health: str
+    findings: _containers.RepeatedCompositeFieldContainer[Finding]
+    def __init__(self, cluster: _Optional[str] = ..., node: _Optional[str] = ..., dc: _Optional[str] = ..., quorate: _Optional[bool] = ..., quorum_reason: _Optional[str] = ..., activity: _Optional[str] = ..., version: _Optional[str] = ..., notices: _Optional[_Iterable[_Union[Notice, _Mapping]]] = ..., nodes: _Optional[_Iterable[_Union[Node, _Mapping]]] = ..., resources: _Optional[_Iterable[_Union[Resource, _Mapping]]] = ..., failures: _Optional[_Iterable[_Union[Failure, _Mapping]]] = ..., tickets: _Optional[_Iterable[_Union[Ticket, _Mapping]]] = ..., health: _Optional[str] = ..., findings: _Optional[_Iterable[_Union[Finding, _Mapping]]] = ...) -> None: ...
+
+class Finding(_message.Message):
+    __slots__ = ("code", "severity", "subject", "cause", "remedy")
+    CODE_FIELD_NUMBER: _ClassVar[int]
+    SEVERITY_FIELD_NUMBER: _ClassVar[int]
+    SUBJECT_FIELD_NUMBER: _ClassVar[int]
+    CAUSE_FIELD_NUMBER: _ClassVar[int]
+    REMEDY_FIELD_NUMBER: _ClassVar[int]
+    code: str
+    severity: str
+    subject: str
+    cause: str
+    remedy: str
+    def __init__(self, code: _Optional[str] = ..., severity: _Optional[str] = ..., subject: _Optional[str] = ..., cause: _Optional[str] = ..., remedy: _Optional[str] = ...) -> None: ...
 
 class Notice(_message.Message):
     __slots__ = ("level", "text", "hint")

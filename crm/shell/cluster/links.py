@@ -8,6 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from crm.shell.session import LiveSession, ShellError
+from messaging.silent_links import silent_links as silent_links
 
 ROTATION_LIMIT_S: Final = 60.0
 POLL_S: Final = 0.1
@@ -46,18 +47,6 @@ def describe(answer: Mapping[str, Any]) -> Iterator[str]:
     rejected = {reason: count for reason, count in (answer.get("rejected") or {}).items() if count and reason != "own"}
     if rejected:
         yield "packets dropped: " + ", ".join(f"{count} {reason}" for reason, count in rejected.items())
-
-
-def silent_links(answer: Mapping[str, Any]) -> list[str]:
-    """Return a text for each link on which an online node is not heard, or is only reached by unicast."""
-    alive = {peer.get("name") for peer in answer.get("peers", []) if peer.get("state") == "alive"}
-    return [
-        f"link {link.get('number')} to {peer.get('name')} "
-        f"{'is not reached by the group' if peer.get('by_unicast') else 'is ' + peer['state']}"
-        for link in answer.get("links", [])
-        for peer in link.get("peers", [])
-        if peer.get("name") in alive and (peer.get("state") in ("down", "never heard") or peer.get("by_unicast"))
-    ]
 
 
 def _headline(link: Mapping[str, Any]) -> str:

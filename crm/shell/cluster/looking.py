@@ -2,19 +2,14 @@
 
 from __future__ import annotations
 
-from pathlib import Path
-from typing import Annotated, Any, Final
+from typing import Annotated, Any
 
 import typer
 
 from crm.api.client import socket_path
-from crm.api.errors import ApiError
-from crm.shell.cluster.daemons import answers, lack_vigild, load
-from crm.shell.cluster.level import CONFIG, MARKS, ConfigPath, app, program
-from crm.shell.shell import Shell, shell_of
-
-_IN_THE_STATUS: Final = frozenset(("disabled", "no-devices", "not-running"))
-"""Findings of `crm fencing check` that the status judges itself."""
+from crm.shell.cluster.daemons import answers, load
+from crm.shell.cluster.level import CONFIG, MARKS, ConfigPath, app
+from crm.shell.shell import shell_of
 
 
 @app.command()
@@ -35,11 +30,6 @@ def status(context: typer.Context) -> None:
         shell.say(watchdog)
 
 
-def _listed(shell: Shell) -> list[str]:
-    """Return the names of all nodes in vigil.toml and in the CIB."""
-    return [str(node["name"]) for node in shell.live.call("membership")["nodes"]]
-
-
 def watchdog_line(answer: dict[str, Any]) -> str:
     """Describe this node's watchdog, and name the nodes that reset themselves when they are lost.
 
@@ -56,70 +46,25 @@ def watchdog_line(answer: dict[str, Any]) -> str:
 
 
 @app.command()
-def health(context: typer.Context) -> None:
+def health(
+    context: typer.Context,
+    as_json: Annotated[bool, typer.Option("--json", help="For programs: the verdict and its findings.")] = False,
+) -> None:
     """Check everything that must be right. Exit code 1: something is wrong."""
-    from crm.shell.cluster.links import silent_links
-    from crm.shell.status import show
-    from crm.verbs.status.headline import shown_notices
-    from crm.verbs.status.model import Level
+    import json
+    from dataclasses import asdict
+
+    from crm.shell.cluster.health import examine, lines
 
     shell = shell_of(context)
-    current = show.get(shell.session)
-    offline = [node.name for node in current.nodes if node.state in ("offline", "UNCLEAN", "pending")]
-    failed = sorted({failure.resource for failure in current.failures if not failure.ignored})
-    known = {node.name for node in current.nodes}
-    offline += [name for name in _listed(shell) if name not in known]
-    errors = [notice.text for notice in shown_notices(current) if notice.level is not Level.NOTICE]
-    down = [daemon.name for daemon in current.daemons if not daemon.running]
-    if current.dc and not (down or shell.host):  # The check needs the agents of a node.
-        errors += _fencing_errors(shell, {name for notice in current.notices for name in notice.about})
-    silent = silent_links(shell.live.call("messaging.query", name="links")) if not down else []
-    if not shell.host and lack_vigild(shell.run_dir):
-        down.append(f"vigild, so a shutdown would get this node fenced. Start it:  {program()} cluster start")
-    points: list[tuple[str, bool, str]] = [
-        ("daemons of this node", not down, f"not running: {', '.join(down)}"),
-        ("links", not silent, "; ".join(silent)),
-        ("quorum", current.quorate, current.quorum_reason or "none"),
-        ("DC", bool(current.dc), "none is elected"),
-        ("nodes", not offline, f"not online: {', '.join(offline)}"),
-        ("resources", not failed, f"failed: {', '.join(failed)}"),
-        ("nothing in the way", not errors, " ".join(errors)),
-    ]
-    if not shell.host:
-        unusable = _wrong_files(shell)
-        points.append(("files of this node", not unusable, "; ".join(unusable)))
-    for title, good, text in points:
-        shell.say(f"{'good' if good else 'BAD '}  {title}{'' if good else ': ' + text}", MARKS)
-    if not all(good for _, good, _ in points):
+    verdict = examine(shell)
+    if as_json:
+        print(json.dumps({"good": not verdict.problems, **asdict(verdict)}, indent=2))
+    else:
+        for line in lines(verdict, local=not shell.host):
+            shell.say(line, MARKS)
+    if verdict.problems:
         raise typer.Exit(1)
-
-
-def _wrong_files(shell: Shell) -> list[str]:
-    """Return what is wrong with the files of this node, and which secret values it lacks."""
-    from crm.shell.cluster import usable
-    from crm.verbs import secrets
-
-    lacking = secrets.lacking(shell.live.target, secrets.referred_to(shell.live.query_cib()))
-    return [*usable.of_running(Path(socket_path(shell.run_dir)).parent), *lacking]
-
-
-def _fencing_errors(shell: Shell, named: set[str]) -> list[str]:
-    """Return the errors of `crm fencing check` that the status does not have, because only agents and devices know
-    them.
-
-    `named`: the nodes that notices of the status are about.
-    """
-    from crm.verbs import fencing
-
-    try:
-        findings = fencing.check(shell.live.target).findings
-    except ApiError:
-        return []  # A user may see the status without the right to ask devices.
-    return [
-        f"Fencing: {each.text}."
-        for each in findings
-        if each.severity == "error" and each.code not in _IN_THE_STATUS and each.subject not in named
-    ]
 
 
 @app.command()
@@ -158,6 +103,7 @@ def doctor(
     from crm.editing.review import self_starting
     from crm.shell.cluster import doctor as trial
     from crm.shell.cluster import usable
+    from crm.shell.cluster.health import wrong_files
 
     shell = shell_of(context)
     shell.say("trying the network; this takes some seconds...")
@@ -166,7 +112,7 @@ def doctor(
         findings = trial.by_daemon(shell.live)
         risks = list((shell.live.call("status").get("quorum") or {}).get("risks") or ())
         if not shell.host:
-            risks += _wrong_files(shell)
+            risks += wrong_files(shell)
             risks += [f"{item.element}: {item.message}" for item in self_starting.find(shell.live.query_cib())]
     else:
         shell.say(

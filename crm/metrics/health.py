@@ -1,0 +1,28 @@
+"""Provide the verdict of health as metrics. It is the verdict of `crm status` on the same node."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from lxml import etree
+
+from crm.metrics import pacemaker
+from crm.metrics.exposition import Family, gauge
+from crm.policy.state import unpack
+from crm.verbs.status.findings import Health
+from crm.verbs.status.read import of_state
+
+
+def with_cluster(document: etree._Element, overview: Mapping[str, Any] | None, epoch_s: int) -> list[Family]:
+    """Return the metrics of the cluster and of its health. `overview`: the answer of the API's `status`."""
+    state = unpack(document, epoch_s)
+    verdict = of_state(state, document, overview).verdict
+    health = gauge("vigil_health", "The verdict of health; 1 for the present state, 0 for the others")
+    for each in Health:
+        if each is not Health.OFF:
+            health.add(int(each is verdict.health), state=each)
+    findings = gauge("vigil_finding", "1 for each finding of the verdict of health")
+    for code, severity, subject in dict.fromkeys((each.code, each.severity, each.subject) for each in verdict.findings):
+        findings.add(1, code=code, severity=severity, subject=subject)
+    return [*pacemaker.of_state(state, document), findings, health]
