@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import codecs
 import tomllib
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, replace
 from pathlib import Path
 from typing import Any
@@ -63,10 +63,11 @@ def example(
     paths: Paths | None = None,
     ocf_root: str = "/usr/lib/ocf",
     encryption: str = "none",
+    timers: Mapping[str, int] | None = None,
 ) -> Config:
     """Return a checked configuration from names and addresses. Nodes get their ids in order.
 
-    Raise ConfigError with all problems.
+    `timers`: the table `[timers]`, in place of `deadtime_ms` and `failover_ms`. Raise ConfigError with all problems.
     """
     document: dict[str, Any] = {
         "cluster": {"name": cluster_name, "key_file": key_file, "encryption": encryption},
@@ -78,6 +79,8 @@ def example(
         "timers": {"failover_ms": failover_ms} if failover_ms else {"deadtime_ms": deadtime_ms},
         "agents": {"ocf_root": ocf_root},
     }
+    if timers is not None:
+        document["timers"] = dict(timers)
     if links:
         document["links"] = [_link_as_written(link) for link in links]
     if tie_breaker is not None:

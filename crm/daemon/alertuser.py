@@ -14,6 +14,7 @@ from __future__ import annotations
 import logging
 import os
 import pwd
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
@@ -22,6 +23,8 @@ DEFAULT_USER: Final = "hacluster"
 LOG_FOLDER: Final = Path("/var/log/vigil")
 """Folder where the agent `file` writes by default."""
 LOG_FOLDER_MODE: Final = 0o770
+SYSTEM_LOG_FOLDERS: Final = (Path("/var/log"), Path("/run"))
+"""Folders where people put log files, but only root may create one."""
 
 _log = logging.getLogger("vigil.alerts")
 
@@ -50,13 +53,22 @@ class AlertUser:
         return {"USER": self.name, "LOGNAME": self.name, "HOME": self.home} if self.name else {}
 
     def make_log_folder(self, file: str) -> None:
-        """Create `LOG_FOLDER` if the log file `file` belongs there, because the agent's user may not create the folder.
+        """Prepare the place of the log file `file`, where the agent's user may not: `LOG_FOLDER`, or the file.
 
-        An empty `file` means that the agent uses its default. Raise OSError if the daemon cannot create the folder.
+        An empty `file` means that the agent uses its default. Raise OSError if the daemon cannot create it.
         """
         if self.name and (not file or LOG_FOLDER in Path(file).parents) and not LOG_FOLDER.exists():
             LOG_FOLDER.mkdir(mode=LOG_FOLDER_MODE, parents=True)
             os.chown(LOG_FOLDER, self.uid, self.gid)
+        self._make_log_file(file)
+
+    def _make_log_file(self, file: str) -> None:
+        """Create a missing `*.log` in one of `SYSTEM_LOG_FOLDERS` for this user. An existing file keeps its owner."""
+        path = Path(file)
+        if self.name and path.parent in SYSTEM_LOG_FOLDERS and path.suffix == ".log":
+            with suppress(FileExistsError), path.open("xb") as made:
+                os.fchmod(made.fileno(), 0o640)
+                os.fchown(made.fileno(), self.uid, self.gid)
 
 
 def find(name: str) -> AlertUser:

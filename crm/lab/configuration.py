@@ -1,21 +1,25 @@
-"""Write the files from which a lab's nodes start: vigil.toml for each node, the keys, and the hosts table."""
+"""Write the files from which a lab's nodes start: vigil.toml for each node, the keys, and the hosts table.
+
+The settings come from the functions that `crm cluster init` uses, so a lab behaves as servers do. docs/guide/lab.md
+lists each setting that differs, and a test compares that list with the files.
+"""
 
 from __future__ import annotations
 
 import contextlib
+from dataclasses import asdict, replace
 from pathlib import Path
 
 from crm import config
+from crm.cib import first
+from crm.cib.store import CibStore
 from crm.lab import disk
-from crm.lab.layout import MESSAGING_PORT, SWITCH_ADDRESS, Isolation, Lab, LabError, TieBreaker
+from crm.lab.layout import MESSAGING_PORT, SWITCH_ADDRESS, Isolation, Lab, LabError, TieBreaker, Timers
 from crm.resolved import Kept
 from messaging import keyring
 from messaging.arbiter import certificates
 from messaging.tiebreak import qdisk
 
-OCF_ROOT = "/usr/lib/ocf"
-PING_INTERVAL_MS = 200
-PING_TIMEOUT_MS = 150
 QDISK_LABEL = "lab"
 
 
@@ -36,12 +40,14 @@ def write_configuration(lab: Lab) -> None:
     for node in lab.nodes:
         lab.state_dir(node).mkdir(parents=True)
         lab.run_dir(node).mkdir(parents=True)
-        lab.config(node).write_text(config.render(node_configuration(lab, node)), encoding="utf-8")
-        check(lab.config(node).absolute(), node if lab.isolation is Isolation.MACHINE else "")
         if own_disks and (why := disk.make(lab.disk(node))):
             if lab.systemd:
                 raise LabError(why)
             own_disks = False
+        lab.config(node).write_text(config.render(node_configuration(lab, node)), encoding="utf-8")
+        check(lab.config(node).absolute(), node if lab.isolation is Isolation.MACHINE else "")
+        # All nodes start at once, so any of them may be the first of the cluster.
+        first.save(CibStore(lab.state_dir(node) / "cib"), lab.name)
 
 
 def check(file: Path, host: str = "") -> None:
@@ -69,46 +75,51 @@ def node_configuration(lab: Lab, node: str) -> config.Config:
     """Return the configuration of a node. With process isolation it reaches each peer through the keeper's relay."""
     machine = lab.isolation is Isolation.MACHINE
     port = MESSAGING_PORT if machine else lab.listen_port(node)
-    two_node = len(lab.nodes) == 2 and lab.tie_breaker is TieBreaker.NONE
 
     def endpoint(other: str) -> config.Endpoint:
         if machine:
             return config.Endpoint(lab.address(other), port)
         return config.Endpoint("127.0.0.1", port if other == node else lab.relay_port(node, other))
 
-    return config.Config(
-        cluster_name=lab.name,
-        key_file=str(lab.keys),
-        this_node=lab.number(node),
-        nodes=tuple(config.NodeEntry(lab.number(other), other, 1, (endpoint(other),)) for other in lab.nodes),
-        links=(config.Link("unicast", port, "", "", 1),),
-        timers=config.Timers(
-            keepalive_ms=lab.timers.keepalive_ms,
-            warntime_ms=lab.timers.warntime_ms,
-            deadtime_ms=lab.timers.deadtime_ms,
-            initdead_ms=lab.timers.initdead_ms,
-            vouch_ms=3000,
-        ),
-        quorum=config.Quorum(
-            policy="majority",
-            expected_votes=len(lab.nodes),
-            two_node=two_node,
-            wait_for_all=two_node,
-            automatic_two_node=lab.tie_breaker is TieBreaker.NONE,
-            automatic_wait_for_all=two_node or len(lab.nodes) != 2,
+    try:
+        server = config.example(
+            lab.name,
+            [(other, [str(endpoint(other))]) for other in lab.nodes],
+            this_node=node,
+            links=[config.Link("unicast", port, "", "", 1)],
+            timers=asdict(lab.timers),
             tie_breaker=_tie_breaker(lab, node),
-        ),
-        paths=config.Paths(str(lab.state_dir(node)), str(lab.run_dir(node)), "", "info"),
-        agents=config.Agents(OCF_ROOT),
-        # A separate user might have no access to a checkout or a lab in a home folder.
-        alerts=config.Alerts(user=""),
+            watchdog=config.Watchdog(str(lab.watchdog(node)), lab.watchdog_ms) if lab.watchdog_ms else None,
+            key_file=str(lab.keys.absolute()),
+            paths=config.Paths(str(lab.state_dir(node).absolute()), str(lab.run_dir(node).absolute()), "", "info"),
+        )
+    except config.ConfigError as error:
+        raise LabError(f"the lab cannot be made so: {error}") from None
+    gateway = config.Endpoint(lab.address(node), lab.gateway_port(node))
+    return replace(
+        server,
+        alerts=server.alerts if _all_users_reach_the_programs(lab, node) else config.Alerts(user=""),
         # A machine has its own loopback, where no other program can use the port.
         metrics=config.Metrics(config.Endpoint("127.0.0.1", config.DEFAULT_METRICS_PORT) if machine else None),
-        api=config.Api(listen=config.Endpoint(lab.address(node), lab.gateway_port(node)))
-        if lab.gateways
-        else config.Api(),
-        watchdog=config.Watchdog(str(lab.watchdog(node)), lab.watchdog_ms) if lab.watchdog_ms else config.Watchdog(),
+        api=config.Api(listen=gateway) if lab.gateways else server.api,
     )
+
+
+def timers_for(deadtime_ms: int) -> Timers:
+    """Return the timers that a server has with this deadtime. Raise LabError if no server may have it."""
+    try:
+        found = config.example("lab", [("n1", [SWITCH_ADDRESS])], deadtime_ms=deadtime_ms).timers
+    except config.ConfigError as error:
+        raise LabError(f"--deadtime-ms {deadtime_ms}: {error}") from None
+    return Timers(found.keepalive_ms, found.warntime_ms, found.deadtime_ms, found.initdead_ms)
+
+
+def _all_users_reach_the_programs(lab: Lab, node: str) -> bool:
+    """Return whether the user of alert agents can run Vigil's agents. A checkout may be in a private folder."""
+    closed = {folder for path in disk.programs() for folder in disk.closed_on_the_way(path)}
+    if lab.disk(node).exists():
+        closed -= disk.to_open(disk.programs(), own_tmp=lab.systemd)
+    return not closed
 
 
 def _tie_breaker(lab: Lab, node: str) -> config.TieBreaker:
@@ -119,25 +130,12 @@ def _tie_breaker(lab: Lab, node: str) -> config.TieBreaker:
             machine = lab.isolation is Isolation.MACHINE
             target = SWITCH_ADDRESS if machine else f"127.0.0.1:{lab.ping_port(node)}"
             # A lab has no data to lose. So fencing may be switched off, to see what happens then.
-            return config.TieBreaker(
-                "ping", (target,), PING_INTERVAL_MS, PING_TIMEOUT_MS, 2, accept_without_fencing=True
-            )
+            return config.TieBreaker("ping", (target,), accept_without_fencing=True)
         case TieBreaker.QDISK:
-            time_ms = lab.timers.deadtime_ms - lab.timers.keepalive_ms
-            interval_ms = time_ms // (config.QDISK_TKO + config.QDISK_EXTRA + 1)
-            return config.TieBreaker(
-                "qdisk",
-                interval_ms=interval_ms,
-                tko=config.QDISK_TKO,
-                device=str(lab.quorum_disk),
-                label=QDISK_LABEL,
-            )
+            return config.TieBreaker("qdisk", device=str(lab.quorum_disk.absolute()))
         case TieBreaker.ARBITER:
-            time_ms = lab.timers.deadtime_ms - lab.timers.keepalive_ms
             return config.TieBreaker(
                 "arbiter",
-                interval_ms=time_ms // (config.QDISK_TKO + config.QDISK_EXTRA + 1),
-                tko=config.QDISK_TKO,
                 address=f"{lab.power_address}:{lab.arbiter_port()}",
-                certificate=str(lab.arbiter_folder / "clusters" / f"{lab.name}.pem"),
+                certificate=str(lab.arbiter_folder.absolute() / "clusters" / f"{lab.name}.pem"),
             )

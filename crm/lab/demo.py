@@ -28,7 +28,7 @@ from crm.lab import cluster, layout
 from crm.lab.client import ask
 from crm.lab.layout import Isolation, Lab, LabError, TieBreaker, Timers
 
-DEMO_TIMERS = Timers(keepalive_ms=200, warntime_ms=600, deadtime_ms=1000, initdead_ms=3000)
+DEMO_TIMERS = Timers()
 # Usual times on an idle machine. Longer times are marked as slow.
 USUAL_COLD_START_MS = 4000
 USUAL_RECOVERY_MS = DEMO_TIMERS.deadtime_ms + 1000

@@ -15,8 +15,11 @@ from __future__ import annotations
 
 import ctypes
 import os
+import stat
 import subprocess
-from collections.abc import Iterable
+import sys
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 SIZE = 64 << 30
@@ -54,6 +57,39 @@ def mount(source: str, target: Path, kind: str, flags: int = 0, options: str = "
         raise OSError(number, os.strerror(number), f"{kind or 'bind'} on {target}")
 
 
+def in_memory(folder: Path) -> None:
+    """Cover a folder with an empty one in memory that has the same mode and owner."""
+    status = folder.stat()
+    mount("tmpfs", folder, "tmpfs", options=f"mode={stat.S_IMODE(status.st_mode):o}")
+    with suppress(OSError):  # A lab without root has only one user.
+        os.chown(folder, status.st_uid, status.st_gid)
+
+
+def programs() -> list[Path]:
+    """Return the folders of Vigil and of its Python, unless that is the system's."""
+    pythons = sorted({sys.prefix, sys.base_prefix} - {"/usr", "/usr/local"})
+    return [Path(__file__).resolve().parents[2], *(Path(each).resolve() for each in pythons)]
+
+
+def closed_on_the_way(path: Path) -> list[Path]:
+    """Return the folders from the root to `path` that other users may not enter."""
+    return [folder for folder in (path, *path.parents) if not folder.stat().st_mode & stat.S_IXOTH]
+
+
+def to_open(same: Sequence[Path], own_tmp: bool) -> set[Path]:
+    """Return the closed folders above the shared ones whose mode a node can change without changing the host's.
+
+    On a server every user can reach Vigil's programs. A lab may run those of a checkout in /root.
+    """
+    of_host = [*same, *(Path("/", name) for name in _not_on_disk(own_tmp))]
+    closed = {folder for path in same for folder in closed_on_the_way(path) if folder.name}
+    return {folder for folder in closed if not any(folder.is_relative_to(each) for each in of_host)}
+
+
+def _not_on_disk(own_tmp: bool) -> frozenset[str]:
+    return SHARED if own_tmp else SHARED | {"tmp"}
+
+
 def insert(disk: Path, same: Iterable[Path], own_tmp: bool) -> None:
     """Cover the host's folders with overlays whose changes go to `disk`. The node must already have its own /run.
 
@@ -62,9 +98,8 @@ def insert(disk: Path, same: Iterable[Path], own_tmp: bool) -> None:
     held, upper = KEPT / "same", KEPT / "disk"
     upper.mkdir(parents=True)
     subprocess.run(("mount", "-o", "loop", str(disk), str(upper)), check=True)
-    shared = SHARED if own_tmp else SHARED | {"tmp"}
     tops = sorted(path for path in Path("/").iterdir() if path.is_dir() and not path.is_symlink())
-    own = [path for path in tops if path.name not in shared]
+    own = [path for path in tops if path.name not in _not_on_disk(own_tmp)]
     below = [path for path in _mounted() if any(top in path.parents for top in own)]
     # The original folders are kept before an overlay covers them.
     kept = [path.resolve() for path in dict.fromkeys(same) if path.is_dir()]
@@ -79,6 +114,8 @@ def insert(disk: Path, same: Iterable[Path], own_tmp: bool) -> None:
     for number, path in enumerate(kept, len(below)):
         path.mkdir(parents=True, exist_ok=True)
         mount(str(held / str(number)), path, "", _MS_BIND | _MS_REC)
+    for folder in to_open(kept, own_tmp):
+        folder.chmod(folder.stat().st_mode | stat.S_IXOTH)
 
 
 def _cover(lower: Path, target: Path, disk: Path) -> None:

@@ -38,7 +38,7 @@ POWER_SUBNET = "10.78.0"  # The power switch has its own network, as in a machin
 POWER_ADDRESS = f"{POWER_SUBNET}.254"
 VIRTUAL_IP = f"{SUBNET}.100"
 POWER_PORT = 6230
-MESSAGING_PORT = 5405
+MESSAGING_PORT = 5410
 ARBITER_PORT = 5413
 GATEWAY_PORT = 5412
 MAX_NODES = 32
@@ -72,7 +72,7 @@ class Timers:
     """Timers of the failure detection on the lab's nodes, in milliseconds."""
 
     keepalive_ms: int = 200
-    warntime_ms: int = 600
+    warntime_ms: int = 500
     deadtime_ms: int = 1000
     initdead_ms: int = 3000
 

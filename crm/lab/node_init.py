@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import argparse
 import ctypes
+import hashlib
 import json
 import os
 import select
@@ -40,7 +41,7 @@ def make_own_mounts(hosts: Path, run_dir: Path, own_disk: str, same: list[str], 
     """Mount the node's own folders. `own_disk` empty: the node has no disk."""
     for folder in ("/run", "/dev/shm", *(() if own_disk else disk.IN_MEMORY)):
         if Path(folder).is_dir():
-            _sh("mount", "-t", "tmpfs", "-o", "mode=0755", "tmpfs", folder)
+            disk.in_memory(Path(folder))
     if own_disk:
         disk.insert(Path(own_disk), [Path(folder) for folder in same], own_tmp)
     # The host must reach the sockets in RUN_DIR, so that folder is on a disk. These parts of it get files for each
@@ -50,6 +51,8 @@ def make_own_mounts(hosts: Path, run_dir: Path, own_disk: str, same: list[str], 
         disk.mount("tmpfs", run_dir / name, "tmpfs", options="mode=0700")
     for folder in ("/run/lock", "/run/resource-agents", "/var/log/nginx"):
         Path(folder).mkdir(parents=True, exist_ok=True)
+    Path("/run/lock").chmod(0o1777)
+    _make_own_identity(hosts.parent)
     if hosts.exists() and Path("/etc/hosts").exists():
         _sh("mount", "--bind", str(hosts), "/etc/hosts")
     if Path("/etc/resolv.conf").exists():
@@ -57,11 +60,22 @@ def make_own_mounts(hosts: Path, run_dir: Path, own_disk: str, same: list[str], 
         _sh("mount", "--bind", "/dev/null", "/etc/resolv.conf")
 
 
+def _make_own_identity(lab: Path) -> None:
+    """Cover the files that name the host. systemd sets the host name from /etc/hostname at boot (hostname(5))."""
+    name = socket.gethostname()
+    machine_id = hashlib.sha256(os.fsencode(lab / name)).hexdigest()[:32]
+    for file, text in (("hostname", name), ("machine-id", machine_id)):
+        if Path("/etc", file).exists():
+            own = Path("/run", f"lab-{file}")
+            own.write_text(f"{text}\n", encoding="ascii")
+            _sh("mount", "--bind", str(own), f"/etc/{file}")
+
+
 def same_as_the_host(arguments: argparse.Namespace) -> list[str]:
     """Return the folders that host and node share: the lab's, the programs, and the agents under development."""
-    lab, programs = Path(arguments.keeper).parent, Path(__file__).resolve().parents[2]
+    lab = Path(arguments.keeper).parent
     agents = [folder for folder in os.environ.get("VIGIL_OCF_PATH", "").split(":") if folder]
-    return [str(lab), str(programs), *({sys.prefix, sys.base_prefix} - {"/usr", "/usr/local"}), *agents]
+    return [str(lab), *map(str, disk.programs()), *agents]
 
 
 def bring_network_up(cables: list[dict[str, str]]) -> None:

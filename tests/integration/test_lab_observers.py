@@ -22,8 +22,8 @@ from crm.lab.layout import TieBreaker
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "unit" / "metrics"))
 from exposition_check import Samples, read, value
 
-pytestmark = pytest.mark.usefixtures("machines")
-ALERT_FILE = "/run/alerts"
+pytestmark = pytest.mark.needs("namespaces")
+ALERT_FILE = "/run/alerts.log"
 ALERTS = """
 alert log file select nodes fencing resources attributes {{ site }} to {file}
 alert slow {slow} meta timeout=300ms

@@ -18,6 +18,7 @@ import typer
 from crm.api.errors import ApiError
 from crm.lab import cluster, layout
 from crm.lab.client import ask
+from crm.lab.configuration import timers_for
 from crm.lab.layout import Lab, LabError, TieBreaker, Timers
 from crm.verbs.logins import login_links
 
@@ -84,7 +85,7 @@ def up(
 ) -> None:
     """Create a lab and power its nodes on."""
     folders = [_agents_folder(folder) for folder in agents or ()]
-    timers = Timers(max(20, deadtime_ms // 5), deadtime_ms * 3 // 5, deadtime_ms, deadtime_ms * 3)
+    timers = timers_for(deadtime_ms)
     lab, reason = cluster.plan(
         name,
         nodes=nodes,
