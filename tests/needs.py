@@ -30,7 +30,7 @@ def browser() -> str:
 
 
 def boothd() -> str:
-    return os.environ.get("VIGIL_BOOTHD") or program("boothd")
+    return os.environ.get("VIGIL_BOOTHD") or program("/var/cache/vigil/booth/boothd") or program("boothd")
 
 
 def _namespaces() -> bool:

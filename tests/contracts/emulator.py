@@ -7,8 +7,6 @@ machine's root, read-only. `.ci/emulator-kernel` fetches the kernel; VIGIL_EMULA
 from __future__ import annotations
 
 import json
-import os
-import platform
 import shlex
 import shutil
 import subprocess
@@ -17,11 +15,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-import pytest
+from needs import EMULATOR_KERNEL as KERNEL
 
-KERNEL = Path(os.environ.get("VIGIL_EMULATOR_KERNEL", "/var/cache/vigil/kernel"))
 PROJECT = Path(__file__).resolve().parents[2]
-PROGRAMS = ("qemu-system-x86_64", "busybox", "modprobe", "ipvsadm")
 PATH = "/usr/sbin:/usr/bin:/sbin:/bin"
 LIMIT_S = 840
 FAILED = "the script has failed"
@@ -43,9 +39,6 @@ def run(script: Path, folder: Path, devices: Sequence[str] = ()) -> dict[str, An
 
     Return the facts that it has printed as lines of JSON objects. The script must not fail.
     """
-    missing = [name for name in PROGRAMS if shutil.which(name, path=PATH) is None]
-    if missing or platform.machine() != "x86_64" or not KERNEL.is_dir():
-        pytest.skip(f"an emulator needs x86_64, the kernel from .ci/emulator-kernel, and {', '.join(PROGRAMS)}")
     (image,) = KERNEL.glob("boot/vmlinuz-*")
     told, console = folder / "told", folder / "console"
     command = [

@@ -6,7 +6,6 @@ Sources: cpg_overview(3), cpg_mcast_joined(3), quorum_overview(3), votequorum(5)
 from __future__ import annotations
 
 import json
-import os
 import shutil
 import sys
 from collections.abc import Iterator
@@ -18,10 +17,7 @@ from namespace import Namespace
 COROSYNC = shutil.which("corosync", path="/usr/sbin:/usr/bin")
 QUORUMTOOL = shutil.which("corosync-quorumtool", path="/usr/sbin:/usr/bin")
 """The tool of corosync. In an activated environment, the PATH would lead to Vigil's command of this name."""
-pytestmark = [
-    pytest.mark.skipif(os.geteuid() != 0, reason="only root can make a network with interfaces"),
-    pytest.mark.skipif(COROSYNC is None, reason="corosync is not installed"),
-]
+pytestmark = pytest.mark.needs("root", "namespaces", "corosync")
 
 ROOT = Path(__file__).resolve().parents[2]
 CONFIGURATION = """\

@@ -33,10 +33,7 @@ show_docs(options, {{"shortdesc": "A file", "longdesc": "A file", "vendorurl": "
 sys.exit(fence_action(None, options, put, get, plugs))
 """
 
-pytestmark = [
-    pytest.mark.integration,
-    pytest.mark.skipif(not LIBRARY.exists(), reason="Debian's package fence-agents-common is missing"),
-]
+pytestmark = [pytest.mark.integration, pytest.mark.needs("/usr/share/fence/fencing.py", "fence_ipmilan")]
 
 
 @pytest.fixture
@@ -74,8 +71,6 @@ def test_list_names_plugs_and_their_aliases(paths: AgentPaths) -> None:
 @pytest.mark.parametrize(("agent", "one"), [("fence_ipmilan", True), ("fence_powerman", False), ("fence_apc", False)])
 def test_metadata_tell_which_agents_control_one_machine_only(agent: str, one: bool) -> None:
     """fence_ipmilan(8) has `--port-as-ip` and no `list`: it answers for its own machine, whatever the plug is."""
-    if not Path("/usr/sbin", agent).exists():
-        pytest.skip(f"Debian's package fence-agents is missing: no {agent}")
     operation = Operation(AgentId("stonith", "", agent), "metadata", "x", timeout_ms=60_000)
     abilities = from_metadata(asyncio.run(Runner().run(operation)).stdout)
     assert abilities is not None

@@ -11,7 +11,7 @@ from typing import Any
 import emulator
 import pytest
 
-pytestmark = pytest.mark.timeout(emulator.LIMIT_S + 60)
+pytestmark = [pytest.mark.timeout(emulator.LIMIT_S + 60), pytest.mark.needs("emulator")]
 
 
 @pytest.fixture(scope="module")

@@ -5,8 +5,6 @@ Sources: Documentation/networking/ip-sysctl.rst, ipv6(7), rtnetlink(7), RFC 4007
 
 from __future__ import annotations
 
-import os
-import shutil
 import subprocess
 import sys
 from collections.abc import Iterator
@@ -15,7 +13,7 @@ from pathlib import Path
 import pytest
 from namespace import Namespace
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can make a network with interfaces")
+pytestmark = pytest.mark.needs("root", "namespaces")
 
 ROOT = Path(__file__).resolve().parents[2]
 GARP = f"{sys.executable} -c 'import sys; sys.path.insert(0, \"{ROOT}\"); from agents import garp; print(garp.{{}})'"
@@ -158,7 +156,7 @@ for program in sys.argv[2:]:
 """
 
 
-@pytest.mark.skipif(shutil.which("cc") is None, reason="no C compiler")
+@pytest.mark.needs("cc")
 @pytest.mark.parametrize("ip", ["10.9.8.1", "2001:db8::1"])
 def test_both_programs_announce_an_address_alike(network: Namespace, tmp_path: Path, ip: str) -> None:
     """RFC 5227 3 and RFC 4861 7.2.6. One program is in C, because clients wait for its first packet."""

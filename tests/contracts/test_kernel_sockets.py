@@ -5,14 +5,13 @@ Sources: socket(7), Documentation/networking/ip-sysctl.rst (`unres_qlen_bytes`).
 
 from __future__ import annotations
 
-import os
 import sys
 from pathlib import Path
 
 import pytest
 from namespace import Namespace
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can make a network with interfaces")
+pytestmark = pytest.mark.needs("root", "namespaces")
 
 BEATS = 400
 """More heartbeats than a node sends in the three seconds for which the kernel waits for an answer to ARP."""

@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-import os
 import subprocess
 import sys
 
 import pytest
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root has a capability to give up")
+pytestmark = pytest.mark.needs("root")
 
 LIMIT = 1 << 20
 DAEMON = """

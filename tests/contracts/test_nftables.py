@@ -7,7 +7,6 @@ through whole tables.
 from __future__ import annotations
 
 import json
-import os
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -18,7 +17,7 @@ from namespace import Namespace
 from agents.director import nft
 from agents.director.model import Real, Service
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="only root can make a network with interfaces")
+pytestmark = pytest.mark.needs("root", "namespaces", "nft")
 
 ROOT = Path(__file__).resolve().parents[2]
 WEB = Service("web", "10.9.8.100", 80, (), persistence_s=60)

@@ -11,9 +11,20 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from systemd_machine import SystemdMachine, why_not
+from systemd_machine import SystemdMachine
 
-pytestmark = [pytest.mark.integration, pytest.mark.skipif(bool(why_not()), reason=why_not())]
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.needs(
+        "systemd",
+        "/sys/fs/cgroup/systemd",
+        "ocf:heartbeat:IPaddr2",
+        "ocf:pacemaker:Dummy",
+        "nginx",
+        "redis-server",
+        "pg_ctlcluster",
+    ),
+]
 
 PREPARE = """
 ip link set lo up; ip link add d0 type veth peer name d1; ip link set d0 up; ip link set d1 up; ip addr add 10.9.9.1/24 dev d0

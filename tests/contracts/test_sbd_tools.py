@@ -5,7 +5,6 @@ Sources: sbd(8); /lib/systemd/system/sbd.service. `fencing.sbd` draws the conclu
 
 from __future__ import annotations
 
-import os
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -20,13 +19,7 @@ from fencing.poison.command import main as vigil_sbd
 SBD, AGENT, UNIT = Path("/usr/sbin/sbd"), Path("/usr/sbin/fence_sbd"), Path("/lib/systemd/system/sbd.service")
 MSGWAIT_S = 2
 
-pytestmark = [
-    pytest.mark.integration,
-    pytest.mark.skipif(os.geteuid() != 0, reason="only root can make loop devices"),
-    pytest.mark.skipif(
-        not (SBD.exists() and AGENT.exists()), reason="Debian's packages sbd and fence-agents are missing"
-    ),
-]
+pytestmark = [pytest.mark.integration, pytest.mark.needs("root", "loop devices", "sbd", "fence_sbd")]
 
 
 def run(*words: str, text: str = "") -> subprocess.CompletedProcess[str]:

@@ -11,9 +11,9 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from systemd_machine import SystemdMachine, why_not
+from systemd_machine import SystemdMachine
 
-pytestmark = [pytest.mark.integration, pytest.mark.skipif(bool(why_not()), reason=why_not())]
+pytestmark = [pytest.mark.integration, pytest.mark.needs("systemd", "/sys/fs/cgroup/systemd")]
 
 ROOT = Path(__file__).resolve().parents[2]
 OURS = (

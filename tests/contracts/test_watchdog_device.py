@@ -21,8 +21,8 @@ DIRECTIONS = {"_IOR": READ, "_IOW": WRITE, "_IOWR": READ | WRITE}
 SIZES = {"int": 4, "struct watchdog_info": 4 + 4 + 32}
 
 pytestmark = [
-    pytest.mark.skipif(not HEADER.exists(), reason="the kernel's headers (linux-libc-dev) are not installed"),
     pytest.mark.timeout(emulator.LIMIT_S + 60),
+    pytest.mark.needs("emulator", "/usr/include/linux/watchdog.h"),
 ]
 
 

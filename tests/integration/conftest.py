@@ -26,7 +26,7 @@ import evidence
 import pytest
 
 from crm.api.errors import ApiError
-from crm.lab import cluster, isolation, layout
+from crm.lab import cluster, layout
 from crm.lab.client import ask
 from crm.lab.layout import Isolation, Lab, LabError, TieBreaker, Timers
 from crm.lab.node_init import MARKER
@@ -298,19 +298,11 @@ def web_service(lab: Lab, *, fencing: bool = True, action: str = "off") -> str:
     )
 
 
-@pytest.fixture
-def machines() -> None:
-    """Skip the test if this machine cannot make namespaces."""
-    try:
-        isolation.choose(Isolation.MACHINE)
-    except LabError as error:
-        pytest.skip(str(error))
-
-
 @contextmanager
 def make_labs() -> Iterator[Callable[..., LabCluster]]:
     """Yield a function that makes labs. At the end, take them down and check that no process is left."""
     home = Path(tempfile.mkdtemp(prefix="vl", dir="/tmp"))  # short: the paths of Unix sockets are limited
+    home.chmod(0o711)  # Alert agents and services run as other users.
     before = os.environ.get("VIGIL_LAB_HOME")
     os.environ["VIGIL_LAB_HOME"] = str(home)
     made: list[LabCluster] = []

@@ -22,8 +22,6 @@ import time
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
-import pytest
-
 from crm.lab.watchdog import Watchdog
 
 HERE = Path(__file__).parent / "fence_parts"
@@ -98,8 +96,7 @@ def loop_device() -> Iterator[str]:
     with tempfile.NamedTemporaryFile(dir="/dev/shm") as backing:
         os.truncate(backing.name, 1 << 20)
         made = subprocess.run(["losetup", "-f", "--show", backing.name], capture_output=True, text=True, check=False)
-        if made.returncode != 0:
-            pytest.skip(f"there are no loop devices: {made.stderr}")
+        assert made.returncode == 0, made.stderr
         try:
             yield made.stdout.strip()
         finally:

@@ -30,7 +30,6 @@ from crm.lab.cluster import wait_for
 
 ROOT = Path(__file__).resolve().parents[2]
 SYSTEMD = Path("/lib/systemd/systemd")
-CGROUP = Path("/sys/fs/cgroup/systemd")
 BOOT_LIMIT_S = 120.0
 NAMESPACES = ("--pid", "--mount", "--uts", "--ipc", "--net", "--cgroup")
 
@@ -72,17 +71,6 @@ umount -l run/old
 export container=test
 exec "$systemd" --system --unit=basic.target --show-status=0 --log-target=journal
 """
-
-
-def why_not() -> str:
-    """Return why this host cannot run such a machine. Empty if it can."""
-    if os.geteuid() != 0:
-        return "only root can boot systemd in namespaces"
-    if not SYSTEMD.exists():
-        return "systemd is not installed"
-    if not CGROUP.is_dir():
-        return f"there is no {CGROUP}"
-    return ""
 
 
 @dataclass

@@ -1,15 +1,11 @@
 """docs/recipes/two-sites.md with a real booth: two sites with a cluster each, and an arbitrator.
 
-booth 1.0 (Debian 12) never starts on Linux 6.9 or newer. So this module has its test only where booth 1.2 or newer is
-installed, or where VIGIL_BOOTHD names one. `.ci/newer-booth` installs it beside the system's packages, and `.ci/run`
-uses that one. The commands that booth calls are always tested (tests/unit/tools).
+VIGIL_BOOTHD may name the program. The commands that booth calls are always tested (tests/unit/tools).
 """
 
 from __future__ import annotations
 
-import os
 import re
-import shutil
 import subprocess
 import sys
 import textwrap
@@ -18,6 +14,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
+import needs
 import pytest
 from conftest import LabCluster, make_labs
 from test_recipes import PAGES
@@ -25,10 +22,10 @@ from test_recipes import PAGES
 from crm.lab import cluster
 from crm.lab.layout import TieBreaker
 
-pytestmark = [pytest.mark.usefixtures("machines"), pytest.mark.integration]
+pytestmark = [pytest.mark.integration, pytest.mark.needs("root", "namespaces", "booth 1.2")]
 
 NETWORK = "10.79.0"
-BOOTHD = os.environ.get("VIGIL_BOOTHD") or shutil.which("boothd", path="/usr/sbin") or ""
+BOOTHD = needs.boothd()
 SERVICE = """
 property fencing-enabled=false
 primitive web ocf:vigil:Dummy op monitor interval=10s
@@ -43,14 +40,6 @@ def block(language: str) -> str:
     found = re.search(rf"^   ```{language}\n(.*?)^   ```", page, re.MULTILINE | re.DOTALL)
     assert found, f"the page has no {language}"
     return textwrap.dedent(found[1])
-
-
-def _works() -> bool:
-    if not BOOTHD:
-        return False
-    said = subprocess.run([BOOTHD, "--version"], capture_output=True, text=True, check=False).stdout
-    found = re.search(r"(\d+)\.(\d+)", said)
-    return found is not None and (int(found[1]), int(found[2])) >= (1, 2)
 
 
 @contextmanager
@@ -97,37 +86,35 @@ def key() -> Iterator[Path]:
         yield Path(folder, "authkey")
 
 
-if _works():
-
-    def test_booth_passes_the_ticket_to_the_other_site_when_one_is_cut_off(key: Path, tmp_path: Path) -> None:
-        key.write_text("a key that nobody else knows")
-        key.chmod(0o600)
-        text = block("booth").replace("198.51.100", NETWORK).replace("/etc/booth/authkey", str(key))
-        text = text.replace("expire = 120", "expire = 12").replace("acquire-after = 60", "acquire-after = 10")
-        text = text.replace("timeout = 5", "timeout = 1")
-        (tmp_path / "arbitrator.conf").write_text(text)
-        parents = Path(sys.executable).resolve().parents[:-1]
-        with make_labs() as make:
-            sites = [make(name, nodes=1, tie_breaker=TieBreaker.NONE) for name in ("a", "b")]
-            with wide_area(sites, tmp_path):
-                for number, site in enumerate(sites):
-                    handler = tmp_path / "can-run"
-                    handler.write_text(block("handler"))
-                    # At the sites, booth runs as hacluster, which must reach the daemon and the interpreter. Nodes have
-                    # their own /root.
-                    site.lab.run_dir("n1").parents[2].chmod(0o711)
-                    install = (
-                        f"mkdir -p /etc/booth; cp {tmp_path}/arbitrator.conf /etc/booth/booth.conf; "
-                        f"install -m 755 {handler} /etc/booth/can-run; chmod o+x {' '.join(map(str, parents))}"
-                    )
-                    assert on(site, "sh", "-ec", install).returncode == 0
-                    site.configure(SERVICE.format(boothd=BOOTHD, log=tmp_path / f"site{number}.log"))
-                first, second = sites
-                first.wait(
-                    lambda: on(first, BOOTHD, "grant", "-w", "service-site").returncode == 0, "booth grants the ticket"
+def test_booth_passes_the_ticket_to_the_other_site_when_one_is_cut_off(key: Path, tmp_path: Path) -> None:
+    key.write_text("a key that nobody else knows")
+    key.chmod(0o600)
+    text = block("booth").replace("198.51.100", NETWORK).replace("/etc/booth/authkey", str(key))
+    text = text.replace("expire = 120", "expire = 12").replace("acquire-after = 60", "acquire-after = 10")
+    text = text.replace("timeout = 5", "timeout = 1")
+    (tmp_path / "arbitrator.conf").write_text(text)
+    parents = Path(sys.executable).resolve().parents[:-1]
+    with make_labs() as make:
+        sites = [make(name, nodes=1, tie_breaker=TieBreaker.NONE) for name in ("a", "b")]
+        with wide_area(sites, tmp_path):
+            for number, site in enumerate(sites):
+                handler = tmp_path / "can-run"
+                handler.write_text(block("handler"))
+                # At the sites, booth runs as hacluster, which must reach the daemon and the interpreter. Nodes have
+                # their own /root.
+                site.lab.run_dir("n1").parents[2].chmod(0o711)
+                install = (
+                    f"mkdir -p /etc/booth; cp {tmp_path}/arbitrator.conf /etc/booth/booth.conf; "
+                    f"install -m 755 {handler} /etc/booth/can-run; chmod o+x {' '.join(map(str, parents))}"
                 )
-                first.wait(lambda: first.place("web") == "n1", "the first site runs the service")
-                assert second.place("web") == ""
-                on(first, "ip", "link", "set", "wan", "down")
-                second.wait(lambda: second.place("web") == "n1", "the other site runs the service")
-                assert first.place("web") == ""
+                assert on(site, "sh", "-ec", install).returncode == 0
+                site.configure(SERVICE.format(boothd=BOOTHD, log=tmp_path / f"site{number}.log"))
+            first, second = sites
+            first.wait(
+                lambda: on(first, BOOTHD, "grant", "-w", "service-site").returncode == 0, "booth grants the ticket"
+            )
+            first.wait(lambda: first.place("web") == "n1", "the first site runs the service")
+            assert second.place("web") == ""
+            on(first, "ip", "link", "set", "wan", "down")
+            second.wait(lambda: second.place("web") == "n1", "the other site runs the service")
+            assert first.place("web") == ""

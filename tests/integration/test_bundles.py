@@ -17,7 +17,7 @@ from conftest import UNHURRIED, LabCluster
 
 from crm.lab import cluster
 
-pytestmark = pytest.mark.usefixtures("machines")
+pytestmark = pytest.mark.needs("root", "namespaces")
 MakeLab = Callable[..., LabCluster]
 ENGINE = Path(__file__).parent / "container_engine.py"
 CONFIGURATION = """

@@ -20,7 +20,10 @@ from crm.cib import xml
 from crm.daemon.commands import COMMANDS
 from crm.lab import cluster
 
-pytestmark = [pytest.mark.usefixtures("machines"), pytest.mark.integration]
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.needs("root", "namespaces", "/usr/sbin/crm", "pcs", "ocf:pacemaker:Dummy"),
+]
 MakeLab = Callable[..., LabCluster]
 BIN = Path(sys.executable).parent
 PREPARE = f"""

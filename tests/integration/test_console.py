@@ -2,25 +2,23 @@
 
 from __future__ import annotations
 
-import os
 import re
-import shutil
 import socket
 import time
 from collections.abc import Iterator
 from pathlib import Path
 
+import needs
 import pytest
 from conftest import LabCluster, make_labs, web_service
 from playwright.sync_api import Browser, Page, Route, expect, sync_playwright
 
 from crm.console.web import headers
 from crm.daemon.sessions import Kind, Sessions
-from crm.lab import cluster, isolation
-from crm.lab.layout import Isolation, LabError
+from crm.lab import cluster
 from messaging import keyring
 
-CHROMIUM = shutil.which("chromium-headless-shell") or shutil.which("chromium") or ""
+CHROMIUM = needs.browser()
 """The browser. Without its own windows and menus, it needs a third of the processor time."""
 FLAGS = ["--disable-quic", "--disable-background-networking", "--disable-component-update", "--disable-sync"]
 LIMIT_MS = 60_000
@@ -39,15 +37,11 @@ echo 'haclient:x:4300:carol' >> "$1/group"
 for name in passwd group shadow; do mount --bind "$1/$name" "/etc/$name"; done
 """
 """Adds the user carol with the password "right horse"."""
-pytestmark = [pytest.mark.integration, pytest.mark.skipif(not CHROMIUM, reason="no chromium on PATH")]
+pytestmark = [pytest.mark.integration, pytest.mark.needs("namespaces", "chromium", "ocf:heartbeat:IPaddr2")]
 
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[LabCluster]:
-    try:
-        isolation.choose(Isolation.MACHINE)
-    except LabError as error:
-        pytest.skip(str(error))
     with make_labs() as make:
         made = make(nodes=3, consoles=True)
         made.configure(web_service(made.lab) + MORE)
@@ -366,10 +360,9 @@ def test_a_certificate_opens_a_session_until_it_is_revoked(lab: LabCluster, brow
     context.close()
 
 
+@pytest.mark.needs("root")
 def test_a_password_of_a_member_of_the_group_opens_a_session(lab: LabCluster, browser: Browser, tmp_path: Path) -> None:
     """The user exists only on this lab node, whose user files hide those of the host."""
-    if os.geteuid() != 0:
-        pytest.skip("only root can read the passwords of users")
     done = cluster.run(lab.lab, "n1", ["sh", "-c", USERS, "sh", str(tmp_path)], text=True, capture_output=True)
     assert done.returncode == 0, done.stderr
     context = browser.new_context()

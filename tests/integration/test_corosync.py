@@ -15,11 +15,7 @@ from conftest import LabCluster, make_labs, web_service
 from crm.lab import cluster
 
 COROSYNC = shutil.which("corosync", path="/usr/sbin:/usr/bin")
-pytestmark = [
-    pytest.mark.usefixtures("machines"),
-    pytest.mark.integration,
-    pytest.mark.skipif(COROSYNC is None, reason="corosync is not installed"),
-]
+pytestmark = [pytest.mark.integration, pytest.mark.needs("root", "namespaces", "corosync")]
 
 # The lab's own messaging uses corosync's usual port, so corosync gets another one.
 CONFIGURATION = """\

@@ -18,7 +18,10 @@ from lxml import etree
 
 from crm.shell.main import start
 
-pytestmark = pytest.mark.integration
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.needs("/usr/sbin/crm", "ocf:pacemaker:Dummy", "ocf:heartbeat:IPaddr2"),
+]
 
 CRMSH: Final = Path("/usr/sbin/crm")
 SESSIONS: Final = {
@@ -233,8 +236,6 @@ def _shape(element: etree._Element) -> Shape:
 def test_a_command_has_the_same_effect_as_in_crmsh(
     session: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    if not CRMSH.exists():
-        pytest.skip("crmsh is not installed")
     mine, script = tmp_path / "mine.xml", tmp_path / "script"
     monkeypatch.setenv("CIB_file", str(mine))
     monkeypatch.setenv("HOME", str(tmp_path))

@@ -19,7 +19,7 @@ from exercises import powered, settle
 
 from crm.lab.layout import TieBreaker, Timers
 
-pytestmark = [pytest.mark.usefixtures("machines"), pytest.mark.undisturbed]
+pytestmark = [pytest.mark.needs("namespaces"), pytest.mark.undisturbed]
 
 PARTITIONS = 8
 SEED = 20

@@ -62,6 +62,7 @@ def test_a_resource_starts_on_one_node_and_both_members_report_it(cluster: Clust
     assert cluster.cib("n1", path).get("rc-code") == "0"
 
 
+@pytest.mark.basic
 def test_after_a_power_cut_the_node_is_fenced_first_and_then_the_resource_is_back(cluster: Cluster) -> None:
     victim = serve(cluster)
     survivor = other(victim)

@@ -15,6 +15,10 @@ from fence_room import Room, device
 from fencing.devices import Device
 from fencing.topology import Level
 
+pytestmark = pytest.mark.needs(
+    "root", "fence_ipmilan", "ipmitool", "snmpd", "sshd", "stonith", "/usr/lib/python3/dist-packages/pyghmi"
+)
+
 
 @pytest.fixture
 def plugs(tmp_path: Path) -> Plugs:

@@ -15,6 +15,8 @@ from crm.verbs.documents import FileTarget
 from fencing.poison.disk import create
 from fencing.poison.times import derive
 
+pytestmark = pytest.mark.needs("fence_ipmilan", "stonith")
+
 GUIDE = Path(__file__).parents[2] / "docs" / "guide" / "fencing.md"
 STATEMENT = re.compile(r"^ +(?:primitive|property|fencing_topology) .*?(?<!\\)$", re.MULTILINE | re.DOTALL)
 EMPTY = """<cib crm_feature_set="3.16.2" validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0"><configuration><crm_config/>

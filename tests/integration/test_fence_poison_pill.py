@@ -27,6 +27,8 @@ from fencing.poison.command import main as vigil_sbd
 from fencing.poison.disk import Disk
 from fencing.poison.layout import Message, State
 
+pytestmark = pytest.mark.needs("loop devices")
+
 WATCHDOG_S = 2
 PATIENT_WATCHDOG_S = 4
 """Watchdog timeout for tests in which a whole cluster keeps the machine busy."""
@@ -129,11 +131,10 @@ def test_the_watcher_goes_on_after_sighup(node: Node, disk: str) -> None:
 
 
 @pytest.mark.parametrize(("kind", "disks"), [("fence_sbd", "devices"), ("external/sbd", "sbd_device")])
+@pytest.mark.needs("sbd")
 def test_after_a_takeover_nodes_are_fenced_through_the_disk_that_sbd_made(
     tmp_path: Path, disk: str, kind: str, disks: str
 ) -> None:
-    if not Path("/usr/sbin/sbd").exists():
-        pytest.skip("Debian's package sbd is not installed")
     times = ("-1", str(WATCHDOG_S), "-2", "1", "-4", str(2 * WATCHDOG_S))
     subprocess.run(["/usr/sbin/sbd", "-d", disk, *times, "create"], check=True, capture_output=True)
     cib = etree.fromstring(
@@ -157,12 +158,11 @@ def test_after_a_takeover_nodes_are_fenced_through_the_disk_that_sbd_made(
                 made[0].cut_power()
 
 
+@pytest.mark.needs("sbd")
 def test_the_disks_of_sbd_and_ours_are_the_same(disk: str, capsys: pytest.CaptureFixture[str]) -> None:
     def sbd(*words: str) -> str:
         return subprocess.run(["/usr/sbin/sbd", "-d", disk, *words], capture_output=True, text=True, check=True).stdout
 
-    if not Path("/usr/sbin/sbd").exists():
-        pytest.skip("Debian's package sbd is not installed")
     sbd("-1", "1", "-2", "1", "-4", "2", "create")
     sbd("allocate", "n1")
     sbd("message", "n1", "off")
@@ -179,7 +179,7 @@ def test_the_disks_of_sbd_and_ours_are_the_same(disk: str, capsys: pytest.Captur
     assert "Timeout (msgwait)  : 10" in sbd("dump")
 
 
-@pytest.mark.usefixtures("machines")
+@pytest.mark.needs("namespaces")
 def test_a_cluster_that_is_cut_in_two_fences_by_the_disk_that_decides_it(make_lab: Callable[..., LabCluster]) -> None:
     """One device is the quorum disk and carries the pills. The losing side gets a pill, and the other side serves."""
     lab = make_lab(tie_breaker=TieBreaker.QDISK)

@@ -15,6 +15,8 @@ from fence_room import Room, device
 from agents.paths import SHIPPED_FENCE, AgentPaths
 from fencing.topology import Level
 
+pytestmark = pytest.mark.needs("root", "loop devices", "fence_scsi", "snmpd")
+
 HELPERS = SHIPPED_FENCE.parent / "helpers"
 AGENTS = {
     "fence_scsi": {

@@ -19,9 +19,8 @@ primitive web ocf:vigil:Dummy op monitor interval=1s
 """
 
 
-def test_crm_host_from_a_machine_without_the_clusters_key(
-    make_lab: Callable[..., LabCluster], machines: None, tmp_path: Path
-) -> None:
+@pytest.mark.needs("namespaces", "nft")
+def test_crm_host_from_a_machine_without_the_clusters_key(make_lab: Callable[..., LabCluster], tmp_path: Path) -> None:
     made = make_lab("gw", gateways=True)
     lab = made.lab
     made.configure(CONFIGURATION)

@@ -10,7 +10,7 @@ from conftest import UNHURRIED, LabCluster
 
 import fencing
 
-pytestmark = pytest.mark.usefixtures("machines")
+pytestmark = pytest.mark.needs("namespaces")
 MakeLab = Callable[..., LabCluster]
 MACHINE = """#!/bin/sh
 # A virtual machine, as far as a cluster can tell: the power switch of the lab turns it on and off.

@@ -15,7 +15,10 @@ from conftest import LabCluster
 
 from crm.lab import cluster
 
-pytestmark = [pytest.mark.usefixtures("machines"), pytest.mark.integration]
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.needs("root", "namespaces", "ocf:heartbeat:IPaddr2", "ocf:pacemaker:Dummy", "nginx"),
+]
 MakeLab = Callable[..., LabCluster]
 BIN = Path(sys.executable).parent
 

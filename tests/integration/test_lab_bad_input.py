@@ -19,7 +19,7 @@ from crm.api import errors
 from crm.api.errors import ApiError
 from crm.lab import cluster
 
-pytestmark = pytest.mark.usefixtures("machines")
+pytestmark = pytest.mark.needs("namespaces")
 MakeLab = Callable[..., LabCluster]
 
 

@@ -20,11 +20,9 @@ from crm.lab.layout import Isolation, Lab, LabError, TieBreaker
 LIMIT_S = 60.0
 
 
-@pytest.fixture(params=[Isolation.MACHINE, Isolation.PROCESS])
+@pytest.fixture(params=[pytest.param(Isolation.MACHINE, marks=pytest.mark.needs("namespaces")), Isolation.PROCESS])
 def lab(request: pytest.FixtureRequest, make_lab: Callable[..., LabCluster]) -> Lab:
     """Provide two powered machines, without waiting for their daemons."""
-    if request.param is Isolation.MACHINE:
-        request.getfixturevalue("machines")
     return make_lab(isolation_wanted=request.param, form=False).lab
 
 
@@ -98,7 +96,7 @@ def test_a_paused_node_is_stopped_and_goes_on_when_resumed(lab: Lab) -> None:
     assert ask(lab, "status")["nodes"]["n1"]["power"] == "off"
 
 
-@pytest.mark.usefixtures("machines")
+@pytest.mark.needs("namespaces")
 def test_a_command_from_outside_goes_on_or_ends_with_its_paused_node(make_lab: Callable[..., LabCluster]) -> None:
     lab = make_lab(form=False).lab
     prefix, environment = cluster.enter(lab, "n1")

@@ -6,7 +6,6 @@ duration.
 
 from __future__ import annotations
 
-import shutil
 import subprocess
 import sys
 import time
@@ -18,16 +17,23 @@ from typing import Any
 import pytest
 from conftest import LabCluster
 
-from crm.lab import cluster, systemd_init
+from crm.lab import cluster
 
-NEEDED = ("nginx", "apache2", "haproxy", "redis-server", "psql", "modprobe", "mkfs.ext4")
-MISSING = [name for name in NEEDED if shutil.which(name, path="/usr/bin:/usr/sbin:/bin:/sbin") is None]
 POSTGRESQL = sorted(Path("/usr/lib/postgresql").glob("*/bin"))
-WHY = systemd_init.why_not() or (f"not installed: {', '.join(MISSING)}" if MISSING else "")
 pytestmark = [
-    pytest.mark.usefixtures("machines"),
     pytest.mark.integration,
-    pytest.mark.skipif(bool(WHY), reason=WHY),
+    pytest.mark.needs(
+        "namespaces",
+        "systemd",
+        "ocf:heartbeat:IPaddr2",
+        "nginx",
+        "apache2",
+        "haproxy",
+        "redis-server",
+        "pg_ctlcluster",
+        "modprobe",
+        "mkfs.ext4",
+    ),
 ]
 BIN = Path(sys.executable).parent
 SITE, DATABASE, CACHE = "10.77.0.100", "10.77.0.101", "10.77.0.102"

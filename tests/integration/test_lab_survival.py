@@ -10,7 +10,6 @@ from __future__ import annotations
 import fcntl
 import itertools
 import os
-import subprocess
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -28,7 +27,7 @@ RESTART_GRACE = "60s"
 OVERLAP_WINDOW_S = 0.1
 FIFREEZE, FITHAW = 0xC0045877, 0xC0045878
 """The requests that fsfreeze(8) sends, from linux/fs.h."""
-pytestmark = pytest.mark.usefixtures("machines")
+pytestmark = pytest.mark.needs("namespaces")
 MakeLab = Callable[..., LabCluster]
 
 
@@ -264,9 +263,8 @@ def test_a_node_whose_disk_is_frozen_stays_and_blocks_no_change(web: LabCluster)
     assert not web.fenced_since(began)
 
 
+@pytest.mark.needs("nft")
 def test_ten_percent_packet_loss_kills_no_node(web: LabCluster) -> None:
-    if subprocess.run(["nft", "--version"], capture_output=True, check=False).returncode != 0:
-        pytest.skip("nft is not installed")
     at = time.time()
     web.ask("loss", percent=10)
     server = web.server()

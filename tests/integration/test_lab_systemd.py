@@ -8,14 +8,10 @@ from pathlib import Path
 import pytest
 from conftest import LabCluster
 
-from crm.lab import cluster, systemd_init
+from crm.lab import cluster
 from crm.lab.layout import LabError
 
-pytestmark = [
-    pytest.mark.usefixtures("machines"),
-    pytest.mark.integration,
-    pytest.mark.skipif(bool(systemd_init.why_not()), reason=systemd_init.why_not()),
-]
+pytestmark = [pytest.mark.integration, pytest.mark.needs("namespaces", "systemd")]
 AGENT = """#!/bin/sh
 case "$1" in
 meta-data) echo '<resource-agent name="mine"><version>1.1</version><actions><action name="start" timeout="20s"/>

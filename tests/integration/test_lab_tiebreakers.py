@@ -26,7 +26,7 @@ from crm.api.errors import ApiError
 from crm.lab import cluster
 from crm.lab.layout import LabError, TieBreaker, Timers
 
-pytestmark = pytest.mark.usefixtures("machines")
+pytestmark = pytest.mark.needs("namespaces")
 MakeLab = Callable[..., LabCluster]
 
 LOOK_S = 0.1

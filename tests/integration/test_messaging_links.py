@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = pytest.mark.integration
+pytestmark = [pytest.mark.integration, pytest.mark.needs("namespaces", "nft")]
 DRIVER = Path(__file__).with_name("messaging_network.py")
 
 
@@ -30,7 +30,7 @@ DRIVER = Path(__file__).with_name("messaging_network.py")
         "blocked-multicast",
         "blocked-broadcast",
         "narrow",
-        "ipv6",
+        pytest.param("ipv6", marks=pytest.mark.needs("IPv6")),
         "priority",
         "stopped",
         pytest.param("load", marks=pytest.mark.undisturbed),  # It also disturbs other tests.
@@ -39,8 +39,6 @@ DRIVER = Path(__file__).with_name("messaging_network.py")
     ],
 )
 def test_messaging_on_real_networks(tmp_path: Path, scenario: str) -> None:
-    if scenario == "ipv6" and not Path("/proc/net/if_inet6").exists():
-        pytest.skip("this kernel has no IPv6")
     namespaces = ["--net", "--mount"] if os.geteuid() == 0 else ["--user", "--map-root-user", "--net", "--mount"]
     done = subprocess.run(
         ["unshare", *namespaces, sys.executable, str(DRIVER), scenario, str(tmp_path)],

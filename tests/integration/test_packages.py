@@ -11,9 +11,21 @@ from pathlib import Path
 import pytest
 from fence_endpoints import HERE, SYSTEM_PYTHON, Plugs, process
 from systemd_lan import Router, Server, lan
-from systemd_machine import SystemdMachine, why_not
+from systemd_machine import SystemdMachine
 
-pytestmark = [pytest.mark.integration, pytest.mark.skipif(bool(why_not()), reason=why_not())]
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.needs(
+        "systemd",
+        "/sys/fs/cgroup/systemd",
+        "ocf:heartbeat:IPaddr2",
+        "nginx",
+        "fence_ipmilan",
+        "ipmitool",
+        "sshd",
+        "dpkg-deb",
+    ),
+]
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = "\n".join((ROOT / "docs/guide" / name).read_text("utf-8") for name in ("two-servers.md", "installation.md"))

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import re
-import shutil
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,12 +15,14 @@ from crm.lab import cluster
 from crm.lab.layout import SUBNET
 from messaging.arbiter import certificates
 
-pytestmark = [pytest.mark.usefixtures("machines"), pytest.mark.integration]
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.needs("root", "namespaces", "ocf:heartbeat:IPaddr2", "nginx", "haproxy", "pg_ctlcluster"),
+]
 
 PAGES = Path(__file__).resolve().parents[2] / "docs" / "recipes"
 FIRST, SECOND = f"{SUBNET}.100", f"{SUBNET}.200"
 POSTGRESQL = Path("/usr/lib/postgresql/15/bin")
-MISSING = [name for name in ("nginx", "haproxy", "psql") if shutil.which(name, path="/usr/bin:/usr/sbin") is None]
 
 
 def block(page: str, language: str) -> str:
@@ -94,7 +95,6 @@ class Room(LabCluster):
 
 @pytest.fixture(scope="module")
 def room() -> Iterator[Room]:
-    assert not MISSING, f"not installed: {', '.join(MISSING)}"
     with make_labs() as make:
         made = Room(make().lab)
         with Outside(made.lab) as made.outside:

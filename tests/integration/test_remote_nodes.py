@@ -15,7 +15,7 @@ from conftest import UNHURRIED, LabCluster
 
 from crm.lab import cluster
 
-pytestmark = pytest.mark.usefixtures("machines")
+pytestmark = pytest.mark.needs("namespaces")
 MakeLab = Callable[..., LabCluster]
 CONFIGURATION = """
 property stonith-enabled=true stonith-action=reboot

@@ -8,12 +8,12 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
-from systemd_machine import SystemdMachine, why_not
+from systemd_machine import SystemdMachine
 
 from crm.api.client import Client
 from crm.api.errors import ApiError
 
-pytestmark = [pytest.mark.integration, pytest.mark.skipif(bool(why_not()), reason=why_not())]
+pytestmark = [pytest.mark.integration, pytest.mark.needs("systemd", "/sys/fs/cgroup/systemd")]
 
 BIN = Path(sys.executable).parent
 UNIT = Path(__file__).resolve().parents[2] / "crm" / "daemon" / "vigild.service"

@@ -15,13 +15,14 @@ from pathlib import Path
 
 import pytest
 from systemd_lan import Router, Server, lan
-from systemd_machine import SystemdMachine, why_not
+from systemd_machine import SystemdMachine
 
-PACEMAKER = Path("/usr/sbin/pacemakerd")
-REDIS = Path("/usr/bin/redis-server")
-WHY_NOT = why_not() or "".join(f"{path} is not installed" for path in (PACEMAKER, REDIS) if not path.exists())
-
-pytestmark = [pytest.mark.integration, pytest.mark.skipif(bool(WHY_NOT), reason=WHY_NOT)]
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.needs(
+        "systemd", "/sys/fs/cgroup/systemd", "/usr/sbin/pacemakerd", "corosync", "redis-server", "apt-get"
+    ),
+]
 
 CRM = str(Path(sys.executable).with_name("crm"))
 ADDRESSES = {"alpha": "10.0.0.1", "beta": "10.0.0.2"}
@@ -166,8 +167,7 @@ def remoted(tmp_path_factory: pytest.TempPathFactory) -> Path:
     folder = tmp_path_factory.mktemp("pacemaker-remote")
     loaded = subprocess.run(["apt-get", "download", "pacemaker-remote"], cwd=folder, capture_output=True, check=False)
     packages = list(folder.glob("*.deb"))
-    if loaded.returncode != 0 or not packages:
-        pytest.skip("apt-get could not download pacemaker-remote")
+    assert loaded.returncode == 0 and packages, loaded.stderr
     subprocess.run(["dpkg", "-x", packages[0], folder], check=True)
     return folder
 

@@ -18,7 +18,7 @@ SEEDS = 60
 BLOCK = 5
 
 
-@pytest.mark.parametrize("block", range(SEEDS // BLOCK))
+@pytest.mark.parametrize("block", [pytest.param(0, marks=pytest.mark.basic), *range(1, SEEDS // BLOCK)])
 def test_nothing_runs_twice_nothing_acknowledged_is_lost_and_the_cluster_settles(block: int) -> None:
     failed = []
     for seed in range(BLOCK * block + 1, BLOCK * (block + 1) + 1):

@@ -39,6 +39,7 @@ def test_edits_cause_no_trouble(seed: int) -> None:
     assert course.run(seed, faultless=True).failure == "", f"seed {seed}"
 
 
+@pytest.mark.basic
 def test_the_first_seeds_pass(capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["--scope", "edits", "--seeds", "1-4"]) == 0
     assert "\n0 faults, 0 machines fenced" in capsys.readouterr().out

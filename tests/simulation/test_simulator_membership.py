@@ -18,7 +18,7 @@ from crm.simulator.world import DARK_GLANCE_MS, GLANCE_MS, World
 from messaging import witness_probe
 
 
-@pytest.mark.parametrize("block", range(12))
+@pytest.mark.parametrize("block", [pytest.param(0, marks=pytest.mark.basic), *range(1, 12)])
 def test_views_quorum_and_messages_hold_under_any_faults_and_the_cluster_comes_together_after_them(block: int) -> None:
     failed = []
     for seed in range(5 * block + 1, 5 * block + 6):

@@ -378,11 +378,8 @@ def test_the_socket_is_for_its_owner_only_and_a_stale_one_is_replaced(tmp_path: 
     _run(tmp_path, body)
 
 
+@pytest.mark.needs("root")
 def test_a_user_who_is_not_allowed_is_refused_by_his_credentials(tmp_path: Path) -> None:
-    if os.geteuid() != 0:
-        # Only root can become another user. Without root, check the set of allowed users instead.
-        assert os.geteuid() in ApiServer(tmp_path / "crm.sock").allowed_uids
-        return
     _let_others_in(tmp_path)
 
     async def body(server: ApiServer, hub: Hub) -> None:
@@ -402,11 +399,8 @@ def test_a_user_who_is_not_allowed_is_refused_by_his_credentials(tmp_path: Path)
     _run(tmp_path, body)
 
 
+@pytest.mark.needs("root")
 def test_a_member_of_the_group_is_admitted_and_identified_to_the_guard(tmp_path: Path) -> None:
-    if os.geteuid() != 0:
-        # Only root can join another group. Without root, check only that the group is set.
-        assert ApiServer(tmp_path / "crm.sock", allowed_gid=65533).allowed_gid == 65533
-        return
     _let_others_in(tmp_path)
     seen: list[Peer] = []
 
@@ -430,11 +424,8 @@ def test_a_member_of_the_group_is_admitted_and_identified_to_the_guard(tmp_path:
     assert [(peer.uid, peer.gid) for peer in seen] == [(65534, 65533)]
 
 
+@pytest.mark.needs("root")
 def test_the_gateway_may_act_only_on_behalf_of_others(tmp_path: Path) -> None:
-    if os.geteuid() != 0:
-        # Only root can become another user.
-        assert ApiServer(tmp_path / "crm.sock", gateway_uid=65534).allowed_uids >= {65534}
-        return
     _let_others_in(tmp_path)
     program = """
 import os, sys

@@ -31,7 +31,7 @@ def test_a_program_is_tried_even_if_no_pid_file_can_be_written(tmp_path: Path, p
     assert ("cannot be started" in (tmp_path / "log").read_text()) == bool(status)
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="real-time priority needs root")
+@pytest.mark.needs("root")
 @pytest.mark.parametrize(
     ("name", "fate", "priority"),
     [("messaging", "killed", PRIORITY), ("crm", "killed", RESTART_PRIORITY), ("messaging", "", 0), ("crm", "", 0)],
@@ -48,7 +48,7 @@ def test_only_a_restarted_daemon_has_real_time_priority_from_its_beginning(
     assert found == priority
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="real-time priority needs root")
+@pytest.mark.needs("root")
 @pytest.mark.parametrize(("given", "left"), [(RESTART_PRIORITY, 0), (5, 5)])
 def test_a_loaded_crm_keeps_only_a_priority_that_somebody_else_has_set(given: int, left: int) -> None:
     def load() -> int:

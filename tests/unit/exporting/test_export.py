@@ -77,7 +77,7 @@ def test_an_import_of_the_export_is_the_same_cluster(tmp_path: Path, case: str) 
     assert [link.priority for link in again.links] == [0, 7]
 
 
-@pytest.mark.skipif(not Path("/usr/sbin/corosync").exists(), reason="corosync is not installed")
+@pytest.mark.needs("corosync")
 @pytest.mark.parametrize("case", QUORUM)
 def test_corosync_accepts_the_file(tmp_path: Path, case: str) -> None:
     text, _ = corosync_conf.render(cluster(*QUORUM[case]))
@@ -104,7 +104,7 @@ alert mails mail meta probes=true to ops@example.org
 """
 
 
-@pytest.mark.skipif(not Path("/usr/sbin/crm_verify").exists(), reason="Pacemaker is not installed")
+@pytest.mark.needs("/usr/sbin/crm_verify")
 def test_pacemaker_accepts_the_cib_and_unsupported_features_are_named(tmp_path: Path) -> None:
     edited = Configuration(xml.empty())
     edited.apply(parse(STATEMENTS), Mode.UPDATE)

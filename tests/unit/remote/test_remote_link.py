@@ -329,7 +329,7 @@ async def talk_over_a_link_local_address() -> None:
         await talks(await channel.connect("fe80::1%lo", port, "r1", MEMBER, 10))
 
 
-@pytest.mark.skipif(not Path("/proc/net/if_inet6").exists(), reason="this kernel has no IPv6")
+@pytest.mark.needs("IPv6")
 def test_a_machine_listens_on_a_link_local_address() -> None:
     network = "ip link set lo up && ip addr add fe80::1/64 dev lo nodad"
     program = "import test_remote_link as link; link.run(link.talk_over_a_link_local_address)"

@@ -116,9 +116,8 @@ def test_the_same_elements(with_constraints: Bench, beside: Path, line: str) -> 
 
 
 @pytest.mark.parametrize("line", [*SAME, *VALID])
+@pytest.mark.needs("/usr/share/pacemaker/api")
 def test_valid_by_pacemakers_schema(with_constraints: Bench, line: str) -> None:
-    if not SCHEMA.exists():
-        pytest.skip("pacemaker-common is not installed")
     command, *words = words_of(line)
     ran = with_constraints.run(command, *words, "--output-as=xml")
     if "--nonsense" in line:  # The options are invalid, so the request for XML is unknown.

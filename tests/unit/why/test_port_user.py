@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import shutil
 import socket
 
 import pytest
@@ -29,7 +28,7 @@ def test_the_port_is_the_one_in_the_message_else_that_of_the_resource(words: str
     assert port_in(words, "7000") == port
 
 
-@pytest.mark.skipif(shutil.which("ss") is None, reason="needs ss of iproute2")
+@pytest.mark.needs("ss")
 def test_the_program_that_listens_is_named_with_its_pid() -> None:
     with socket.socket() as server:
         server.bind(("127.0.0.1", 0))
