@@ -220,12 +220,12 @@ def forget(
     if operation is not None:
         which.update(operation=operation, interval_ms=interval_ms)
     if resource is not None:
-        resource = _known(target, resource)
+        resource = known_id(target, resource)
     method = "resource.refresh" if everything else "resource.cleanup"
     return int(target.call(method, resource=resource, node=node, **which).get("cleared", 0))
 
 
-def _known(target: Target, resource: str) -> str:
+def known_id(target: Target, resource: str) -> str:
     """Return a resource's id. A deleted resource that is still in histories is accepted, too."""
     try:
         return values.find(target, resource).id
@@ -282,22 +282,14 @@ def restart(
     interrupted. Raise VerbError (not-so) if the resource is not running, or (unsafe) if the cluster would not start it
     again. `force`: stop it all the same.
     """
-    owner = values.find(target, resource)
-    owner = owner.clone or owner
-
-    def active() -> list[str]:
-        return [place.node for place in resources.locate(target, owner.id) if node in (None, place.node)]
-
-    if not active():
-        where = f"on {node}" if node is not None else "anywhere"
-        raise VerbError(NOT_SO, f"{owner.id} is not running {where} and so cannot be restarted", subject="resource")
-    check_stops_for_restart(target, owner.id, node)
+    owner = _restarted(target, resource)
+    check_stops_for_restart(target, resource, node)
     if not force and (reason := hands_off.starts_nothing(read(target))):
         raise VerbError(UNSAFE, f"{owner.id} would stop and not start again: {reason}", subject="resource")
     deadline = time.monotonic() + limit_s
-    ban = TemporaryBan(target, owner.id, node if owner.tag in _BANNED else None)
+    ban = ban_for_restart(target, resource, node)
     with ended_as_interrupted(), _held(ban.renew, ban.remove):
-        while not _idle_by(target, min(deadline, ban.renewal)) or active():
+        while not _idle_by(target, min(deadline, ban.renewal)) or _active(target, owner.id, node):
             if time.monotonic() >= deadline:
                 raise VerbError(errors.TIMEOUT, "the cluster is still busy")
             if time.monotonic() >= ban.renewal:
@@ -305,13 +297,30 @@ def restart(
             else:
                 time.sleep(_LOOK_AGAIN_S)
     _settle(target, deadline)
-    return active()
+    return _active(target, owner.id, node)
+
+
+def _restarted(target: Target, resource: str) -> values.Owner:
+    owner = values.find(target, resource)
+    return owner.clone or owner
+
+
+def _active(target: Target, resource: str, node: str | None) -> list[str]:
+    return [place.node for place in resources.locate(target, resource) if node in (None, place.node)]
+
+
+def ban_for_restart(target: Target, resource: str, node: str | None, lasts_s: float = BAN_S) -> TemporaryBan:
+    """Return the ban that stops a resource for its restart. It has no effect before `renew`."""
+    owner = _restarted(target, resource)
+    return TemporaryBan(target, owner.id, node if owner.tag in _BANNED else None, lasts_s)
 
 
 def check_stops_for_restart(target: Target, resource: str, node: str | None = None) -> None:
-    """Raise VerbError (not-so) if the cluster would not stop a resource for its restart."""
-    owner = values.find(target, resource)
-    owner = owner.clone or owner
+    """Raise VerbError (not-so) if a resource does not run, or if the cluster would not stop it for its restart."""
+    owner = _restarted(target, resource)
+    if not _active(target, owner.id, node):
+        where = f"on {node}" if node is not None else "anywhere"
+        raise VerbError(NOT_SO, f"{owner.id} is not running {where} and so cannot be restarted", subject="resource")
     cib = read(target)
     if reason := hands_off.reason(cib, owner.id, node):
         raise VerbError(

@@ -60,7 +60,8 @@ def move(
     Raise VerbError (exists) if the resource already runs there, unless `force` or `may_stay` is set. Raise VerbError
     (several) if it is unclear from which node it should move.
     `force`: if the resource runs on exactly one other node, ban that node, too. `may_stay` does so only for a clone or
-    bundle. Other resources are on two nodes during a live migration, and a ban of its target would restart them.
+    bundle. Other resources are on two nodes during a live migration. A move to either of them is always accepted, and
+    bans nothing, because that would restart the resource.
     """
 
     def plan(cib: _Element) -> Moved:
@@ -69,12 +70,13 @@ def move(
             return _ban(cib, rsc, _where_it_is(rsc, promoted), until, promoted)
         there = find_node(state, node).name
         active = _active(rsc, promoted)
-        if there in active and not force and not may_stay:
+        migrating = there in active and len(active) > 1 and not isinstance(rsc.top, Clone | Bundle)
+        if there in active and not (force or may_stay or migrating):
             raise VerbError(errors.EXISTS, f"{rsc.id} runs on {there} already", subject="resource")
         _remove(cib, f"{PREFER}{rsc.id}", f"{BAN}{rsc.id}-on-{there}")
         _constrain(cib, f"{PREFER}{rsc.id}", rsc.id, there, until, promoted)
         elsewhere = [name for name in active if name != there]
-        bans = force or (there in active and isinstance(rsc, Clone | Bundle))
+        bans = (force and not migrating) or (there in active and isinstance(rsc, Clone | Bundle))
         banned = elsewhere[0] if bans and len(elsewhere) == 1 else ""
         if banned:
             _remove(cib, f"{BAN}{rsc.id}-on-{banned}")

@@ -35,6 +35,7 @@ ALLOWED: dict[str, set[str]] = {
     "crm.gateway.proto": set(),
     "crm.gateway.faults": {"crm.api", "crm.gateway.proto"},
     "crm.gateway": {
+        "crm.commands",
         *(
             "crm.gateway.proto",
             "crm.gateway.faults",
@@ -47,6 +48,7 @@ ALLOWED: dict[str, set[str]] = {
         ),
     },
     "crm.console": {
+        "crm.commands",
         *("crm.api", "crm.cib", "crm.editing", "crm.events", "crm.policy", "crm.rehearsal", "crm.verbs"),
         *("crm.why", "agents", "agents.durations"),
     },
@@ -111,11 +113,14 @@ ALLOWED: dict[str, set[str]] = {
     },
     "crm.why": {"agents", "crm.api", "crm.cib", "crm.policy", "crm.rehearsal", "crm.verbs"},
     "crm.editing": {"crm.cib", "crm.policy", "crm.rehearsal", "crm.verbs", "agents", "agents.durations"},
+    "crm.commands": {"crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.verbs"},
     "crm.tools": {
+        "crm.commands",
         *("crm.verbs", "crm.editing", "crm.api", "crm.cib", "crm.policy", "crm.config"),
         *("agents", "agents.durations"),
     },
     "crm.shell": {
+        "crm.commands",
         *(
             "crm.api",
             "crm.certificates",

@@ -62,27 +62,36 @@ def left_alone(cib: etree._Element, leaving: Collection[str], *, power: bool = F
     return unwatched.sentence(state, held, power=power) if held else ""
 
 
-def lost_services(cib: etree._Element, leaving: Collection[str], *, standby: bool = False, power: bool = False) -> str:
+def lost_services(
+    cib: etree._Element,
+    leaving: Collection[str],
+    *,
+    standby: bool = False,
+    power: bool = False,
+    found: plan.Plan | None = None,
+) -> str:
     """Return sentences about services of these nodes that would stop everywhere, or would lose data. Empty if none.
 
     If the last online nodes leave, the result is empty, because this is how a cluster is stopped. `standby`: the nodes
     do not leave, but go on standby. Then the last online nodes are treated like others, except in a cluster of one
-    node. `power`: the nodes are switched off or reset, so no service can delay that.
+    node. `power`: the nodes are switched off or reset, so no service can delay that. `found`: the plan of their
+    standby, if the caller has it.
     """
-    left = deepcopy(cib)
     known = {str(node.get("uname")) for node in cib.iterfind("configuration/nodes/node")}
-    remote = set(connections.remote_nodes(cib))
-    for name in (known | remote) & set(leaving):
-        nodes.standby(DocumentTarget(left, check=False), name)
     online = {str(state.get("uname")) for state in cib.iterfind("status/node_state[@crmd='online']")}
-    others = online - set(leaving) or (standby and len(known) > 1)
-    found = plan.of(cib, left, limit=None) if others else None
+    if not (online - set(leaving) or (standby and len(known) > 1)):
+        return ""
+    if found is None:
+        left = deepcopy(cib)
+        for name in known.union(connections.remote_nodes(cib)) & set(leaving):
+            nodes.standby(DocumentTarget(left, check=False), name)
+        found = plan.of(cib, left, limit=None)
     if found is None:
         return ""
     ending = [each.name for each in found.disturbed if each.ends and (power or not found.holds(each.name))]
     held = [] if power else [str(each) for each in found.held if each.node in leaving]
     late = ESCALATION if held and not standby else ""
-    texts = (_stopping("No other node", ending), *held, late, found.unwatched, data_loss.of(cib, found.steps))
+    texts = (stopping("No other node", ending), *held, late, found.unwatched, data_loss.of(cib, found.steps))
     return " ".join(filter(None, texts))
 
 
@@ -97,10 +106,10 @@ def ended_by(cib: etree._Element, verb: Callable[[DocumentTarget], object]) -> s
     if found is None:
         return ""
     ending = [each.name for each in found.disturbed if each.ends and not each.meant and not found.holds(each.name)]
-    return " ".join(filter(None, (_stopping("After this change no node", ending), found.unwatched)))
+    return " ".join(filter(None, (stopping("After this change no node", ending), found.unwatched)))
 
 
-def _stopping(subject: str, names: list[str]) -> str:
+def stopping(subject: str, names: list[str]) -> str:
     services = list(dict.fromkeys(names))
     if not services:
         return ""

@@ -12,7 +12,8 @@ it runs. `crm.verbs.fence_reach` knows when an edit costs fencing.
 from __future__ import annotations
 
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
+from copy import deepcopy
 from dataclasses import dataclass
 from typing import Final
 
@@ -21,11 +22,13 @@ from lxml import etree
 from crm.cib import connections
 from crm.editing.review import unwatched
 from crm.editing.review.following import following
+from crm.policy.forecast import until_idle
 from crm.policy.model import Clone, Primitive, Role
 from crm.policy.reasons.held_up import HeldUp, held_up
 from crm.policy.render.summary import Change
 from crm.policy.schedule import Transition, schedule
 from crm.verbs import data_loss
+from crm.verbs.documents import DocumentTarget
 
 MAX_RESOURCES: Final = 1000
 """Maximum number of resources.
@@ -39,7 +42,7 @@ _LEAVING: Final = frozenset({"Move", "Migrate"})
 
 @dataclass(frozen=True, slots=True)
 class Disturbed:
-    """Running resource that would stop, or node that would be fenced.
+    """Running resource that would stop, briefly or permanently.
 
     `within`: its own ids and those of its groups and clones.
     """
@@ -59,11 +62,17 @@ class Disturbed:
 
 @dataclass(frozen=True, slots=True)
 class Step:
-    """One action. `change`: Fence, Start, Stop, Move... `where` has the format of `crm_simulate`: `n1 -> n2`."""
+    """One action. `change`: Fence, Start, Stop, Move... `where` has the format of `crm_simulate`: `n1 -> n2`.
+
+    `origin` and `destination` are the nodes before and after it. `blocked`: it is due, but cannot happen.
+    """
 
     change: str
     what: str
     where: str
+    origin: str = ""
+    destination: str = ""
+    blocked: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -85,6 +94,10 @@ class Plan:
         """Return the sentences about effects that no step shows."""
         return tuple(filter(None, (self.unwatched, *self.notes)))
 
+    @property
+    def fenced(self) -> tuple[str, ...]:
+        return tuple(each.what for each in self.steps if each.change == "Fence")
+
     def others(self, named: Collection[str] = ()) -> tuple[str, ...]:
         """Return what would be disturbed apart from the named resources and nodes.
 
@@ -98,10 +111,10 @@ class Plan:
         )
         return tuple(dict.fromkeys(found))
 
-    def lost(self, named: Collection[str]) -> tuple[str, ...]:
-        """Return the named resources that would run nowhere, although the edit does not stop them."""
-        wanted = set(named)
-        found = (each.name for each in self.disturbed if each.ends and not each.meant and each.within & wanted)
+    def lost(self, named: Collection[str] | None = None) -> tuple[str, ...]:
+        """Return the resources that would run nowhere, although the edit does not stop them: all, or the named ones."""
+        ending = (each for each in self.disturbed if each.ends and not each.meant)
+        found = (each.name for each in ending if named is None or not each.within.isdisjoint(named))
         return tuple(name for name in dict.fromkeys(found) if not self.holds(name))
 
     def holds(self, service: str) -> bool:
@@ -109,59 +122,83 @@ class Plan:
         return any(service in each.services for each in self.held)
 
 
-def of(base: etree._Element, root: etree._Element, *, limit: int | None = MAX_RESOURCES) -> Plan | None:
+Later = Sequence[Callable[[DocumentTarget], object]]
+"""Further changes of a command, such as the second half of a restart. Each follows when the cluster is idle."""
+
+
+def course(cib: etree._Element, first: Transition, later: Later = (), *, masked: bool = False) -> list[Transition]:
+    """Return `first` and all transitions after it. `masked`: see `schedule`."""
+    now_s = first.state.now
+    found = [first]
+    for change in later:
+        cib = deepcopy(cib)
+        found += until_idle(cib, found[-1], now_s, masked=masked)
+        change(DocumentTarget(cib, check=False))
+        found.append(schedule(cib, now_s, masked=masked))
+    return [*found, *following(cib, found[-1], now_s, masked=masked)]
+
+
+def of(
+    base: etree._Element, root: etree._Element, later: Later = (), *, limit: int | None = MAX_RESOURCES
+) -> Plan | None:
     """Return what the edit would start, stop or fence. None if the cluster is too large for a quick decision."""
     if limit is not None and sum(1 for _ in root.iter("primitive")) > limit and not data_loss.is_possible(base):
         return None
     now_s = int(time.time())
-    first = schedule(root, now_s, masked=False, for_dc=True)
+    first = schedule(root, now_s, masked=False)
     kept = unwatched.kept_connections(first.state)
     configured = connections.remote_nodes(base) if kept else ()
     notes = tuple(text for name, text in kept.items() if name in configured)
     # A resource moves again only after its live migration has ended on the source. That stop has no line.
     arriving = any(isinstance(rsc, Primitive) and rsc.dangling_sources for rsc in first.state.all_resources)
-    if not first.summary.changes and not first.summary.fencing and not arriving:
+    if not first.summary.changes and not first.summary.fencing and not arriving and not later:
         return Plan((), (), notes=notes)
-    anyway = schedule(base, now_s, masked=False, for_dc=True)
-    transitions = [first, *following(root, first, now_s, masked=False)]
-    base_transitions = [anyway, *following(base, anyway, now_s, masked=False)]
-    before = [each.summary for each in base_transitions]
-    after = [each.summary for each in transitions]
-    known = {_key(each) for summary in before for each in summary.changes}
-    fresh = list(
-        {_key(each): each for summary in after for each in summary.changes if _key(each) not in known}.values()
-    )
-    planned = {line for summary in before for line in summary.fencing}
-    # The DC does not fence a remote node that nobody was ever connected to (`crm.controller.remote.Newcomers`).
-    new = {node.name for node in first.state.nodes if node.is_remote} - {node.name for node in anyway.state.nodes}
-    fenced = [line for each in after for line in each.fencing if line not in planned and _target(line) not in new]
-    lines = [f"  * {line}" for line in fenced]
+    transitions, anyway = course(root, first, later), course(base, schedule(base, now_s, masked=False))
+    fresh, fenced = _new_changes(transitions, anyway), _new_fencing(transitions, anyway)
     held = tuple(held_up(transitions[-1]))
-    lines += [_line(each, held) for each in fresh]
-    waiting_anyway = held_up(base_transitions[-1]) if held else []
+    waiting_anyway = held_up(anyway[-1]) if held else []
     notes += tuple(str(each) for each in held if each not in waiting_anyway)
     roles = _roles_after(transitions[-1])
-    disturbed = [
-        _disturbed(each, roles) for each in fresh if each.change in _DISTURBING and each.resource.standard != "stonith"
-    ]
-    steps = [Step("Fence", _target(line), "") for line in fenced]
-    steps += [Step(each.change, each.resource.id, each.details.strip()) for each in fresh]
+    last = {each.resource.id: each for each in fresh if not each.blocked}
+    back = {name for name, each in last.items() if each.change == "Start"}
+    disturbed = tuple(
+        _disturbed(each, roles, back=each.resource.id in back)
+        for each in fresh
+        if each.change in _DISTURBING and each.resource.standard != "stonith"
+    )
+    lines = (*(f"  * {line}" for line in fenced.values()), *map(_line, fresh))
+    steps = (*(Step("Fence", node, "") for node in fenced), *map(_step, fresh))
     left = " ".join(unwatched.on_remote_nodes(first.state, {(each.change, each.what) for each in steps}))
-    return Plan(tuple(lines), (*(Disturbed(line) for line in fenced), *disturbed), tuple(steps), left, notes, held)
+    return Plan(lines, disturbed, steps, left, notes, held)
 
 
-def _line(change: Change, held: Collection[HeldUp]) -> str:
-    waits = change.reason.endswith("(blocked)") and any(change.resource.config_id in each.services for each in held)
-    return f"  * {change.change} {change.resource.id} ({change.details.strip()}){' blocked' if waits else ''}"
+def _new_changes(transitions: list[Transition], anyway: list[Transition]) -> list[Change]:
+    known = {(key, each.blocked) for key, each in _changes(anyway).items()}
+    return [each for key, each in _changes(transitions).items() if (key, each.blocked) not in known]
 
 
-def _target(line: str) -> str:
-    """Return the node of a line that has the form `Fence (off) n2 'reason'`."""
-    return line.split()[2]
+def _changes(transitions: list[Transition]) -> dict[tuple[str, str, str], Change]:
+    """Return each change once. A change may be blocked at first, so its last transition counts."""
+    return {(each.change, each.resource.id, each.details): each for one in transitions for each in one.summary.changes}
 
 
-def _key(change: Change) -> tuple[str, str, str]:
-    return change.change, change.resource.id, change.details
+def _new_fencing(transitions: list[Transition], anyway: list[Transition]) -> dict[str, str]:
+    """Return the line of each node that is only fenced because of the edit."""
+    planned = {line for each in anyway for line in each.summary.fencing}
+    # The DC does not fence a remote node that nobody was ever connected to (`crm.controller.remote.Newcomers`).
+    new = {node.name for node in transitions[0].state.nodes if node.is_remote}
+    new -= {node.name for node in anyway[0].state.nodes}
+    found = (pair for each in transitions for pair in zip(each.summary.fenced, each.summary.fencing, strict=True))
+    return {node: line for node, line in found if line not in planned and node not in new}
+
+
+def _line(change: Change) -> str:
+    return f"  * {change.change} {change.resource.id} ({change.details.strip()}){' blocked' if change.blocked else ''}"
+
+
+def _step(change: Change) -> Step:
+    origin, destination = ("" if node is None else node.name for node in (change.origin, change.destination))
+    return Step(change.change, change.resource.id, change.details.strip(), origin, destination, change.blocked)
 
 
 def _roles_after(last: Transition) -> dict[str, Role]:
@@ -173,7 +210,8 @@ def _roles_after(last: Transition) -> dict[str, Role]:
     return found
 
 
-def _disturbed(change: Change, roles: Mapping[str, Role]) -> Disturbed:
+def _disturbed(change: Change, roles: Mapping[str, Role], *, back: bool) -> Disturbed:
+    """Describe a change. `back`: the resource starts again in a later transition."""
     rsc: Primitive = change.resource
     within = {rsc.id, rsc.config_id}
     parent, cloned = rsc.parent, False
@@ -187,6 +225,6 @@ def _disturbed(change: Change, roles: Mapping[str, Role]) -> Disturbed:
     role = roles.get(rsc.config_id)
     deposed = role is not None and role is not Role.PROMOTED and rsc.role is Role.PROMOTED
     meant = meant or (deposed and target in ("unpromoted", "slave"))
-    ends = deposed or (change.change == "Stop" and (role is None or not cloned))
+    ends = deposed or (change.change == "Stop" and (role is None or not (cloned or back)))
     name = f"{rsc.config_id} as primary" if deposed else rsc.config_id
     return Disturbed(rsc.id, frozenset(within), frozenset(() if ends else leaves), ends, name, meant)

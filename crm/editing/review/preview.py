@@ -12,7 +12,7 @@ from typing import Final
 
 from lxml import etree
 
-from crm.editing.review.following import following
+from crm.editing.review.plan import Later, course
 from crm.policy.actions.model import PSEUDO
 from crm.policy.schedule import Transition, schedule
 
@@ -23,16 +23,16 @@ _ALSO: Final = {
 }
 
 
-def of(cib: etree._Element, *, masked: bool = True) -> list[str]:
+def of(cib: etree._Element, *, masked: bool = True, later: Later = ()) -> list[str]:
     """Return a line for each affected resource and each node that would be fenced, until the cluster is idle.
 
     Actions of later transitions come after `Then:`. The first part ends with a line about the other actions.
     """
     now = int(time.time())
-    transition = schedule(cib, now, masked=masked, for_dc=True)
+    transition = schedule(cib, now, masked=masked)
     lines = [*transition.summary.lines(), *_also(transition)]
-    for later in following(cib, transition, now, masked=masked):
-        more = [line for line in later.summary.lines() if line not in lines]
+    for each in course(cib, transition, later, masked=masked)[1:]:
+        more = [line for line in each.summary.lines() if line not in lines]
         lines += ["Then:", *more] if more else []
     return lines
 
@@ -53,9 +53,9 @@ def _also(transition: Transition) -> list[str]:
     return [f"  also {', '.join(parts)}"] if parts else []
 
 
-def report(cib: etree._Element, *, masked: bool = True) -> list[str]:
+def report(cib: etree._Element, *, masked: bool = True, later: Later = ()) -> list[str]:
     """Return the lines with a heading. `masked`: see `schedule`. False for the cluster's own CIB."""
-    lines = of(cib, masked=masked)
+    lines = of(cib, masked=masked, later=later)
     return ["The cluster would:", *lines] if lines else ["The cluster would do nothing."]
 
 
@@ -63,7 +63,7 @@ def details(cib: etree._Element, words: Sequence[str]) -> list[str]:
     """Return the additional lines for `simulate scores`, `utilization` and `actions`."""
     if not {"scores", "utilization", "actions"} & set(words):
         return []
-    transition = schedule(cib, int(time.time()), for_dc=True, show_scores=True)
+    transition = schedule(cib, int(time.time()), show_scores=True)
     lines: list[str] = []
     if "scores" in words:
         lines += ["Scores:", *(f"  {line}" for line in transition.assignment.score_lines)]

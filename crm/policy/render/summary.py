@@ -24,12 +24,17 @@ class Change:
     resource: Primitive
     details: str
     reason: str  # "due to ... (blocked)", or ""
+    origin: Node | None = None
+    destination: Node | None = None
+    blocked: bool = False
 
 
 @dataclass(slots=True, frozen=True)
 class Summary:
     fencing: list[str]
     changes: list[Change]
+    fenced: tuple[str, ...] = ()
+    """The node of each line in `fencing`."""
 
     def lines(self) -> list[str]:
         id_width = detail_width = 5
@@ -53,14 +58,15 @@ def summarize(plan: Plan) -> Summary:
     Side effect: a primitive that is active on a node, although its role is Stopped, has the role Started in the plan
     from now on (spec: Stages).
     """
-    fencing = [line for action in reversed(plan.actions) if (line := _fencing_line(plan, action)) is not None]
+    fencing = [found for action in reversed(plan.actions) if (found := _fencing(plan, action)) is not None]
     changes: list[Change] = []
     for rsc in plan.resource_order:
         _add_changes(plan, rsc, changes)
-    return Summary(fencing, changes)
+    return Summary([line for _, line in fencing], changes, tuple(node for node, _ in fencing))
 
 
-def _fencing_line(plan: Plan, action: Action) -> str | None:
+def _fencing(plan: Plan, action: Action) -> tuple[str, str] | None:
+    """Return the name of the node and its line, if the action fences one."""
     if action.rsc is not None or action.task != "stonith" or action.flags & OPTIONAL or action.reason is None:
         return None
     node = action.node
@@ -69,7 +75,7 @@ def _fencing_line(plan: Plan, action: Action) -> str | None:
     if node.is_guest:
         container = plan.container_of(node)
         where = f"{node.name} (resource: {container.id if container is not None else ''})"
-    return f"Fence ({action.get_meta('stonith_action')}) {where} '{action.reason}'"
+    return node.name, f"Fence ({action.get_meta('stonith_action')}) {where} '{action.reason}'"
 
 
 def _add_changes(plan: Plan, rsc: Resource, changes: list[Change]) -> None:
@@ -115,14 +121,14 @@ class _Leaf:
         self, change: str, origin: Node | None, destination: Node | None, action: Action | None, source: Action | None
     ) -> Change:
         source = source if source is not None else action
-        reason = ""
+        reason, blocked = "", False
         if action is not None and source is not None:
             blocked = not action.flags & RUNNABLE
             if source.reason is not None:
                 reason = f"due to {source.reason}{' (blocked)' if blocked else ''}"
             elif blocked:
                 reason = "blocked"
-        return Change(change, self.rsc, self._details(origin, destination), reason)
+        return Change(change, self.rsc, self._details(origin, destination), reason, origin, destination, blocked)
 
     def _details(self, origin: Node | None, destination: Node | None) -> str:
         role, following = ROLE_NAMES[self.role], ROLE_NAMES[self.next_role]

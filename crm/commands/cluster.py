@@ -1,0 +1,92 @@
+"""Define the commands about maintenance, attributes, tickets and quorum."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from crm.commands.command import Author, Command, Departure, at_once
+from crm.policy.values import truthy
+from crm.verbs import attributes, maintenance, moves, nodes, quorum, tickets
+from crm.verbs.target import read
+
+if TYPE_CHECKING:
+    from crm.verbs.documents import DocumentTarget
+    from crm.verbs.target import Target
+
+_TICKET_VERBS: Final = {
+    "grant": tickets.grant,
+    "revoke": tickets.revoke,
+    "standby": tickets.standby,
+    "activate": tickets.activate,
+}
+
+
+@dataclass(frozen=True)
+class BeginMaintenance(Command[str]):
+    """Leaves the cluster, a resource or a node alone. The result is the end, or "" without a `lifetime`."""
+
+    name: str | None = None
+    lifetime: str = ""
+
+    @property
+    def named(self) -> tuple[str, ...]:
+        return (self.name,) if self.name else ()
+
+    def run(self, target: Target, author: Author) -> str:
+        until = moves.end_of(self.lifetime) if self.lifetime else ""
+        at_once(target, author, lambda copy: maintenance.on(copy, self.name, until))
+        return until
+
+
+@dataclass(frozen=True)
+class EndMaintenance(Command[None]):
+    """Manages the cluster, a resource or a node again. Nothing counts as named, because any stop is a surprise."""
+
+    name: str | None = None
+
+    def run(self, target: Target, author: Author) -> None:
+        at_once(target, author, lambda copy: maintenance.off(copy, self.name))
+        if self.name is not None and maintenance.kind_of(read(target), self.name) == "node":
+            nodes.unset_until_restart(target, self.name, "maintenance")
+
+
+@dataclass(frozen=True)
+class SetAttribute(Command[None]):
+    """Sets an attribute of a node, or an option of the cluster."""
+
+    place: attributes.Place
+    value: str
+
+    @property
+    def named(self) -> tuple[str, ...]:
+        return (self.place.node,) if self.place.node else ()
+
+    @property
+    def departure(self) -> Departure | None:
+        return Departure.STANDBY if self.named and self.place.name == "standby" and truthy(self.value) else None
+
+    def run(self, target: Target, author: Author) -> None:
+        attributes.put(target, self.place, self.value)
+
+
+@dataclass(frozen=True)
+class ChangeTicket(Command[None]):
+    """Changes a ticket of this site. `action`: grant, revoke, standby or activate."""
+
+    action: str
+    ticket: str
+
+    def run(self, target: Target, author: Author) -> None:
+        _TICKET_VERBS[self.action](target, self.ticket)
+
+
+@dataclass(frozen=True)
+class UnblockQuorum(Command[quorum.Quorum]):
+    """Stops waiting for nodes that were never seen."""
+
+    def run(self, target: Target, author: Author) -> quorum.Quorum:
+        return quorum.unblock(target)
+
+    def assume(self, copy: DocumentTarget) -> None:
+        copy.load().set("have-quorum", "1")

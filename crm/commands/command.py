@@ -1,0 +1,93 @@
+"""Define what every command has. Most commands only need `named` and `run`."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+from typing import TYPE_CHECKING, ClassVar, Final, Generic, TypeVar
+
+from crm.commands.costs import Cost, Kind
+from crm.verbs.documents import DocumentTarget
+from crm.verbs.target import edit
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+    from crm.verbs.target import Target
+
+T = TypeVar("T")
+T_co = TypeVar("T_co", covariant=True)
+Stage = Callable[[DocumentTarget], object]
+
+
+@dataclass(frozen=True, slots=True)
+class Author:
+    """Source of a command. The CIB records `program` with the version, and `person` with a move or ban."""
+
+    program: str = "crm"
+    person: str = ""
+
+
+ANYBODY: Final = Author()
+
+
+class Departure(StrEnum):
+    """The way in which a command takes its named nodes away."""
+
+    STANDBY = "standby"
+    SHUTDOWN = "shutdown"
+    POWER = "power"
+
+
+class Command(ABC, Generic[T_co]):
+    """Something that an operator asks of a cluster. Subclasses are frozen dataclasses."""
+
+    data_loss: ClassVar[Kind] = Kind.DATA
+    """Kind of the cost if this command loses data."""
+
+    @property
+    def named(self) -> tuple[str, ...]:
+        """Resources and nodes that the operator has named. It is no cost that the command disturbs them."""
+        return ()
+
+    @property
+    def departure(self) -> Departure | None:
+        return None
+
+    @abstractmethod
+    def run(self, target: Target, author: Author) -> T_co:
+        """Make the change, whatever it costs. Raise ApiError if it is impossible. Clients call `apply` instead."""
+
+    def assume(self, copy: DocumentTarget) -> None:
+        """Change a copy of the CIB as `run` changes the cluster, and raise the same errors."""
+        self.run(copy, ANYBODY)
+
+    def later(self) -> tuple[Stage, ...]:
+        """Return further changes of the copy. `run` waits for the cluster to be idle before each of them."""
+        return ()
+
+    def own_costs(self, cib: _Element) -> Iterable[Cost]:
+        """Return the costs that no plan shows. `cib`: before the change."""
+        return ()
+
+
+@dataclass(frozen=True)
+class Edit(Command[T]):
+    """Any other change. `verb` must work on a document, too."""
+
+    verb: Callable[[Target], T]
+    about: tuple[str, ...] = ()
+
+    @property
+    def named(self) -> tuple[str, ...]:
+        return self.about
+
+    def run(self, target: Target, author: Author) -> T:
+        return self.verb(target)
+
+
+def at_once(target: Target, author: Author, verb: Callable[[DocumentTarget], T]) -> T:
+    """Commit all that a verb does to the configuration as one transaction. The status section stays as it is."""
+    return edit(target, lambda cib: verb(DocumentTarget(cib, check=False)), author.program)

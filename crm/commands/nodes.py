@@ -1,0 +1,159 @@
+"""Define the commands about nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from crm.cib import connections
+from crm.commands.command import Author, Command, Departure, at_once
+from crm.verbs import nodes
+
+if TYPE_CHECKING:
+    from crm.verbs.documents import DocumentTarget
+    from crm.verbs.target import Target
+
+
+@dataclass(frozen=True)
+class OnNodes(Command[None]):
+    """A command about one or several nodes."""
+
+    names: tuple[str, ...]
+
+    @property
+    def named(self) -> tuple[str, ...]:
+        return self.names
+
+    def _set(self, target: Target, author: Author, verb: Callable[[Target, str, str], str], lifetime: str) -> None:
+        """Set an attribute: in the status section if it ends with the node's restart, else in the configuration."""
+        if lifetime == "reboot":
+            for name in self.names:
+                verb(target, name, lifetime)
+        else:
+            at_once(target, author, lambda copy: [verb(copy, name, lifetime) for name in self.names])
+
+    def _end(self, target: Target, author: Author, verb: Callable[[Target, str], str], attribute: str) -> None:
+        """Remove an attribute from the configuration and from the status section."""
+        for name in at_once(target, author, lambda copy: [verb(copy, each) for each in self.names]):
+            nodes.unset_until_restart(target, name, attribute)
+
+
+@dataclass(frozen=True)
+class Standby(OnNodes):
+    """Moves all resources off nodes. `lifetime`: forever or reboot."""
+
+    lifetime: str = "forever"
+
+    @property
+    def departure(self) -> Departure:
+        return Departure.STANDBY
+
+    def run(self, target: Target, author: Author) -> None:
+        self._set(target, author, nodes.standby, self.lifetime)
+
+
+@dataclass(frozen=True)
+class Online(OnNodes):
+    """Ends the standby of nodes."""
+
+    def run(self, target: Target, author: Author) -> None:
+        self._end(target, author, nodes.online, "standby")
+
+
+@dataclass(frozen=True)
+class Maintain(OnNodes):
+    """Leaves all resources on nodes alone. `lifetime`: forever or reboot."""
+
+    lifetime: str = "forever"
+
+    def run(self, target: Target, author: Author) -> None:
+        self._set(target, author, nodes.maintain, self.lifetime)
+
+
+@dataclass(frozen=True)
+class Ready(OnNodes):
+    """Ends the maintenance of nodes."""
+
+    def run(self, target: Target, author: Author) -> None:
+        self._end(target, author, nodes.ready, "maintenance")
+
+
+@dataclass(frozen=True)
+class Leave(OnNodes):
+    """Moves the resources off nodes, and ends their daemons.
+
+    Any nodes can be reviewed. A daemon can only end itself or all, so `run` needs the target's own node or all nodes.
+    """
+
+    everywhere: bool = False
+
+    @property
+    def departure(self) -> Departure:
+        return Departure.SHUTDOWN
+
+    def run(self, target: Target, author: Author) -> None:
+        target.call("shutdown", **({"everywhere": True} if self.everywhere else {}))
+
+    def assume(self, copy: DocumentTarget) -> None:
+        for name in _configured(copy, self.names):
+            nodes.standby(copy, name)
+
+
+@dataclass(frozen=True)
+class Fence(Command[None]):
+    """Fences a node, and waits for the confirmation. `action`: reboot, off or on."""
+
+    node: str
+    action: str = "reboot"
+    delay_ms: int = 0
+    tolerance_ms: int = 0
+
+    @property
+    def named(self) -> tuple[str, ...]:
+        return (self.node,)
+
+    @property
+    def departure(self) -> Departure | None:
+        return None if self.action == "on" else Departure.POWER
+
+    @property
+    def request(self) -> dict[str, Any]:
+        """Parameters of `node.fence`. Unused options are left out, since an older daemon does not know them."""
+        given = {"node": self.node, "action": self.action, "delay_ms": self.delay_ms, "tolerance_ms": self.tolerance_ms}
+        return {name: value for name, value in given.items() if value != 0}
+
+    def run(self, target: Target, author: Author) -> None:
+        target.call("node.fence", **self.request)
+
+    def assume(self, copy: DocumentTarget) -> None:
+        from crm.policy import inject
+
+        # A device may also fence a machine that is no node.
+        if self.departure and _configured(copy, self.named):
+            inject.node_fail(copy.load(), self.node)
+
+
+@dataclass(frozen=True)
+class ConfirmOff(Command[None]):
+    """Tells the cluster that a lost node is off."""
+
+    node: str
+
+    @property
+    def named(self) -> tuple[str, ...]:
+        return (self.node,)
+
+    def run(self, target: Target, author: Author) -> None:
+        target.call("node.confirm_fenced", node=self.node)
+
+    def assume(self, copy: DocumentTarget) -> None:
+        from crm.policy import inject
+
+        inject.node_down(copy.load(), nodes.name_of(copy, self.node))
+
+
+def _configured(copy: DocumentTarget, names: tuple[str, ...]) -> list[str]:
+    cib = copy.load()
+    known = {*(node.get("uname") for node in cib.iterfind("configuration/nodes/node")), *connections.remote_nodes(cib)}
+    return [name for name in names if name in known]

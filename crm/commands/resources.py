@@ -1,0 +1,228 @@
+"""Define the commands about resources."""
+
+from __future__ import annotations
+
+import time
+from abc import abstractmethod
+from collections.abc import Iterator
+from dataclasses import KW_ONLY, dataclass
+from typing import TYPE_CHECKING, ClassVar, Final, TypeVar
+
+from crm.api import errors
+from crm.api.errors import ApiError
+from crm.commands.command import Author, Command, Stage, at_once
+from crm.commands.costs import Cost, Kind
+from crm.editing import move_leases
+from crm.policy.reasons.facts import BAN
+from crm.verbs import failures, hands_off, lifecycle, moves, nodes
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+    from crm.verbs.documents import DocumentTarget
+    from crm.verbs.target import Target
+
+T = TypeVar("T")
+FOREVER: Final = "forever"
+"""Lifetime of a move or ban that only ends when it is cleared."""
+
+
+@dataclass(frozen=True)
+class SetMeta(Command[dict[str, lifecycle.Set]]):
+    """Sets a meta-attribute of resources, or of all resources of a tag. The result is by resource."""
+
+    resources: tuple[str, ...]
+    name: str
+    value: str
+
+    @property
+    def named(self) -> tuple[str, ...]:
+        return self.resources
+
+    def run(self, target: Target, author: Author) -> dict[str, lifecycle.Set]:
+        def change(copy: DocumentTarget) -> dict[str, lifecycle.Set]:
+            cib = copy.load()
+            meant = lifecycle.named(cib, self.resources)
+            return {each: lifecycle.set_one(cib, each, self.name, self.value) for each in meant}
+
+        return at_once(target, author, change)
+
+
+def start(*resources: str) -> SetMeta:
+    return SetMeta(resources, lifecycle.TARGET_ROLE, "Started")
+
+
+def stop(*resources: str) -> SetMeta:
+    return SetMeta(resources, lifecycle.TARGET_ROLE, "Stopped")
+
+
+def promote(*resources: str) -> SetMeta:
+    return SetMeta(resources, lifecycle.TARGET_ROLE, "Promoted")
+
+
+def demote(*resources: str) -> SetMeta:
+    return SetMeta(resources, lifecycle.TARGET_ROLE, "Unpromoted")
+
+
+def manage(*resources: str) -> SetMeta:
+    return SetMeta(resources, "is-managed", "true")
+
+
+def unmanage(*resources: str) -> SetMeta:
+    return SetMeta(resources, "is-managed", "false")
+
+
+@dataclass(frozen=True)
+class OnResource(Command[T]):
+    """A command about one resource, and perhaps one of its nodes."""
+
+    resource: str
+    node: str | None = None
+
+    @property
+    def named(self) -> tuple[str, ...]:
+        return (self.resource,)
+
+
+@dataclass(frozen=True)
+class Placement(OnResource[moves.Moved]):
+    """A move or a ban. `lifetime`: a duration, a date or `forever`. The default is the property `move-lifetime`.
+
+    If the author is a person, the constraint names the person, and moves and bans that have ended are removed.
+    """
+
+    lifetime: str = ""
+    _: KW_ONLY
+    promoted: bool = False
+
+    @abstractmethod
+    def constrain(self, copy: DocumentTarget, until: str) -> moves.Moved:
+        """Create the constraint."""
+
+    def run(self, target: Target, author: Author) -> moves.Moved:
+        try:
+            return at_once(target, author, lambda copy: self._place(copy, author.person, sweep=bool(author.person)))
+        except ApiError as error:
+            if error.code != errors.PERMISSION_DENIED or not author.person:
+                raise
+        # Access control lists may allow this constraint, but not the removal of others.
+        return at_once(target, author, lambda copy: self._place(copy, author.person, sweep=False))
+
+    def _place(self, copy: DocumentTarget, person: str, *, sweep: bool) -> moves.Moved:
+        cib = copy.load()
+        if sweep:
+            move_leases.sweep(cib, int(time.time()))
+        moved = self.constrain(copy, self._end(cib))
+        if person:
+            move_leases.sign(cib, (moved.id, f"{BAN}{moved.resource}-on-{moved.banned}"), person)
+        return moved
+
+    def _end(self, cib: _Element) -> str:
+        if self.lifetime == FOREVER:
+            return ""
+        return moves.end_of(self.lifetime) if self.lifetime else moves.default_end(cib)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Move(Placement):
+    """Moves a resource to a node, or away from its present one.
+
+    `force`: also ban the present node. `may_stay`: a move to the present node keeps the resource there, and is no
+    error.
+    """
+
+    force: bool = False
+    may_stay: bool = True
+
+    def constrain(self, copy: DocumentTarget, until: str) -> moves.Moved:
+        how = {"promoted": self.promoted, "force": self.force, "may_stay": self.may_stay}
+        return moves.move(copy, self.resource, self.node, until=until, **how)
+
+
+@dataclass(frozen=True)
+class Ban(Placement):
+    """Keeps a resource off a node. The default is its present node."""
+
+    def constrain(self, copy: DocumentTarget, until: str) -> moves.Moved:
+        return moves.ban(copy, self.resource, self.node, until=until, promoted=self.promoted)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Clear(OnResource[list[str]]):
+    """Takes back moves and bans. `moves.clear` explains the options."""
+
+    promoted: bool = False
+    expired: bool = False
+    force: bool = False
+
+    def run(self, target: Target, author: Author) -> list[str]:
+        which = {"promoted": self.promoted, "expired": self.expired, "force": self.force}
+        return at_once(target, author, lambda copy: moves.clear(copy, self.resource, self.node, **which))
+
+
+@dataclass(frozen=True, kw_only=True)
+class Restart(OnResource[list[str]]):
+    """Stops a resource, waits, and starts it again. The result says where it runs then."""
+
+    limit_s: float = lifecycle.LIMIT_S
+
+    def run(self, target: Target, author: Author) -> list[str]:
+        return lifecycle.restart(target, self.resource, self.node, self.limit_s, force=True)
+
+    def assume(self, copy: DocumentTarget) -> None:
+        lifecycle.check_stops_for_restart(copy, self.resource, self.node)
+        self._ban(copy).renew()
+
+    def later(self) -> tuple[Stage, ...]:
+        return (lambda copy: self._ban(copy).remove(),)
+
+    def _ban(self, copy: DocumentTarget) -> lifecycle.TemporaryBan:
+        # Nobody renews the ban of a copy, so it has to outlast a slow forecast.
+        return lifecycle.ban_for_restart(copy, self.resource, self.node, lifecycle.LIMIT_S)
+
+    def own_costs(self, cib: _Element) -> Iterator[Cost]:
+        if reason := hands_off.starts_nothing(cib):
+            yield Cost(Kind.NO_RESTART, f"{self.resource} would stop and not start again: {reason}.")
+
+
+@dataclass(frozen=True)
+class Cleanup(Command[int]):
+    """Forgets failures, or with `refresh` whole histories. `lifecycle.forget` explains the options.
+
+    The resource does not count as named: an operator who cleans up does not expect a running service to move.
+    """
+
+    data_loss: ClassVar[Kind] = Kind.DATA_BY_CLEANUP
+
+    resource: str | None = None
+    node: str | None = None
+    _: KW_ONLY
+    refresh: bool = False
+    alone: bool = False
+    operation: str | None = None
+    interval_ms: int = 0
+
+    def run(self, target: Target, author: Author) -> int:
+        return lifecycle.forget(
+            target,
+            self.resource,
+            self.node,
+            everything=self.refresh,
+            alone=self.alone,
+            operation=self.operation,
+            interval_ms=self.interval_ms,
+        )
+
+    def assume(self, copy: DocumentTarget) -> None:
+        if self.node is not None:
+            nodes.name_of(copy, self.node)
+        resource = None if self.resource is None else lifecycle.known_id(copy, self.resource)
+        failures.forget_in(
+            copy.load(),
+            resource,
+            self.node,
+            alone=self.alone,
+            refresh=self.refresh,
+            operation=self.operation,
+            interval_ms=None if self.operation is None else self.interval_ms,
+        )

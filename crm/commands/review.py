@@ -1,0 +1,174 @@
+"""Find out what a command would lead to, and what it would cost.
+
+Theory of operation. The command changes a copy of the CIB, and the policy engine decides about the copy. The command
+never gets the cluster itself, so a review cannot write. It raises the errors that the real change would raise.
+
+Decisions take long in a large cluster. So a review computes each part when a client first asks for it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from copy import deepcopy
+from dataclasses import dataclass
+from functools import cached_property
+from typing import TYPE_CHECKING, Final
+
+from crm.api.errors import ApiError
+from crm.cib import xml
+from crm.cib.own_requests import PROVISIONAL
+from crm.commands.command import Command, Departure, Stage
+from crm.commands.costs import EVERYTHING, Cost, Kind, Refused
+from crm.editing.review import leaving
+from crm.editing.review import plan as planning
+from crm.editing.review.plan import Plan, Step
+from crm.editing.review.unwatched import MAX_NAMED
+from crm.policy.reasons.words import listed
+from crm.policy.values import truthy
+from crm.verbs import data_loss, lifecycle, losses, quorum
+from crm.verbs.documents import DocumentTarget
+from crm.verbs.target import read
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+    from crm.verbs.target import Target
+
+_OF_SETTINGS: Final = frozenset((Kind.TWO_WRITERS, Kind.UNRECOVERED, Kind.UNPROTECTED))
+_OF_DEPARTURE: Final = frozenset((Kind.STRANDED, Kind.FENCING, Kind.LEFT_RUNNING))
+_OF_PLAN: Final = frozenset((Kind.NO_NODE, Kind.UNWATCHED, Kind.OTHERS, Kind.OTHERS_DOWN, Kind.LEFT_RUNNING))
+
+
+def review(command: Command[object], cluster: Target, *, thorough: bool = False) -> Review:
+    """Return the review of a command. Raise ApiError if the command is impossible. `thorough`: see `Review`."""
+    before = read(cluster)
+    after = deepcopy(before)
+    command.assume(DocumentTarget(after, check=False))
+    own = list(command.own_costs(before))
+    if command.departure in (Departure.SHUTDOWN, Departure.POWER):
+        own += _lose_votes(cluster, after, command.named)
+    return Review(
+        before,
+        after,
+        named=tuple(lifecycle.named(before, command.named)),
+        thorough=thorough,
+        departure=command.departure,
+        later=command.later(),
+        own_costs=tuple(own),
+        data_loss=command.data_loss,
+    )
+
+
+def _lose_votes(cluster: Target, after: _Element, nodes: Collection[str]) -> list[Cost]:
+    """Return the cost if the cluster has no quorum without these nodes, and mark that in `after`."""
+    try:
+        lost = quorum.lost_without(quorum.messaging(cluster, "quorum"), after, nodes)
+    except ApiError as error:
+        if isinstance(cluster, DocumentTarget):  # A document has no votes.
+            return []
+        # A user may fence nodes without the right to see the votes.
+        return [Cost(Kind.QUORUM, f"It is unknown whether the other nodes keep their quorum: {error.message}.")]
+    if not lost:
+        return []
+    after.set("have-quorum", "0")
+    return [Cost(Kind.QUORUM, lost)]
+
+
+@dataclass(frozen=True)
+class Review:
+    """Steps and costs of a change from one CIB to another. An editor that has both CIBs creates it directly.
+
+    `thorough`: also plan in a cluster that is too large for a quick decision. `Command` explains the other fields.
+    """
+
+    before: _Element
+    after: _Element
+    named: tuple[str, ...] = ()
+    thorough: bool = False
+    departure: Departure | None = None
+    later: tuple[Stage, ...] = ()
+    own_costs: tuple[Cost, ...] = ()
+    data_loss: Kind = Kind.DATA
+
+    @cached_property
+    def plan(self) -> Plan | None:
+        """What the cluster does because of the change. None if the cluster is too large."""
+        if not self.later and xml.to_bytes(self.before) == xml.to_bytes(self.after):
+            return Plan((), ())
+        limit = None if self.thorough or self.departure else planning.MAX_RESOURCES
+        return planning.of(self.before, self.after, limit=limit, later=self.later)
+
+    @property
+    def steps(self) -> tuple[Step, ...] | None:
+        return None if self.plan is None else self.plan.steps
+
+    def costs(self, kinds: frozenset[Kind] = EVERYTHING) -> tuple[Cost, ...]:
+        """Return the costs of these kinds, the worst first."""
+        found = [
+            *self.own_costs,
+            *(self._of_settings if kinds & _OF_SETTINGS else ()),
+            *(self._of_departure if kinds & _OF_DEPARTURE else ()),
+            *(self._of_plan() if kinds & _OF_PLAN else ()),
+            *(self._of_data if self.data_loss in kinds else ()),
+            *(self._provisional() if Kind.PROVISIONAL in kinds else ()),
+        ]
+        return tuple(each for kind in Kind if kind in kinds for each in found if each.kind is kind and each.text)
+
+    def refuse(self, kinds: frozenset[Kind]) -> None:
+        """Raise `Refused` if there is a cost of these kinds."""
+        if found := self.costs(kinds):
+            raise Refused(found)
+
+    @cached_property
+    def _of_settings(self) -> tuple[Cost, ...]:
+        return tuple(
+            Cost(Kind.TWO_WRITERS if each.data else Kind.UNRECOVERED if each.now else Kind.UNPROTECTED, each.text)
+            for each in losses.of_edit(self.before, self.after)
+        )
+
+    @cached_property
+    def _of_departure(self) -> tuple[Cost, ...]:
+        cib, nodes, power = self.before, self.named, self.departure is Departure.POWER
+        if self.departure is None:
+            return ()
+        if self.departure is Departure.STANDBY:
+            return (Cost(Kind.STRANDED, leaving.lost_services(cib, nodes, standby=True, found=self.plan)),)
+        keeps_quorum = self.after.get("have-quorum") == cib.get("have-quorum")
+        as_standby = self.plan if keeps_quorum and not power else None
+        return (
+            Cost(Kind.STRANDED, leaving.lost_services(cib, nodes, power=power, found=as_standby)),
+            Cost(Kind.STRANDED if power else Kind.LEFT_RUNNING, leaving.left_alone(cib, nodes, power=power)),
+            Cost(Kind.FENCING, leaving.lost_fencing(cib, nodes) if keeps_quorum else ""),
+        )
+
+    def _of_plan(self) -> Iterator[Cost]:
+        plan = self.plan
+        if plan is None:
+            return
+        if others := plan.others(self.named):
+            yield Cost(Kind.OTHERS, f"{listed(others, MAX_NAMED)} would stop or move.")
+        meant = self.named if self.departure is Departure.POWER else ()
+        if fenced := [node for node in plan.fenced if node not in meant]:
+            yield Cost(Kind.OTHERS, f"{listed(fenced, MAX_NAMED)} would be fenced.")
+        if any(each.kind is Kind.STRANDED and each.text for each in self._of_departure):
+            return  # That cost names the same services.
+        if lost := plan.lost(self.named):
+            it = "it stops" if len(lost) == 1 else "they stop"
+            yield Cost(Kind.NO_NODE, f"No node can run {', '.join(lost)} then: {it}.")
+        if self.departure in (None, Departure.STANDBY):
+            down = [name for name in plan.lost() if name not in lost]
+            yield Cost(Kind.OTHERS_DOWN, leaving.stopping("After this change no node", down))
+        yield Cost(Kind.UNWATCHED, plan.unwatched)
+        yield from (Cost(Kind.LEFT_RUNNING, each) for each in plan.notes)
+
+    @cached_property
+    def _of_data(self) -> tuple[Cost, ...]:
+        if not data_loss.is_possible(self.before):
+            return ()
+        return (Cost(self.data_loss, data_loss.of(self.before, self.steps or ())),)
+
+    def _provisional(self) -> Iterator[Cost]:
+        if truthy(self.before.get("have-quorum", "true")) or self.later or self.departure is Departure.SHUTDOWN:
+            return
+        if xml.configuration_digest(self.before) != xml.configuration_digest(self.after):
+            yield Cost(Kind.PROVISIONAL, f"{PROVISIONAL.message[0].upper()}{PROVISIONAL.message[1:]}.")
