@@ -65,7 +65,7 @@ ALLOWED: dict[str, set[str]] = {
     "crm.executor": {"crm.cib", "agents", "agents.syscalls"},
     "crm.attributes": {"crm.cib"},
     "crm.api": {"crm.cib"},
-    "crm.remote.link": {"agents.syscalls", "crm.api", "crm.certificates", "crm.controller", "messaging"},
+    "crm.remote.link": {"agents", "agents.syscalls", "crm.api", "crm.certificates", "crm.controller", "messaging"},
     "crm.remote": {
         *("agents.dataclass_cache", "crm.remote.link", "crm.api", "crm.certificates", "crm.credentials"),
         *("crm.cib", "crm.controller", "crm.daemon", "crm.executor"),

@@ -22,7 +22,7 @@ from lxml import etree
 from crm.cib import connections
 from crm.editing.review import unwatched
 from crm.editing.review.following import following
-from crm.policy.forecast import until_idle
+from crm.policy.forecast import agent_decides, left_to_agents, until_idle
 from crm.policy.model import Clone, Primitive, Role
 from crm.policy.reasons.held_up import HeldUp, held_up
 from crm.policy.render.summary import Change
@@ -88,6 +88,8 @@ class Plan:
     """Sentences about what the edit asks for, and the cluster puts off."""
     held: tuple[HeldUp, ...] = ()
     """Services that have to stop, but wait for a resource that the cluster leaves alone."""
+    depends_on: tuple[str, ...] = ()
+    """Sentences about steps whose outcome an agent decides."""
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -169,7 +171,11 @@ def of(
     lines = (*(f"  * {line}" for line in fenced.values()), *map(_line, fresh))
     steps = (*(Step("Fence", node, "") for node in fenced), *map(_step, fresh))
     left = " ".join(unwatched.on_remote_nodes(first.state, {(each.change, each.what) for each in steps}))
-    return Plan(lines, disturbed, steps, left, notes, held)
+    return Plan(lines, disturbed, steps, left, notes, held, depends_on(transitions))
+
+
+def depends_on(transitions: list[Transition]) -> tuple[str, ...]:
+    return tuple(map(agent_decides, left_to_agents(action for each in transitions for action in each.synapses)))
 
 
 def _new_changes(transitions: list[Transition], anyway: list[Transition]) -> list[Change]:

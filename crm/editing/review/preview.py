@@ -12,7 +12,7 @@ from typing import Final
 
 from lxml import etree
 
-from crm.editing.review.plan import Later, course
+from crm.editing.review.plan import Later, course, depends_on
 from crm.policy.actions.model import PSEUDO
 from crm.policy.schedule import Transition, schedule
 
@@ -31,10 +31,11 @@ def of(cib: etree._Element, *, masked: bool = True, later: Later = ()) -> list[s
     now = int(time.time())
     transition = schedule(cib, now, masked=masked)
     lines = [*transition.summary.lines(), *_also(transition)]
-    for each in course(cib, transition, later, masked=masked)[1:]:
+    transitions = course(cib, transition, later, masked=masked)
+    for each in transitions[1:]:
         more = [line for line in each.summary.lines() if line not in lines]
         lines += ["Then:", *more] if more else []
-    return lines
+    return [*lines, *depends_on(transitions)]
 
 
 def _also(transition: Transition) -> list[str]:
