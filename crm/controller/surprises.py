@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from lxml import etree
 
+from crm.cib.history import is_pending, rc_of
 from crm.controller import membership, properties, remote, status
 from crm.controller.graph import Action, Graph
 from crm.controller.messages import Changes, Refusal, Result
@@ -25,12 +26,12 @@ def unforeseen(changes: Changes, effective: list[Update], matched: set[str]) -> 
     """Return why these updates need a new decision. None if the transition expected them."""
     for update in effective:
         match update:
-            case Operation() if update.entry.get("op-status") == str(status.PENDING_STATUS) and changes.reason:
+            case Operation() if is_pending(update.entry) and changes.reason:
                 return changes.reason
             case Operation():
                 if update.entry.get("transition-key") not in matched:
                     what = f"{update.entry.get('operation_key')} on {update.uname}"
-                    return f"{what} gave {update.entry.get('rc-code')}"
+                    return f"{what} gave {rc_of(update.entry)}"
             case ForgetOperation() | ForgetResource():
                 if not matched:
                     return changes.reason or "operation history was cleared"
@@ -107,8 +108,7 @@ def to_find_out(document: etree._Element, view: View, refusal: Refusal, graph: G
 def _probe_again(document: etree._Element, node_id: str, name: str, resource: str, graph: Graph | None) -> list[Update]:
     """Return the updates after which a resource is probed on a node.
 
-    If the cluster saves probes, only the deletion of a history that may be active causes a probe. If the node has none,
-    such a history is written first.
+    If the cluster saves probes, a deletion causes a probe only if the resource may be active.
     """
     forget, known = ForgetResource(node_id, resource), status.lrm_resource(document, node_id, resource)
     may_be_active = known is not None and not status.found_inactive(known)
@@ -116,5 +116,4 @@ def _probe_again(document: etree._Element, node_id: str, name: str, resource: st
         return [forget]
     defined = (synapse.action.resource for synapse in graph.synapses)
     definition = next((each for each in defined if each is not None and each.id == resource), None)
-    entry = {"id": f"pending-{resource}_start_0", "operation": "start", "op-status": str(status.PENDING_STATUS)}
-    return [forget] if definition is None else [Operation(node_id, name, definition, entry), forget]
+    return [forget if definition is None else status.Probe(node_id, resource, name, definition)]
