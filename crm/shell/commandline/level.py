@@ -11,9 +11,9 @@ import importlib
 from typing import Annotated, Any, Final
 
 import typer
-from typer.core import TyperGroup
 
 from crm.shell.commandline import force, replaced_commands, shorthand
+from crm.shell.commandline.help_page import GroupedHelp, make_plain
 from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
 
@@ -30,7 +30,7 @@ SHARED: Final = {
 """Levels that also exist within another level."""
 
 
-class Level(TyperGroup):
+class Level(GroupedHelp):
     """Finds commands by their names, by older names (which are hidden), and by short forms."""
 
     def get_command(self, ctx: Any, cmd_name: str) -> Any:
@@ -72,12 +72,13 @@ def load(name: str, module: str) -> Any:
         above: Any = typer.main.get_command(parent)
         command = above.commands[name]
     command.name = name
+    make_plain(command)
     return command
 
 
 def _help_of(level: Any) -> Any:
     """Return the command `crm LEVEL help [COMMAND]`, which crmsh has beside `--help`."""
-    application = typer.Typer(add_completion=False)
+    application = typer.Typer(add_completion=False, rich_markup_mode=None)
 
     @application.command("help")
     def explain(context: typer.Context, words: Annotated[list[str] | None, typer.Argument()] = None) -> None:
@@ -89,7 +90,7 @@ def _help_of(level: Any) -> Any:
 
 def standing_in(name: str, hint: str) -> Any:
     """Return a command that only says what to use instead. Its help says the same."""
-    application = typer.Typer(add_completion=False)
+    application = typer.Typer(add_completion=False, rich_markup_mode=None)
 
     @application.command(name, help=hint, context_settings={"ignore_unknown_options": True})
     def refuse(words: Annotated[list[str] | None, typer.Argument(hidden=True)] = None) -> None:

@@ -14,12 +14,12 @@ from functools import cache
 from typing import Annotated, Any, Final
 
 import typer
-from typer.core import TyperGroup
 
 from crm.api.errors import ApiError
 from crm.shell import textfile
 from crm.shell.commandline import preferences, replaced_commands
 from crm.shell.commandline import reason as reasons
+from crm.shell.commandline.help_page import GroupedHelp
 from crm.shell.commandline.level import choose, load, standing_in
 from crm.shell.commandline.levels import ABBREVIATIONS, LEVELS
 from crm.shell.error_text import text_of
@@ -30,7 +30,7 @@ _PRINTABLE: Final = re.compile("[\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010
 CONTEXT: Final = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 
 
-class LazyGroup(TyperGroup):
+class LazyGroup(GroupedHelp):
     """Imports the module of a level when it is needed. Help and suggestions need all of them."""
 
     def get_command(self, ctx: Any, cmd_name: str) -> Any:

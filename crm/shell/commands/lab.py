@@ -20,9 +20,10 @@ from crm.lab import cluster, layout
 from crm.lab.client import ask
 from crm.lab.configuration import timers_for
 from crm.lab.layout import Lab, LabError, TieBreaker, Timers
+from crm.shell.commandline.help_page import GroupedHelp
 from crm.verbs.logins import login_links
 
-app = typer.Typer(help="Clusters on this machine: real nodes, faults on demand.", no_args_is_help=True)
+app = typer.Typer(cls=GroupedHelp, help="Clusters on this machine: real nodes, faults on demand.", no_args_is_help=True)
 P = ParamSpec("P")
 FORM_LIMIT_S = 60.0
 

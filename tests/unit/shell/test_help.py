@@ -1,0 +1,46 @@
+"""What a new user sees in `crm --help`."""
+
+import re
+
+import pytest
+from test_documentation import unknown
+
+from crm.shell.commandline.tree import root_group
+from crm.shell.main import start
+
+
+@pytest.fixture
+def shown(capsys, monkeypatch):
+    monkeypatch.setenv("COLUMNS", "80")
+
+    def run(*words):
+        assert start(list(words)) == 0
+        return capsys.readouterr().out
+
+    return run
+
+
+@pytest.mark.parametrize("word", ["--help", "-h", "help"])
+def test_the_first_screen_has_groups_of_examples_that_the_shell_knows(shown, word):
+    screen = shown(word).splitlines()[:24]
+    examples = [found[1] for line in screen if (found := re.match(r"  (crm .*?)  ", line))]
+    assert {"status", "why", "resource", "node", "configure", "help"} <= {each.split()[1] for each in examples}
+    assert [wrong for each in examples for wrong in unknown(root_group(), each)] == []
+    assert sum(line.endswith(":") for line in screen) >= 3
+    assert max(map(len, screen)) <= 80
+
+
+def test_each_command_is_listed_once_and_no_switch_seems_to_take_a_value(shown):
+    def check(command, path):
+        text = shown(*path, "--help")
+        assert "<bool>" not in text and "\\[" not in text, path
+        for name in command.list_commands(None) if hasattr(command, "commands") else ():
+            if not (below := command.get_command(None, name)).hidden:
+                assert len(re.findall(rf"^  {name}  ", text, re.MULTILINE)) == 1, (path, name)
+                check(below, (*path, name))
+
+    check(root_group(), ())
+
+
+def test_the_level_cluster_begins_with_its_health(shown):
+    assert re.search(r":\n  (\S+)", shown("cluster", "--help"))[1] == "health"
