@@ -9,6 +9,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
+from bare_server import programs_beyond
 from fence_endpoints import HERE, SYSTEM_PYTHON, Plugs, process
 from systemd_lan import Router, Server, lan
 from systemd_machine import SystemdMachine
@@ -36,15 +37,12 @@ FOREIGN = ("/usr/sbin/crm_mon", "/usr/sbin/cibadmin")
 
 
 def told(step: int | str) -> list[str]:
-    """Return the commands of a section, without comments and without those that fetch Debian's packages.
-
-    crmsh is installed on these machines, so `crm` is typed as `vigil`, as the page says.
-    """
+    """Return the commands of a section, without comments. The fixture `network` stands in for `apt-get`."""
     title = step if isinstance(step, str) else rf"{step}\. "
     section = re.search(rf"^## {title}.*?(?=^## |\Z)", PAGES, re.MULTILINE | re.DOTALL)
     assert section, f"the pages have no section {title}"
     lines = (line.split("  #")[0].strip() for line in re.findall(r"^    (\S.*)$", section[0], re.MULTILINE))
-    return [re.sub(r"^crm ", "vigil ", line) for line in lines if not line.startswith("apt-get ")]
+    return [line for line in lines if not line.startswith("apt-get ")]
 
 
 @pytest.fixture(scope="module")
@@ -56,9 +54,15 @@ def package() -> Path:
 
 @pytest.fixture(scope="module")
 def network(tmp_path_factory: pytest.TempPathFactory, package: Path) -> Iterator[tuple[dict[str, Server], Router]]:
-    """Provide two bare servers behind one router, each with the package in root's home."""
+    """Provide two servers behind one router, each with the package in root's home.
+
+    They have only the programs that the page's `apt-get` brings. So a test fails if the page forgets a package.
+    """
+    installed = re.search(r"^    apt-get install -y (.*)$", PAGES, re.MULTILINE)[1].split()
+    absent = programs_beyond(installed) - set(FOREIGN)
     with lan(tmp_path_factory.mktemp("servers"), ADDRESSES) as (found, router):
         for server in found.values():
+            server.run("xargs", "-0", "rm", "-f", input="\0".join(absent))
             server.path(f"/root/{package.name}").write_bytes(package.read_bytes())
         yield found, router
 
