@@ -6,7 +6,6 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any
 
-from crm.cib import connections
 from crm.commands.command import Author, Command, Departure, at_once
 from crm.verbs import nodes
 
@@ -83,20 +82,20 @@ class Ready(OnNodes):
 class Leave(OnNodes):
     """Moves the resources off nodes, and ends their daemons.
 
-    Any nodes can be reviewed. A daemon can only end itself or all, so `run` needs the target's own node or all nodes.
+    Any nodes can be reviewed. A daemon can only end itself, so `run` is for the target's own node.
     """
-
-    everywhere: bool = False
 
     @property
     def departure(self) -> Departure:
         return Departure.SHUTDOWN
 
     def run(self, target: Target, author: Author) -> None:
-        target.call("shutdown", **({"everywhere": True} if self.everywhere else {}))
+        target.call("shutdown")
 
     def assume(self, copy: DocumentTarget) -> None:
-        for name in _configured(copy, self.names):
+        from crm.editing.review.leaving import configured
+
+        for name in configured(copy.load(), self.names):
             nodes.standby(copy, name)
 
 
@@ -127,10 +126,11 @@ class Fence(Command[None]):
         target.call("node.fence", **self.request)
 
     def assume(self, copy: DocumentTarget) -> None:
+        from crm.editing.review.leaving import configured
         from crm.policy import inject
 
         # A device may also fence a machine that is no node.
-        if self.departure and _configured(copy, self.named):
+        if self.departure and configured(copy.load(), self.named):
             inject.node_fail(copy.load(), self.node)
 
 
@@ -151,9 +151,3 @@ class ConfirmOff(Command[None]):
         from crm.policy import inject
 
         inject.node_down(copy.load(), nodes.name_of(copy, self.node))
-
-
-def _configured(copy: DocumentTarget, names: tuple[str, ...]) -> list[str]:
-    cib = copy.load()
-    known = {*(node.get("uname") for node in cib.iterfind("configuration/nodes/node")), *connections.remote_nodes(cib)}
-    return [name for name in names if name in known]

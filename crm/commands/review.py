@@ -133,13 +133,22 @@ class Review:
             return ()
         if self.departure is Departure.STANDBY:
             return (Cost(Kind.STRANDED, leaving.lost_services(cib, nodes, standby=True, found=self.plan)),)
-        keeps_quorum = self.after.get("have-quorum") == cib.get("have-quorum")
-        as_standby = self.plan if keeps_quorum and not power else None
         return (
-            Cost(Kind.STRANDED, leaving.lost_services(cib, nodes, power=power, found=as_standby)),
+            Cost(Kind.STRANDED, leaving.lost_services(cib, nodes, power=power, found=self._handover)),
             Cost(Kind.STRANDED if power else Kind.LEFT_RUNNING, leaving.left_alone(cib, nodes, power=power)),
-            Cost(Kind.FENCING, leaving.lost_fencing(cib, nodes) if keeps_quorum else ""),
+            Cost(Kind.FENCING, leaving.lost_fencing(cib, nodes) if self._keeps_quorum else ""),
         )
+
+    @property
+    def _keeps_quorum(self) -> bool:
+        return self.after.get("have-quorum") == self.before.get("have-quorum")
+
+    @cached_property
+    def _handover(self) -> Plan | None:
+        """The plan if quorum and fencing hold up nothing. It shows which services other nodes can take over."""
+        if self.departure is Departure.POWER or (self.departure and not self._keeps_quorum):
+            return leaving.as_standby(self.before, self.named)
+        return self.plan
 
     def _of_plan(self) -> Iterator[Cost]:
         plan = self.plan
@@ -163,9 +172,9 @@ class Review:
 
     @cached_property
     def _of_data(self) -> tuple[Cost, ...]:
-        if not data_loss.is_possible(self.before):
+        if not data_loss.is_possible(self.before) or self._handover is None:
             return ()
-        return (Cost(self.data_loss, data_loss.of(self.before, self.steps or ())),)
+        return (Cost(self.data_loss, data_loss.of(self.before, self._handover.steps)),)
 
     def _provisional(self) -> Iterator[Cost]:
         if truthy(self.before.get("have-quorum", "true")) or self.later or self.departure is Departure.SHUTDOWN:

@@ -217,11 +217,13 @@ class Pages:
             raise ApiError(errors.BAD_REQUEST, f"type {command.about} to confirm")
         if command.checked and form.get("checked") != "yes":
             raise ApiError(errors.BAD_REQUEST, "confirm in the plan that you have checked this. Nothing was changed")
-        from crm.console.consequences import run
-
         lose = form.get("lose") == "yes"
         job = await self._console.jobs.begin(
-            visitor.session, visitor.name, command.title, lambda target: run(command, target, lose=lose), command.about
+            visitor.session,
+            visitor.name,
+            command.title,
+            lambda target: command.run(target, visitor.name, lose=lose),
+            command.about,
         )
         return redirect(f"/progress/{job.id}")
 

@@ -1,9 +1,8 @@
-"""Find the function that runs a `crm` command. Each button of the console stands for such a command.
+"""Parse the `crm` commands that the buttons of the console stand for.
 
 Theory of operation. A page has no actions of its own. It has command lines, such as `crm resource move web n2 2h`, and
-`understand` finds the function of `crm.verbs` for each. The function first runs on a copy of the configuration, to show
-what would happen (`crm.console.consequences`). When the user agrees, it runs on the live cluster. So users learn the
-commands from the console, and each proposal of `crm why` can be a button.
+`understand` finds the value of `crm.commands` for each. The page shows its review, and applies it when the user agrees.
+So users learn the commands from the console, and each proposal of `crm why` can be a button.
 """
 
 from __future__ import annotations
@@ -11,17 +10,25 @@ from __future__ import annotations
 import shlex
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from crm.api import errors
 from crm.api.errors import ApiError
-from crm.verbs import attributes, lifecycle, maintenance, moves, nodes, quorum, tickets, values
-from crm.verbs.target import read
+from crm.cib import xml
+from crm.commands import cluster, command, nodes, resources
+from crm.commands.apply import apply
+from crm.commands.costs import Client, Refused, Stance, sentences
+from crm.verbs import attributes, values
+from crm.verbs.nodes import unset_until_restart
 
 if TYPE_CHECKING:
+    from crm.commands.review import Review
     from crm.verbs.target import Target
 
-Verb = Callable[..., object]
+Make = Callable[..., command.Command[object]]
+PROGRAM: Final = "console"
+_REFUSED: Final = Client.CONSOLE.kinds(Stance.REFUSES)
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +37,7 @@ class Form:
 
     words: str
     title: str
-    verb: Verb
+    make: Make
     danger: bool = False
     typed: bool = False
     """True if the user has to type the name of the resource or node to confirm the command."""
@@ -73,29 +80,35 @@ class Command:
         """
         return bool(self.form.caution) and not self.form.typed
 
-    def run(self, target: Target) -> object:
-        """Run the command. Raise ApiError if the user may not do this."""
-        return self.form.verb(target, *self.arguments)
+    def review(self, target: Target) -> Review:
+        """Return the steps and costs. Raise ApiError if the command would be refused."""
+        from crm.commands.review import review  # The policy engine needs much memory, and most pages do without it.
+
+        found = review(self.form.make(*self.arguments), target)
+        if costs := found.costs(_REFUSED):
+            raise self._explained(Refused(costs))
+        return found
+
+    def run(self, target: Target, user: str, *, lose: bool = False) -> object:
+        """Run the command, or raise ApiError. `lose`: the user has agreed to the costs that the console asks about."""
+        accepted = Client.CONSOLE.tolerated | (Client.CONSOLE.kinds(Stance.ASKS) if lose else frozenset())
+        author = command.Author(PROGRAM, f"{user} via the {PROGRAM}")
+        try:
+            return apply(self.form.make(*self.arguments), target, accepted, author)
+        except Refused as refused:
+            raise self._explained(refused) from None
+
+    def _explained(self, refused: Refused) -> ApiError:
+        """Return the refusal with the way to overrule it."""
+        text = f"{sentences(refused.costs)} Nothing was changed"
+        if any(each.kind in _REFUSED for each in refused.costs):
+            return ApiError(refused.code, f"{text}. To do it all the same: crm --force{self.text.removeprefix('crm')}")
+        return ApiError(errors.CONFLICT, f"{text}: look at the plan again, and agree there")
 
 
-def _move(target: Target, resource: str, node: str, lifetime: str = "") -> object:
-    return moves.move(target, resource, node, until=moves.end_of(lifetime) if lifetime else "")
-
-
-def _ban(target: Target, resource: str, node: str, lifetime: str = "") -> object:
-    return moves.ban(target, resource, node, until=moves.end_of(lifetime) if lifetime else "")
-
-
-def _clean_up(target: Target, resource: str, node: str = "") -> object:
-    return lifecycle.forget(target, resource, node or None)
-
-
-def _fence(target: Target, node: str) -> object:
-    return target.call("node.fence", node=node, action="reboot")
-
-
-def _clear_state(target: Target, node: str) -> object:
-    return target.call("node.confirm_fenced", node=node)
+def _edit(verb: Callable[..., object]) -> Make:
+    """Return the maker of a command that calls a verb. Its first argument names a resource or node."""
+    return lambda *words: command.Edit(lambda target: verb(target, *words), words[:1])
 
 
 def _parameter(target: Target, resource: str, name: str, value: str) -> object:
@@ -125,22 +138,17 @@ def _capacity(target: Target, node: str, name: str, value: str) -> None:
 
 
 def _configured(target: Target, path: str, value: str) -> None:
-    """Set a value by its path, such as `web.stop.timeout`.
-
-    Raise ApiError if this removes a safeguard that is in use.
-    """
+    """Set a value by its path, such as `web.stop.timeout`."""
     from crm.console.drafts import put
     from crm.editing.configuration import Configuration
     from crm.editing.single_values import set_value
-    from crm.verbs import safeguards
 
-    cib = read(target)
+    cib = xml.parse(target.call("cib.query")["xml"])  # With its comments, which the commit compares, too.
     configuration = Configuration(cib)
     try:
         set_value(configuration, path, value)
     except ValueError as error:
         raise ApiError(errors.INVALID, str(error)) from None
-    safeguards.refuse(cib, configuration.root, f"crm --force configure set {path} {value}")
     put(target, cib, configuration.root)
 
 
@@ -166,28 +174,28 @@ def _quoted(text: str) -> str:
 
 
 FORMS: Final = (
-    Form("resource start RESOURCE", "Start {0}", lifecycle.start),
-    Form("resource stop RESOURCE", "Stop {0}", lifecycle.stop, danger=True),
-    Form("resource restart RESOURCE", "Restart {0}", lifecycle.restart, danger=True),
-    Form("resource move RESOURCE NODE [LIFETIME]", "Move {0} to {1}", _move),
-    Form("resource ban RESOURCE NODE [LIFETIME]", "Keep {0} off {1}", _ban),
-    Form("resource clear RESOURCE", "Let the cluster choose the node of {0} again", moves.clear),
-    Form("resource cleanup RESOURCE [NODE]", "Forget the failures of {0}, and try again", _clean_up),
-    Form("resource manage RESOURCE", "Resume the automatic start and stop of {0}", lifecycle.manage),
-    Form("resource unmanage RESOURCE", "Pause the automatic start and stop of {0}", lifecycle.unmanage),
-    Form("resource promote RESOURCE", "Promote {0}", lifecycle.promote),
-    Form("resource demote RESOURCE", "Demote {0}", lifecycle.demote, danger=True),
-    Form("resource param RESOURCE set NAME VALUE", "Set {1} of {0}", _parameter),
-    Form("resource meta RESOURCE delete NAME", "Delete {1} of {0}", _delete_meta),
-    Form("resource utilization RESOURCE set NAME VALUE", "Set how much {1} {0} needs", _need),
-    Form("node standby NODE", "Move everything off {0}", nodes.standby),
-    Form("node online NODE", "Let {0} run services again", nodes.online),
-    Form("node maintenance NODE", "Pause all automatic starts and stops on {0}", nodes.maintain),
-    Form("node ready NODE", "Resume all automatic starts and stops on {0}", nodes.ready),
+    Form("resource start RESOURCE", "Start {0}", resources.start),
+    Form("resource stop RESOURCE", "Stop {0}", resources.stop, danger=True),
+    Form("resource restart RESOURCE", "Restart {0}", resources.Restart, danger=True),
+    Form("resource move RESOURCE NODE [LIFETIME]", "Move {0} to {1}", resources.Move),
+    Form("resource ban RESOURCE NODE [LIFETIME]", "Keep {0} off {1}", resources.Ban),
+    Form("resource clear RESOURCE", "Let the cluster choose the node of {0} again", resources.Clear),
+    Form("resource cleanup RESOURCE [NODE]", "Forget the failures of {0}, and try again", resources.Cleanup),
+    Form("resource manage RESOURCE", "Resume the automatic start and stop of {0}", resources.manage),
+    Form("resource unmanage RESOURCE", "Pause the automatic start and stop of {0}", resources.unmanage),
+    Form("resource promote RESOURCE", "Promote {0}", resources.promote),
+    Form("resource demote RESOURCE", "Demote {0}", resources.demote, danger=True),
+    Form("resource param RESOURCE set NAME VALUE", "Set {1} of {0}", _edit(_parameter)),
+    Form("resource meta RESOURCE delete NAME", "Delete {1} of {0}", _edit(_delete_meta)),
+    Form("resource utilization RESOURCE set NAME VALUE", "Set how much {1} {0} needs", _edit(_need)),
+    Form("node standby NODE", "Move everything off {0}", lambda node: nodes.Standby((node,))),
+    Form("node online NODE", "Let {0} run services again", lambda node: nodes.Online((node,))),
+    Form("node maintenance NODE", "Pause all automatic starts and stops on {0}", lambda node: nodes.Maintain((node,))),
+    Form("node ready NODE", "Resume all automatic starts and stops on {0}", lambda node: nodes.Ready((node,))),
     Form(
         "node clearstate NODE",
         "Confirm that {0} is off",
-        _clear_state,
+        nodes.ConfirmOff,
         danger=True,
         typed=True,
         caution=(
@@ -196,18 +204,18 @@ FORMS: Final = (
             "two nodes write the same data, and damage it."
         ),
     ),
-    Form("node status-attr NODE delete NAME", "Delete {1} of {0}", nodes.unset_until_restart),
-    Form("node utilization NODE set NAME VALUE", "Set the capacity of {0}: {1}", _capacity),
-    Form("node fence NODE", "Switch {0} off and on", _fence, danger=True, typed=True),
-    Form("maintenance on [NAME]", "Pause the automatic start and stop of {0}", maintenance.on),
-    Form("maintenance off [NAME]", "End the maintenance of {0}", maintenance.off),
-    Form("configure property NAME=VALUE", "Set {0}", _property),
-    Form("configure set PATH VALUE", "Set {0}", _configured),
-    Form("configure delete CONSTRAINT", "Delete the constraint {0}", _delete),
+    Form("node status-attr NODE delete NAME", "Delete {1} of {0}", _edit(unset_until_restart)),
+    Form("node utilization NODE set NAME VALUE", "Set the capacity of {0}: {1}", _edit(_capacity)),
+    Form("node fence NODE", "Switch {0} off and on", nodes.Fence, danger=True, typed=True),
+    Form("maintenance on [NAME]", "Pause the automatic start and stop of {0}", cluster.BeginMaintenance),
+    Form("maintenance off [NAME]", "End the maintenance of {0}", cluster.EndMaintenance),
+    Form("configure property NAME=VALUE", "Set {0}", _edit(_property)),
+    Form("configure set PATH VALUE", "Set {0}", _edit(_configured)),
+    Form("configure delete CONSTRAINT", "Delete the constraint {0}", _edit(_delete)),
     Form(
         "cluster quorum unblock",
         "Let services run without the missing nodes",
-        quorum.unblock,
+        cluster.UnblockQuorum,
         danger=True,
         caution=(
             "Only if the missing nodes are off: look at the machines. If they still run, "
@@ -217,7 +225,7 @@ FORMS: Final = (
     Form(
         "site ticket grant TICKET",
         "Grant the ticket {0} to this site",
-        tickets.grant,
+        partial(cluster.ChangeTicket, "grant"),
         danger=True,
         caution=(
             "Only if no other site has this ticket. If two sites have it, each changes its own copy of the data, "
@@ -226,9 +234,14 @@ FORMS: Final = (
             "`crm site ticket show {0}`. None may say that the ticket is granted."
         ),
     ),
-    Form("site ticket revoke TICKET", "Revoke the ticket {0}", tickets.revoke, danger=True),
-    Form("site ticket standby TICKET", "Stop what depends on the ticket {0}", tickets.standby, danger=True),
-    Form("site ticket activate TICKET", "Use the ticket {0} again", tickets.activate),
+    Form("site ticket revoke TICKET", "Revoke the ticket {0}", partial(cluster.ChangeTicket, "revoke"), danger=True),
+    Form(
+        "site ticket standby TICKET",
+        "Stop what depends on the ticket {0}",
+        partial(cluster.ChangeTicket, "standby"),
+        danger=True,
+    ),
+    Form("site ticket activate TICKET", "Use the ticket {0} again", partial(cluster.ChangeTicket, "activate")),
 )
 
 

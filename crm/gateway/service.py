@@ -20,15 +20,19 @@ from crm.api.client import socket_path
 from crm.api.errors import ApiError, ErrorItem
 from crm.api.server import LOGIN
 from crm.cib import xml
-from crm.gateway import costs, faults, messages
+from crm.commands import nodes, resources
+from crm.commands.apply import apply
+from crm.commands.cluster import ChangeTicket
+from crm.commands.command import Author, Command, Edit
+from crm.commands.costs import EVERYTHING, Client, Stance, as_items
+from crm.gateway import faults, messages
 from crm.gateway.proto import cluster_pb2 as pb
 from crm.gateway.users import connect, user_of
-from crm.verbs import failures, lifecycle, moves, nodes, tickets
+from crm.verbs import tickets
 from crm.verbs.status.read import read
 from crm.verbs.target import Cluster
 
 if TYPE_CHECKING:
-    from crm.verbs.documents import DocumentTarget
     from crm.verbs.target import Target
 
 T = TypeVar("T")
@@ -43,38 +47,32 @@ WAIT_MS: Final = 300_000
 MAX_WAIT_MS: Final = 24 * 3600 * 1000
 MAX_EVENTS: Final = 1000
 
-_RESOURCE_ACTIONS: Final[dict[int, Callable[[Target, pb.ActOnResourceRequest], object]]] = {
-    pb.RESOURCE_ACTION_START: lambda target, asked: lifecycle.start(target, asked.resource),
-    pb.RESOURCE_ACTION_STOP: lambda target, asked: lifecycle.stop(target, asked.resource),
-    pb.RESOURCE_ACTION_PROMOTE: lambda target, asked: lifecycle.promote(target, asked.resource),
-    pb.RESOURCE_ACTION_DEMOTE: lambda target, asked: lifecycle.demote(target, asked.resource),
-    pb.RESOURCE_ACTION_MOVE: lambda target, asked: moves.move(
-        target, asked.resource, asked.node or None, until=_until(asked)
-    ),
-    pb.RESOURCE_ACTION_BAN: lambda target, asked: moves.ban(
-        target, asked.resource, asked.node or None, until=_until(asked)
-    ),
-    pb.RESOURCE_ACTION_CLEAR: lambda target, asked: moves.clear(target, asked.resource, asked.node or None),
-    pb.RESOURCE_ACTION_CLEANUP: lambda target, asked: lifecycle.forget(target, asked.resource, asked.node or None),
-    pb.RESOURCE_ACTION_MANAGE: lambda target, asked: lifecycle.manage(target, asked.resource),
-    pb.RESOURCE_ACTION_UNMANAGE: lambda target, asked: lifecycle.unmanage(target, asked.resource),
+PROGRAM: Final = "network API"
+
+_RESOURCE_ACTIONS: Final[dict[int, Callable[[pb.ActOnResourceRequest], Command[object]]]] = {
+    pb.RESOURCE_ACTION_START: lambda asked: resources.start(asked.resource),
+    pb.RESOURCE_ACTION_STOP: lambda asked: resources.stop(asked.resource),
+    pb.RESOURCE_ACTION_PROMOTE: lambda asked: resources.promote(asked.resource),
+    pb.RESOURCE_ACTION_DEMOTE: lambda asked: resources.demote(asked.resource),
+    pb.RESOURCE_ACTION_MANAGE: lambda asked: resources.manage(asked.resource),
+    pb.RESOURCE_ACTION_UNMANAGE: lambda asked: resources.unmanage(asked.resource),
+    pb.RESOURCE_ACTION_MOVE: lambda asked: resources.Move(asked.resource, asked.node or None, asked.lifetime),
+    pb.RESOURCE_ACTION_BAN: lambda asked: resources.Ban(asked.resource, asked.node or None, asked.lifetime),
+    pb.RESOURCE_ACTION_CLEAR: lambda asked: resources.Clear(asked.resource, asked.node or None),
+    pb.RESOURCE_ACTION_CLEANUP: lambda asked: resources.Cleanup(asked.resource, asked.node or None),
 }
-_TRIALS: Final[dict[int, Callable[[DocumentTarget, pb.ActOnResourceRequest], object]]] = {
-    pb.RESOURCE_ACTION_CLEANUP: lambda copy, asked: failures.forget_in(copy.load(), asked.resource, asked.node or None),
-}
-"""Functions that try an action on a document, if the action itself needs a running cluster."""
-_NODE_ACTIONS: Final[dict[int, Callable[[Target, str], object]]] = {
-    pb.NODE_ACTION_STANDBY: nodes.standby,
-    pb.NODE_ACTION_ONLINE: nodes.online,
-    pb.NODE_ACTION_MAINTENANCE: nodes.maintain,
-    pb.NODE_ACTION_READY: nodes.ready,
+_NODE_ACTIONS: Final[dict[int, Callable[[tuple[str, ...]], Command[object]]]] = {
+    pb.NODE_ACTION_STANDBY: nodes.Standby,
+    pb.NODE_ACTION_ONLINE: nodes.Online,
+    pb.NODE_ACTION_MAINTENANCE: nodes.Maintain,
+    pb.NODE_ACTION_READY: nodes.Ready,
 }
 _FENCING: Final = {pb.NODE_ACTION_FENCE_OFF: "off", pb.NODE_ACTION_FENCE_REBOOT: "reboot"}
-_TICKET_ACTIONS: Final[dict[int, Callable[[Target, str], object]]] = {
-    pb.TICKET_ACTION_GRANT: tickets.grant,
-    pb.TICKET_ACTION_REVOKE: tickets.revoke,
-    pb.TICKET_ACTION_STANDBY: tickets.standby,
-    pb.TICKET_ACTION_ACTIVATE: tickets.activate,
+_TICKET_ACTIONS: Final[dict[int, str]] = {
+    pb.TICKET_ACTION_GRANT: "grant",
+    pb.TICKET_ACTION_REVOKE: "revoke",
+    pb.TICKET_ACTION_STANDBY: "standby",
+    pb.TICKET_ACTION_ACTIVATE: "activate",
 }
 
 
@@ -146,47 +144,33 @@ class ClusterService:
             given = {field.name: value for field, value in asked.ListFields() if field.name != "careful"}
             found: list[pb.ErrorItem] = []
             if asked.careful:
-                found = await self._act(
-                    context, lambda live: costs.refuse(live, lambda copy: copy.call("cib.apply", **given))
-                )
-            done = await client.call("cib.apply", client="network API", **given)
+                edit = Edit(lambda copy: copy.call("cib.apply", **given))
+                found = await self._act(context, lambda live, _: _warnings(edit, live))
+            done = await client.call("cib.apply", client=PROGRAM, **given)
             items = faults.items(ErrorItem(**item) for item in done.get("items", ()))
             return pb.ChangeConfigurationResponse(version=done["version"], items=[*found, *items])
 
     async def ActOnResource(self, asked: pb.ActOnResourceRequest, context: Any) -> pb.ActOnResourceResponse:
-        def act(live: Target) -> list[ErrorItem]:
-            verb = _known(_RESOURCE_ACTIONS, asked.action)
-            trial = _TRIALS.get(asked.action, verb)
-            found = costs.refuse(live, lambda copy: trial(copy, asked), [asked.resource]) if asked.careful else []
-            verb(live, asked)
-            return found
-
-        return pb.ActOnResourceResponse(items=await self._act(context, act))
+        async with _refusing(context):
+            command = _known(_RESOURCE_ACTIONS, asked.action)(asked)
+        return pb.ActOnResourceResponse(items=await self._carry_out(context, command, careful=asked.careful))
 
     async def ActOnNode(self, asked: pb.ActOnNodeRequest, context: Any) -> pb.ActOnNodeResponse:
         if asked.action in _FENCING:
-            if asked.careful:
-                await self._act(context, lambda live: costs.refuse_fencing(live, asked.node))
+            fence = nodes.Fence(asked.node, _FENCING[asked.action])
+            items = await self._act(context, lambda live, _: _warnings(fence, live)) if asked.careful else []
+            # Fencing has no time limit, so it may not occupy a thread.
             async with self._daemon(context, timeout_s=None) as client:
-                await client.call("node.fence", node=asked.node, action=_FENCING[asked.action])
-            return pb.ActOnNodeResponse()
-
-        def act(live: Target) -> list[ErrorItem]:
-            verb = _known(_NODE_ACTIONS, asked.action)
-            if asked.careful and asked.action == pb.NODE_ACTION_STANDBY:
-                costs.refuse_standby(live, asked.node)
-            found = costs.refuse(live, lambda copy: verb(copy, asked.node), [asked.node]) if asked.careful else []
-            verb(live, asked.node)
-            return found
-
-        return pb.ActOnNodeResponse(items=await self._act(context, act))
+                await client.call("node.fence", **fence.request)
+            return pb.ActOnNodeResponse(items=items)
+        async with _refusing(context):
+            command = _known(_NODE_ACTIONS, asked.action)((asked.node,))
+        return pb.ActOnNodeResponse(items=await self._carry_out(context, command, careful=asked.careful))
 
     async def ActOnTicket(self, asked: pb.ActOnTicketRequest, context: Any) -> pb.ActOnTicketResponse:
-        def act(live: Target) -> list[ErrorItem]:
-            _known(_TICKET_ACTIONS, asked.action)(live, asked.ticket)
-            return []
-
-        return pb.ActOnTicketResponse(items=await self._act(context, act))
+        async with _refusing(context):
+            command = ChangeTicket(_known(_TICKET_ACTIONS, asked.action), asked.ticket)
+        return pb.ActOnTicketResponse(items=await self._carry_out(context, command, careful=False))
 
     async def Wait(self, asked: pb.WaitRequest, context: Any) -> pb.WaitResponse:
         async with self._daemon(context, timeout_s=None) as client:
@@ -218,7 +202,15 @@ class ClusterService:
             async with AsyncClient(socket_path(self._run_dir), reader, writer, timeout_s) as client:
                 yield client
 
-    async def _act(self, context: Any, act: Callable[[Target], list[ErrorItem]]) -> list[pb.ErrorItem]:
+    async def _carry_out(self, context: Any, command: Command[object], *, careful: bool) -> list[pb.ErrorItem]:
+        def act(live: Target, author: Author) -> list[ErrorItem]:
+            warnings = _warnings(command, live) if careful else []
+            apply(command, live, EVERYTHING, author)  # No time has passed since the review.
+            return warnings
+
+        return await self._act(context, act)
+
+    async def _act(self, context: Any, act: Callable[[Target, Author], list[ErrorItem]]) -> list[pb.ErrorItem]:
         """Run an action in the name of the caller, in a thread. Return its warnings, and those of the daemon.
 
         A refusal ends the call.
@@ -230,14 +222,14 @@ class ClusterService:
             def ask() -> None:
                 with Cluster(self._run_dir, warn=lambda item: items.append(ErrorItem(**item))) as client:
                     client.call(LOGIN, user=user.name, certificate=user.certificate)
-                    items.extend(act(client))
+                    items.extend(act(client, Author(PROGRAM, f"{user.name} via the {PROGRAM}")))
 
             await asyncio.get_running_loop().run_in_executor(self._threads, ask)
         return faults.items(items)
 
 
 def _known(table: Mapping[int, T], action: int) -> T:
-    """Return the function of an action. Raise ApiError if a newer client asks for an unknown one."""
+    """Return the entry of an action. Raise ApiError if a newer client asks for an unknown one."""
     verb = table.get(action)
     if verb is None:
         raise ApiError(errors.BAD_REQUEST, f"this server knows no action {action}; it may be older than the client")
@@ -279,5 +271,10 @@ async def _send(pieces: AsyncIterator[pb.Bytes], writer: asyncio.StreamWriter) -
         writer.write_eof()
 
 
-def _until(asked: pb.ActOnResourceRequest) -> str:
-    return moves.end_of(asked.lifetime) if asked.lifetime else ""
+def _warnings(command: Command[object], live: Target) -> list[ErrorItem]:
+    """Return the warnings for a careful client, or raise the refusal."""
+    from crm.commands.review import review  # The policy engine needs much memory, and other clients do without it.
+
+    found = review(command, live)
+    found.refuse(Client.CAREFUL_API.kinds(Stance.REFUSES))
+    return as_items(found.costs(Client.CAREFUL_API.kinds(Stance.WARNS)))

@@ -1,8 +1,8 @@
-"""Carry out, check and commit every change that a command of `crm` makes to the configuration.
+"""Carry out the changes of `crm`: check each one, print its review, ask, and commit it.
 
-`change` carries out one edit. A one-shot command checks the edit, prints what the cluster will do, and commits it. In
-the configure level of the interactive shell, edits are collected until `commit`. `change_status` changes values that
-end with a node's restart.
+`carry_out` does this for a command of `crm.commands`, and `change` for an edit of the configuration. In the configure
+level of the interactive shell, edits are collected until `commit`. A preview takes the same path, and ends before the
+change.
 
 The checks run agents and need asyncio. They are imported only where they are used, so that other commands start
 quickly.
@@ -12,22 +12,28 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
 from copy import deepcopy
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from lxml import etree
 
+from crm.cib import difference
 from crm.cib.report import ReportItem, errors
+from crm.commands.apply import apply
+from crm.commands.command import Author, Command
+from crm.commands.costs import EVERYTHING, Client, Kind, Stance, sentences
 from crm.editing.configuration import Configuration, ConfigurationError
 from crm.editing.review.emptied import emptied
 from crm.shell import commit as committing
-from crm.shell.session import ShellError
+from crm.shell.session import Done, ShellError
 from crm.shell.shell import Shell
+from crm.verbs import ended_restarts
 from crm.verbs.documents import DocumentTarget
 
 if TYPE_CHECKING:
+    from crm.commands.review import Review
     from crm.editing.catalogue import Catalogue
-    from crm.verbs.target import Target
 
 T = TypeVar("T")
 MAX_SHOWN: Final = 50
@@ -63,11 +69,7 @@ def change(
     def attempt(configuration: Configuration) -> T:
         nonlocal told
         result = action(configuration)
-        if not configuration.erased:
-            refuse_emptying(configuration)
-        judge(shell, configuration, force=shell.force)
-        if shell.preview:
-            shell.show_preview(configuration.root)
+        _check(shell, configuration, force=shell.force)
         if not told:
             tell_plan(shell, configuration, named=named, safe=safe)
             told = True
@@ -83,16 +85,38 @@ def change(
     return result
 
 
-def change_status(shell: Shell, verb: Callable[[Target], T], *, named: Collection[str] = ()) -> T:
-    """Change the status section, for example a node attribute that ends with the node's restart."""
-    if shell.preview or shell.session.live:
-        before = shell.session.query_cib()
-        document = deepcopy(before)
-        verb(DocumentTarget(document, check=False))
-        if shell.preview:
-            shell.show_preview(document)
-        tell_consequences(shell, before, document, named=named)
-    return verb(shell.session.target)
+def carry_out(shell: Shell, command: Command[T], *, safe: bool = False, wait: bool = False) -> T:
+    """Review a command, get the user's consent, and apply it. `change` explains the options."""
+    from crm.commands.review import review
+    from crm.editing import move_leases
+
+    found = review(command, shell.session.target, thorough=safe or shell.preview)
+    edited = Configuration(found.before)
+    edited.root = found.after
+    judge(shell, edited, force=shell.force)
+    accepted = consent(shell, found, safe=safe, live=shell.session.live)
+    result = apply(command, shell.session.target, accepted, Author("crm", move_leases.here()))
+    if shell.session.live:
+        ended_restarts.remove(found.before, shell.session.apply)
+    shell.settle(wait=wait)
+    return result
+
+
+def dry_run(shell: Shell, configuration: Configuration) -> None:
+    """Print what an edit would lead to. Raise ShellError where its commit would, but ask nothing."""
+    from crm.commands.review import Review
+
+    _check(shell, configuration, force=shell.force)
+    if shell.session.live:
+        found = Review(configuration.base, configuration.root)
+        tell_steps(shell, found)
+        _weigh(shell, found, ask=False)
+
+
+def _check(shell: Shell, configuration: Configuration, *, force: bool) -> None:
+    if not configuration.erased:
+        refuse_emptying(configuration)
+    judge(shell, configuration, force=force)
 
 
 def commit(shell: Shell, *, force: bool = False) -> None:
@@ -101,11 +125,11 @@ def commit(shell: Shell, *, force: bool = False) -> None:
         shell.say("nothing to commit")
         return
     changed = sorted(shell.pending.changed_ids())
-    if not shell.pending.erased:
-        refuse_emptying(shell.pending)
-    judge(shell, shell.pending, force=force)
-    with shell.forcing(force):
+    _check(shell, shell.pending, force=force)
+    with shell.forcing(force), suppress(Done):  # A previewed script still has to leave the level.
         tell_plan(shell, shell.pending)
+    if shell.preview:
+        return
     shell.pending = committing.commit(shell.session, shell.pending, force=force)
     shell.say(f"committed{': ' + ', '.join(changed[:8]) if changed else ''}{' ...' if len(changed) > 8 else ''}")
     shell.settle()
@@ -121,9 +145,12 @@ def shell_error(error: ConfigurationError) -> ShellError:
 def tell_plan(
     shell: Shell, configuration: Configuration, *, ask: bool = True, named: Collection[str] = (), safe: bool = False
 ) -> None:
-    """Say what the cluster will do because of an edit (see `tell_consequences`)."""
-    if configuration.changed and (shell.session.live or safe):
-        tell_consequences(shell, configuration.base, configuration.root, ask=ask, named=named, safe=safe)
+    """Get the consent to an edit of the shell's cluster or file (see `consent`)."""
+    live = shell.session.live
+    if not ask:
+        dry_run(shell, configuration)
+    elif shell.preview or (configuration.changed and (live or safe)):
+        tell_consequences(shell, configuration.base, configuration.root, named=named, safe=safe, live=live)
 
 
 def tell_consequences(
@@ -131,61 +158,78 @@ def tell_consequences(
     base: etree._Element,
     root: etree._Element,
     *,
-    ask: bool = True,
     named: Collection[str] = (),
     safe: bool = False,
-    script_goes_on: bool = False,
+    live: bool = True,
 ) -> None:
-    """Print what the cluster will do when the configuration `root` replaces `base`.
+    """Get the consent to the configuration `root`, which replaces `base` (see `consent`)."""
+    from crm.commands.review import Review
 
-    At a terminal, ask before a resource stops that is not `named`. `safe`: raise ShellError instead of asking.
-    `script_goes_on`: without a terminal, only warn if data would be lost.
+    consent(shell, Review(base, root, tuple(named), thorough=safe or shell.preview), safe=safe, live=live)
+
+
+def consent(shell: Shell, found: Review, *, safe: bool = False, live: bool = True, ask: bool = True) -> frozenset[Kind]:
+    """Print a review, and return the kinds of costs that the user accepts. Raise ShellError if there are others.
+
+    A preview ends here. `safe`: accept no disturbance of others. `live`: false for a file, whose changes cost nothing.
+    `ask`: false if the caller has a question of its own.
     """
-    from crm.editing.review import plan
-    from crm.verbs import data_loss, losses
+    if safe and found.plan is not None and found.costs(frozenset((Kind.OTHERS,))):
+        lines = tuple(line.strip(" *") for line in found.plan.lines)
+        raise ShellError("others would be disturbed; nothing was changed", lines)
+    if shell.preview:
+        _preview(shell, found, live=live)
+    elif live:
+        tell_steps(shell, found)
+    accepted = _weigh(shell, found, ask=ask and not shell.preview) if live else EVERYTHING
+    if shell.preview:
+        raise Done
+    return accepted - {Kind.OTHERS} if safe else accepted
 
-    for loss in losses.of_edit(base, root):
-        _ask_or_warn(shell, loss.text, ask=ask, in_scripts=loss.now)
-    found = plan.of(base, root, limit=None if safe else plan.MAX_RESOURCES)
-    for note in found.notes if found else ():
-        shell.warn(note)
-    if found is None or not found.lines:
+
+def _preview(shell: Shell, found: Review, *, live: bool) -> None:
+    from crm.editing.review import preview
+
+    if live and (steps := difference.steps(found.before, found.after)):
+        # This copy makes the checks of the daemon.
+        DocumentTarget(deepcopy(found.before)).call("cib.apply", operation="transaction", steps=steps)
+    for line in preview.report(found.after, masked=not live, later=found.later):
+        shell.say(line)
+
+
+def tell_steps(shell: Shell, found: Review) -> None:
+    if found.plan is None or not (lines := found.plan.lines):
         return
-    others = found.others(named)
-    if safe and others:
-        raise ShellError(
-            "others would be disturbed; nothing was changed", tuple(line.strip(" *") for line in found.lines)
-        )
     shell.warn("The cluster will:")
-    for line in found.lines[:MAX_SHOWN]:
+    for line in lines[:MAX_SHOWN]:
         shell.warn(line)
-    if len(found.lines) > MAX_SHOWN:
-        shell.warn(f"  ... and {len(found.lines) - MAX_SHOWN} more")
-    also = f"Also disturbed: {', '.join(others[:8])}{' ...' if len(others) > 8 else ''}. " if named and others else ""
-    if ask and others and sys.stdin.isatty() and not shell.force and not shell.confirm(f"{also}Go on?"):
-        raise ShellError("nothing was changed")
-    if ending := found.lost(named):
-        it = "it stops" if len(ending) == 1 else "they stop"
-        _ask_or_warn(shell, f"No node can run {', '.join(ending)} then: {it}.", ask=ask, in_scripts=False)
-    if found.unwatched:
-        _ask_or_warn(shell, found.unwatched, ask=ask, in_scripts=False)
-    lost = data_loss.of(base, found.steps)
-    if lost and (shell.force or (script_goes_on and not sys.stdin.isatty())):
-        shell.warn(f"warning: {lost}")
-    elif lost and not shell.confirm(f"{lost} Go on?"):
-        raise ShellError("nothing was changed")
+    if len(lines) > MAX_SHOWN:
+        shell.warn(f"  ... and {len(lines) - MAX_SHOWN} more")
+    for line in found.plan.depends_on:
+        shell.warn(line)
 
 
-def _ask_or_warn(shell: Shell, loss: str, *, ask: bool, in_scripts: bool) -> None:
-    """Ask whether to accept a loss. Raise ShellError if the answer is no.
-
-    Scripts only get a warning, unless the loss happens at once (`in_scripts`): then they need --force. With --force,
-    the loss is printed, too.
-    """
-    if not ask or shell.force or not (in_scripts or sys.stdin.isatty()):
-        shell.warn(loss)
-    elif not shell.confirm(f"{loss} Go on?"):
+def _weigh(shell: Shell, found: Review, *, ask: bool) -> frozenset[Kind]:
+    """Treat the costs as the table says. Return the accepted kinds. Without `ask`, a question becomes a warning."""
+    client = Client.SHELL if sys.stdin.isatty() and not shell.force else Client.SHELL_IN_SCRIPT
+    for each in found.costs(client.kinds(Stance.WARNS)):
+        shell.warn(each.text)
+    open_costs = found.costs(client.kinds(Stance.ASKS, Stance.REFUSES))
+    if shell.force or (client is Client.SHELL and not ask):
+        for each in open_costs:
+            shell.warn(f"warning: {each.text}")
+    elif open_costs and not shell.confirm(f"{sentences(open_costs)} Go on?"):
         raise ShellError("nothing was changed")
+    return EVERYTHING if shell.force else client.tolerated | {each.kind for each in open_costs}
+
+
+def grave(found: Review) -> str:
+    """Return the costs for which a script needs --force, for a command that puts them into its own question."""
+    return sentences(found.costs(Client.SHELL_IN_SCRIPT.kinds(Stance.REFUSES)))
+
+
+def left_running(found: Review) -> str:
+    return sentences(found.costs(frozenset((Kind.LEFT_RUNNING,))))
 
 
 def refuse_emptying(configuration: Configuration) -> None:

@@ -46,13 +46,13 @@ class Done(Exception):
 READING: Final = frozenset(
     {
         *("cib.query", "cib.history", "cib.version", "status", "membership", "attribute.query"),
-        *("events.recent", "events.query", "metrics", "wait", "messaging.query"),
+        *("events.recent", "events.query", "metrics", "wait", "messaging.query", "maintenance.check", "secret.get"),
     }
 )
 """API methods that change nothing."""
 
 
-def _only_reading() -> ShellError:
+def only_reading() -> ShellError:
     return ShellError("--preview cannot show what this would lead to; nothing was done")
 
 
@@ -114,8 +114,8 @@ class LiveSession:
 
     def call(self, method: str, /, **parameters: Any) -> Any:
         if self.read_only and method not in READING:
-            raise _only_reading()
-        if method == "wait":
+            raise only_reading()
+        if method in ("wait", "node.fence"):
             return self.call_patiently(method, **parameters)
         try:
             return self._client.call(method, **parameters)
@@ -151,7 +151,7 @@ class LiveSession:
     def call_patiently(self, method: str, **parameters: Any) -> Any:
         """Call a method that may take long, without a time limit, on a connection of its own."""
         if self.read_only and method not in READING:
-            raise _only_reading()
+            raise only_reading()
         with Client(self._run_dir, timeout_s=None) as client:
             try:
                 return client.call(method, **parameters)
@@ -176,6 +176,21 @@ def explain(error: ApiError, path: str) -> ApiError:
     return ApiError(error.code, hint, error.items)
 
 
+class _ReadOnly:
+    """Target that passes on only the methods that change nothing."""
+
+    def __init__(self, target: Target) -> None:
+        self._target = target
+
+    def call(self, method: str, /, **parameters: Any) -> Any:
+        if method not in READING:
+            raise only_reading()
+        return self._target.call(method, **parameters)
+
+    def close(self) -> None:
+        self._target.close()
+
+
 class FileSession:
     """Session with a CIB in a file.
 
@@ -194,14 +209,14 @@ class FileSession:
 
     @property
     def target(self) -> Target:
-        return self._client
+        return _ReadOnly(self._client) if self.read_only else self._client
 
     def query_cib(self) -> etree._Element:
         return xml.parse(self._ask("cib.query")["xml"])
 
     def apply(self, operation: str, **parameters: Any) -> str:
         if self.read_only:
-            raise _only_reading()
+            raise only_reading()
         return str(self._ask("cib.apply", operation=operation, **parameters)["version"])
 
     def _ask(self, method: str, **parameters: Any) -> Any:

@@ -81,8 +81,12 @@ class Shell:
             self._session = open_session(self.cib_file, self.run_dir)
             if isinstance(self._session, LiveSession):
                 self._session.remote = bool(self.host)
-        self._session.read_only = self.preview
-        return self._session
+        return self.guarded(self._session)
+
+    def guarded(self, session: Session) -> Session:
+        """Return the session, which is read-only during a preview."""
+        session.read_only = self.preview
+        return session
 
     @property
     def unsaved(self) -> bool:
@@ -121,6 +125,10 @@ class Shell:
     @property
     def live(self) -> LiveSession:
         """Session with the running cluster. Raises ShellError if the shell works on a file."""
+        return self.need_cluster()
+
+    def need_cluster(self) -> LiveSession:
+        """Return the session with the running cluster. Raise ShellError if the shell works on a file."""
         session = self.session
         if isinstance(session, LiveSession):
             return session

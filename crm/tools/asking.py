@@ -1,7 +1,8 @@
-"""Asks a person before a command costs the cluster its quorum, a service or its fencing.
+"""Carry out the commands of Pacemaker's tools, and ask a person about their costs first.
 
 Pacemaker's commands never ask, and agents and scripts rely on that: DRBD's handlers call `stonith_admin` while a disk
-waits. So a command asks only at a terminal. `--force` answers with yes.
+waits. So a command asks only at a terminal. `--force` answers with yes. Agents import this module in each monitor, so
+it loads the commands only when it needs them.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ if TYPE_CHECKING:
     from collections.abc import Callable
     from typing import Final, TypeVar
 
+    from crm.commands.command import Command
     from crm.tools.cluster import Cluster
     from crm.tools.command import Given, Row
 
@@ -26,33 +28,43 @@ FORCE: Final[Row] = ("", "force", "", "")
 """The row of `--force`. It has no help, so that abbreviations of Pacemaker's options, such as `--f`, stay unique."""
 
 
-def before_leaving(given: Given, cluster: Cluster, node: str, *, power: bool = False) -> None:
-    """Raise Failure if the person declines. `power`: the node is switched off or reset."""
-    if _may_ask(given):
-        from crm.editing.review import leaving
+def carry_out(given: Given, cluster: Cluster, command: Command[T], *, for_agents: bool = False) -> T:
+    """Apply a command. Raise Failure if the person declines, or if the table of costs refuses it.
 
-        _ask(leaving.cost(cluster, [node], power=power))
-
-
-def before_change(given: Given, cluster: Cluster, verb: Callable[[Cluster], object]) -> None:
-    """Raise Failure if a change leaves a running service without a node, and the person declines.
-
-    `verb` makes the change. This function tries it on a copy of the CIB.
+    `for_agents`: agents and handlers depend on this call, so it is only reviewed at a terminal.
     """
-    if not _may_ask(given):
-        return
-    from crm.editing.review import leaving
+    from crm.commands.apply import apply
+    from crm.commands.command import Author
+    from crm.commands.costs import EVERYTHING, Client, Refused, Stance, sentences
     from crm.verbs.documents import DocumentTarget
-    from crm.verbs.target import read
+    from crm.verbs.values import CLIENT
 
-    if not isinstance(cluster, DocumentTarget):  # A change of a file or a shadow stops nothing.
-        _ask(leaving.ended_by(read(cluster), verb))
+    try:
+        if given.has("force") or isinstance(cluster, DocumentTarget):  # A change of a file or a shadow stops nothing.
+            accepted = EVERYTHING
+        elif _may_ask(given):
+            from crm.commands.review import review
+
+            found = review(command, cluster, thorough=True)
+            found.refuse(Client.TOOL.kinds(Stance.REFUSES))
+            asked = found.costs(Client.TOOL.kinds(Stance.ASKS))
+            _ask(sentences(asked))
+            accepted = Client.TOOL.tolerated | {each.kind for each in asked}
+        else:
+            accepted = EVERYTHING if for_agents else Client.TOOL_IN_SCRIPT.tolerated
+        return apply(command, cluster, accepted, Author(CLIENT))
+    except Refused as refused:
+        text = f"{sentences(refused.costs)} Nothing was changed; --force does it all the same"
+        raise Failure(text, exits.UNSAFE) from None
 
 
 def change(given: Given, cluster: Cluster, verb: Callable[[Cluster], T]) -> T:
-    """Make a change, after the question of `before_change`."""
-    before_change(given, cluster, verb)
-    return verb(cluster)
+    """Change a value, as `carry_out` does with `for_agents`. Without a terminal, this loads no further module."""
+    if not _may_ask(given):
+        return verb(cluster)
+    from crm.commands.command import Edit
+
+    return carry_out(given, cluster, Edit(verb))
 
 
 def _may_ask(given: Given) -> bool:

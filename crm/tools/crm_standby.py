@@ -49,13 +49,9 @@ def work(given: Given) -> int:
             return _show(cluster, places, given)
         case "update":
             # Queries need no policy engine, and agents make many of them.
-            from crm.verbs import data_loss
+            from crm.commands.cluster import SetAttribute
 
-            def verb(target: Cluster) -> None:
-                attributes.put(target, places[0], given.text("update"))
-
-            asking.before_change(given, cluster, verb)
-            data_loss.careful(cluster, verb, force=given.has("force"))
+            asking.carry_out(given, cluster, SetAttribute(places[0], given.text("update")))
         case _:
             for place in places:
                 crm_attribute.deleted(attributes.delete(cluster, place), place, given.has("quiet"))

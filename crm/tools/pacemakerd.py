@@ -43,9 +43,10 @@ def work(given: Given) -> int:
         given.answer(element("pacemakerd", fields, f"\n  <features>{features}\n  </features>\n"))
         return exits.OK
     if given.has("shutdown"):
+        from crm.commands.nodes import Leave
+
         cluster = connect()
-        asking.before_leaving(given, cluster, local_node(cluster))
-        cluster.call("shutdown")
+        asking.carry_out(given, cluster, Leave((local_node(cluster),)), for_agents=True)
         return exits.OK
     if given.has("standby"):
         from crm.verbs import attributes

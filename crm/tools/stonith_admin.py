@@ -113,13 +113,10 @@ def _on_cluster(command: str, given: Given) -> int:
             tolerance_ms = parse_interval_ms(given.get("tolerance", "0"))
             if tolerance_ms is None:
                 usage(f"--tolerance: expected a time such as 30 or 5min, not '{given.text('tolerance')}'")
-            asked: dict[str, Any] = {"node": subject, "action": _FENCE[command]}
-            # Leave unused options out, since a node with an older version does not know them.
-            asked |= {"delay_ms": 1000 * delay_s} if delay_s else {}
-            asked |= {"tolerance_ms": tolerance_ms} if tolerance_ms else {}
-            if command != "unfence":
-                asking.before_leaving(given, cluster, subject, power=True)
-            cluster.call("node.fence", **asked)
+            from crm.commands.nodes import Fence
+
+            fence = Fence(subject, _FENCE[command], 1000 * delay_s, tolerance_ms)
+            asking.carry_out(given, cluster, fence, for_agents=True)
         case "confirm":
             cluster.call("node.confirm_fenced", node=subject)
         case "register":

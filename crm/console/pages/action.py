@@ -4,13 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from crm.commands.costs import Client, Stance, sentences
 from crm.console.commands import Command
-from crm.console.consequences import consequences
 from crm.console.pages import grid, lookup
 from crm.console.pages.resource import said
-from crm.policy.values import ROLE_NAMES
 from crm.verbs.status.headline import Health, headline, health, leaves
-from crm.verbs.target import read
 
 if TYPE_CHECKING:
     from crm.console.html import Html
@@ -34,19 +32,14 @@ WORDS: Final = {
     "Reload": "reloads its parameters",
 }
 """Phrases for the changes that `crm_simulate` prints, such as "is fenced" for Fence."""
-_ROLES: Final = frozenset(ROLE_NAMES.values())
 DISTURBING: Final = frozenset(("Fence", "Stop", "Restart", "Recover", "Demote", "Re-promote"))
 
 
 def place(step: Step) -> str:
     """Return where a step happens: "on n1", "n1 → n2"."""
-    if not step.where:
-        return ""
-    before, arrow, after = step.where.partition(" -> ")
-    if not arrow:
-        return f"on {before.split()[-1]}"
-    origin = before.split()[-1]
-    return f"{origin} → {after.split()[-1]}" if origin not in _ROLES else f"on {after.split()[-1]}"
+    if step.origin and step.destination and step.origin != step.destination:
+        return f"{step.origin} → {step.destination}"
+    return f"on {step.origin or step.destination}" if step.where else ""
 
 
 class PlanPage:
@@ -62,8 +55,11 @@ class PlanPage:
 
     def parts(self, snapshot: Snapshot, target: Target) -> Parts:
         self._may_change = snapshot.may_change
-        found = consequences(self._command, read(target), target)
-        return {"plan": str(self._html.parts("action.parts.html").plan(found, WORDS, place, DISTURBING, self._command))}
+        found = self._command.review(target)
+        warnings = [each.text for each in found.costs(Client.CONSOLE.kinds(Stance.WARNS))]
+        lost = sentences(found.costs(Client.CONSOLE.kinds(Stance.ASKS)))
+        view = self._html.parts("action.parts.html")
+        return {"plan": str(view.plan(found.plan, warnings, lost, WORDS, place, DISTURBING, self._command))}
 
     def body(self, parts: Parts) -> str:
         return self._html.render(

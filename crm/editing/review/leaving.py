@@ -1,7 +1,4 @@
-"""Find out what the cluster loses when a command takes nodes away: its quorum, services, or the fencing of other nodes.
-
-Commands that take a node away call this module first, and put the answer into their question. `--force` answers the
-question with yes. Without a terminal and without `--force`, the command refuses and prints the question.
+"""Find out what the cluster loses when a command takes nodes away: services, or the fencing of other nodes.
 
 A service that the cluster leaves alone, as in maintenance, does not move. It runs on if only the node's daemons end. It
 dies with the node's power, and starts nowhere else.
@@ -10,7 +7,7 @@ dies with the node's power, and starts nowhere else.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from copy import deepcopy
 from typing import TYPE_CHECKING, Final
 
@@ -18,30 +15,15 @@ from crm.cib import connections
 from crm.editing.review import plan, unwatched
 from crm.editing.review.unwatched import MAX_NAMED
 from crm.policy.reasons.words import listed
-from crm.verbs import data_loss, fence_reach, hands_off, nodes, quorum
+from crm.verbs import fence_reach, hands_off, nodes
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.resources import state_in
-from crm.verbs.target import read
 
 if TYPE_CHECKING:
     from lxml import etree
 
-    from crm.verbs.target import Target
 
 ESCALATION: Final = "The shutdown waits for that until shutdown-escalation, and the node then counts as lost."
-
-
-def cost(target: Target, leaving: Collection[str], *, power: bool = False) -> str:
-    """Return sentences about what is lost when these nodes leave the cluster. `power`: they are switched off or reset.
-
-    Empty if the others keep their quorum, take over all services, and can still fence each other.
-    """
-    answer, cib = quorum.messaging(target, "quorum"), read(target)
-    dying = left_alone(cib, leaving, power=True) if power else ""
-    no_quorum = quorum.lost_without(answer, cib, leaving)
-    services = lost_services(cib, leaving, power=power)
-    found = (no_quorum, services, dying, "" if no_quorum else lost_fencing(cib, leaving))
-    return " ".join(filter(None, found))
 
 
 def lost_fencing(cib: etree._Element, leaving: Collection[str]) -> str:
@@ -62,6 +44,20 @@ def left_alone(cib: etree._Element, leaving: Collection[str], *, power: bool = F
     return unwatched.sentence(state, held, power=power) if held else ""
 
 
+def as_standby(cib: etree._Element, leaving: Collection[str]) -> plan.Plan | None:
+    """Return what the cluster does if these nodes go on standby."""
+    left = deepcopy(cib)
+    for name in configured(cib, leaving):
+        nodes.standby(DocumentTarget(left, check=False), name)
+    return plan.of(cib, left, limit=None)
+
+
+def configured(cib: etree._Element, names: Collection[str]) -> list[str]:
+    """Return those of the names that are nodes."""
+    known = {*(node.get("uname") for node in cib.iterfind("configuration/nodes/node")), *connections.remote_nodes(cib)}
+    return [name for name in names if name in known]
+
+
 def lost_services(
     cib: etree._Element,
     leaving: Collection[str],
@@ -70,7 +66,7 @@ def lost_services(
     power: bool = False,
     found: plan.Plan | None = None,
 ) -> str:
-    """Return sentences about services of these nodes that would stop everywhere, or would lose data. Empty if none.
+    """Return sentences about services of these nodes that would stop everywhere. Empty if none.
 
     If the last online nodes leave, the result is empty, because this is how a cluster is stopped. `standby`: the nodes
     do not leave, but go on standby. Then the last online nodes are treated like others, except in a cluster of one
@@ -81,35 +77,18 @@ def lost_services(
     online = {str(state.get("uname")) for state in cib.iterfind("status/node_state[@crmd='online']")}
     if not (online - set(leaving) or (standby and len(known) > 1)):
         return ""
-    if found is None:
-        left = deepcopy(cib)
-        for name in known.union(connections.remote_nodes(cib)) & set(leaving):
-            nodes.standby(DocumentTarget(left, check=False), name)
-        found = plan.of(cib, left, limit=None)
+    found = found or as_standby(cib, leaving)
     if found is None:
         return ""
     ending = [each.name for each in found.disturbed if each.ends and (power or not found.holds(each.name))]
     held = [] if power else [str(each) for each in found.held if each.node in leaving]
     late = ESCALATION if held and not standby else ""
-    texts = (stopping("No other node", ending), *held, late, found.unwatched, data_loss.of(cib, found.steps))
+    texts = (stopping("No other node", ending), *held, late, found.unwatched)
     return " ".join(filter(None, texts))
 
 
-def ended_by(cib: etree._Element, verb: Callable[[DocumentTarget], object]) -> str:
-    """Return a sentence about running services that no node could run after a change. Empty if there are none.
-
-    `verb` makes the change on a document. Services that the change itself stops or deletes do not count.
-    """
-    changed = deepcopy(cib)
-    verb(DocumentTarget(changed, check=False))
-    found = plan.of(cib, changed, limit=None)
-    if found is None:
-        return ""
-    ending = [each.name for each in found.disturbed if each.ends and not each.meant and not found.holds(each.name)]
-    return " ".join(filter(None, (stopping("After this change no node", ending), found.unwatched)))
-
-
 def stopping(subject: str, names: list[str]) -> str:
+    """Return a sentence about services that `subject` cannot run. Empty if there are none."""
     services = list(dict.fromkeys(names))
     if not services:
         return ""

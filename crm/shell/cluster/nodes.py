@@ -145,13 +145,16 @@ def rename(
 
 def _cost(shell: Shell, node: str) -> str:
     """Return what the cluster loses while a node is away. Empty if nothing, or if it is not a member."""
-    from crm.editing.review import leaving
+    from crm.commands.nodes import Leave
+    from crm.commands.review import review
+    from crm.shell import changes
+    from crm.verbs.documents import DocumentTarget
 
     if not _is_member(shell, node):
         return ""
-    cib = shell.session.query_cib()
-    found = (leaving.lost_services(cib, [node]), leaving.left_alone(cib, [node]), leaving.lost_fencing(cib, [node]))
-    return " ".join(filter(None, found))
+    # The votes change with the list of nodes, so the daemon judges the quorum.
+    found = review(Leave((node,)), DocumentTarget(shell.session.query_cib()))
+    return f"{changes.grave(found)} {changes.left_running(found)}".strip()
 
 
 def _is_member(shell: Shell, node: str) -> bool:

@@ -146,14 +146,18 @@ class Worker:
         self._timeout_s = timeout_s
 
     def check(self, node: str) -> None:
-        from crm.editing.review import leaving
+        from crm.commands.nodes import Fence, Leave
+        from crm.commands.review import review
+        from crm.shell import changes
 
         session = self._shell.live
         if troubles := problems(session):
             raise ShellError(f"{node} was not touched", troubles)
-        if lost := leaving.cost(session, [node], power=self._reboots):
+        # A reboot also ends the services that the cluster leaves alone, as fencing does.
+        found = review(Fence(node) if self._reboots else Leave((node,)), session)
+        if lost := changes.grave(found):
             raise ShellError(f"{node} was not touched: {lost}")
-        if staying := leaving.left_alone(session.query_cib(), [node]):
+        if staying := changes.left_running(found):
             self._shell.warn(staying)
         self._shell.say(f"{node}: moving its services away")
 

@@ -146,19 +146,14 @@ def leave(shell: Shell, *, force: bool = False) -> bool:
 
     Return False if the administrator decides against it.
     """
-    from crm.editing.review import leaving
-
     session = shell.live
     processes = running_processes(shell.run_dir)
     if not await_answer(session, processes):
         shell.say("the daemons of this node do not run")
         return True
-    if not is_leaving(session):  # Otherwise an earlier command has asked, and was interrupted.
-        name = _tell_what_leaves(shell, session)
-        lost = leaving.cost(session, [name])
-        if lost and not shell.sure(f"{lost} Stop {name} all the same?", force, cost=lost):
-            return False
-        session.call("shutdown")
+    # A node is leaving already if an earlier command has asked, and was interrupted.
+    if not is_leaving(session) and not _ask_to_leave(shell, force=force):
+        return False
     shell.warn("leaving: waiting for the resources of this node to move...")
     deadline = time.monotonic() + STOP_LIMIT_S
     with advising(shell, f"this node goes on leaving. To bring it back:  {program()} cluster start"):
@@ -174,24 +169,25 @@ def leave(shell: Shell, *, force: bool = False) -> bool:
     return True
 
 
-def _tell_what_leaves(shell: Shell, session: LiveSession) -> str:
-    """Print which resources will move away from this node, and which will not. Return the node's name."""
-    from copy import deepcopy
-
-    from crm.editing.review import leaving
+def _ask_to_leave(shell: Shell, *, force: bool) -> bool:
+    """Print what will move away from this node, and ask its daemon to leave. Return False if the user declines."""
+    from crm.commands.apply import apply
+    from crm.commands.costs import EVERYTHING
+    from crm.commands.nodes import Leave
+    from crm.commands.review import review
     from crm.shell import changes
-    from crm.verbs import nodes
-    from crm.verbs.documents import DocumentTarget
 
-    name = str(session.call("status")["node"])
-    cib = session.query_cib()
-    if any(node.get("uname") == name for node in cib.iterfind("configuration/nodes/node")):
-        left = deepcopy(cib)
-        nodes.standby(DocumentTarget(left, check=False), name)
-        changes.tell_consequences(shell, cib, left, ask=False)
-    if staying := leaving.left_alone(cib, [name]):
+    name = str(shell.live.call("status")["node"])
+    command = Leave((name,))
+    found = review(command, shell.live)
+    changes.tell_steps(shell, found)
+    if staying := changes.left_running(found):
         shell.warn(staying)
-    return name
+    lost = changes.grave(found)
+    if lost and not shell.sure(f"{lost} Stop {name} all the same?", force, cost=lost):
+        return False
+    apply(command, shell.live, EVERYTHING)
+    return True
 
 
 @app.command("wait_for_startup")

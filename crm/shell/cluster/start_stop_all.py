@@ -30,12 +30,15 @@ def stop(shell: Shell, *, force: bool) -> None:
 
     Raise ShellError if a service does not stop; then all nodes stay.
     """
-    from crm.editing.review import leaving
+    from crm.commands.nodes import Leave
+    from crm.commands.review import review
+    from crm.shell import changes
 
     session = shell.live
     about = session.call("status")
     members = [str(each["name"]) for each in (about.get("view") or {}).get("members", ())]
-    staying = leaving.left_alone(session.query_cib(), [str(each["name"]) for each in about["nodes"]])
+    everybody = Leave(tuple(str(each["name"]) for each in about["nodes"]))
+    staying = changes.left_running(review(everybody, session))
     question = f"Stop all {'other ' if staying else ''}services, and the cluster on {', '.join(members)}?"
     if not shell.sure(f"{staying} {question}".lstrip(), force, cost=staying):
         return

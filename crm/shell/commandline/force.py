@@ -11,50 +11,55 @@ from typing import Annotated, Any
 import typer
 from typer.core import TyperGroup
 
-from crm.shell.commandline import reason
+from crm.shell.commandline import preview, reason
 from crm.shell.shell import Shell
 
 
 def accepted_by(command: Any) -> Any:
-    """Add the option `--force` to a command, and return the command.
+    """Add the options `--force`, `--preview` and `--reason` to a command, and return the command.
 
-    Levels do not get it, because their commands have it.
+    Levels do not get them, because their commands have them.
     """
-    if isinstance(command, TyperGroup):
+    if isinstance(command, TyperGroup) or "invoke" in vars(command):  # The guard shows that this has been done.
         return command
-    if any("--force" in param.opts for param in command.params):
-        return reason.accepted_by(command)
-    option = _option()
-    if any("-F" in param.opts for param in command.params):
-        option.opts = ["--force"]
-    command.params.append(option)
+    preview.guard(command)
+    own = {name for param in command.params for name in param.opts}
+    for option in _options():
+        if option.opts[0] not in own:
+            option.opts = [name for name in option.opts if name not in own]
+            command.params.append(option)
     return reason.accepted_by(command)
 
 
 def _declared(
     force: Annotated[bool, typer.Option("--force", "-F", hidden=True, help="Do it without asking.")] = False,
+    show: Annotated[bool, typer.Option("--preview", hidden=True, help="Change nothing.")] = False,
 ) -> None:
-    """Declare the option. typer makes options only from functions."""
+    """Declare the options. typer makes options only from functions."""
 
 
-def _option() -> Any:
-    """Return a new flag `--force` that is not passed to the command's function."""
+def _options() -> list[Any]:
+    """Return new flags `--force` and `--preview` that are not passed to the command's function."""
     application = typer.Typer(add_completion=False)
     application.command()(_declared)
-    option: Any = next(param for param in typer.main.get_command(application).params if param.name == "force")
-    option.expose_value, option.callback = False, _take
-    option.name = "forced_by_option"  # A command may have an argument `force`, as crmsh's `resource cleanup` has.
-    return option
+    options: list[Any] = typer.main.get_command(application).params
+    for option, take in zip(options, (_take, preview.take), strict=True):
+        option.expose_value, option.callback = False, take
+        option.name += "_by_option"  # A command may have an argument `force`, as crmsh's `resource cleanup` has.
+    return options
 
 
 def without_options(context: Any, words: list[str]) -> list[str]:
-    """Apply `--force` and `--reason TEXT` at the end of a statement. Return the statement's other words.
+    """Apply `--force`, `--preview` and `--reason TEXT` at the end of a statement. Return the statement's other words.
 
     The parser does not look for options in statements, because some of their words begin with a minus.
     """
     while words:
         if words[-1] == "--force":
             _take(context, None, True)
+            words = words[:-1]
+        elif words[-1] == "--preview":
+            preview.take(context, None, True)
             words = words[:-1]
         elif len(words) > 1 and words[-2] == "--reason":
             reason.take(context, None, words[-1])

@@ -15,9 +15,11 @@ from lxml import etree
 from crm.api import shadows
 from crm.api.shadows import LIVE
 from crm.cib import xml
+from crm.commands.costs import Client, Stance, sentences
+from crm.commands.review import Review
 from crm.editing import difference
 from crm.editing.configuration import Configuration
-from crm.editing.review import plan, preview
+from crm.editing.review import preview
 from crm.editing.rollback import former_nodes, rolled_back
 from crm.shell import changes
 from crm.shell import commit as committing
@@ -25,7 +27,6 @@ from crm.shell.commandline.level import make_level
 from crm.shell.records import policy_inputs, versions
 from crm.shell.session import CIB_FILE, FileSession, LiveSession, Session, ShellError, shadow_path, shadow_session
 from crm.shell.shell import Shell, shell_of
-from crm.verbs import data_loss, losses
 
 app = make_level("cib", "Try changes on copies of the CIB, and go back to earlier versions.")
 
@@ -91,7 +92,7 @@ def import_file(
 def _live(shell: Shell) -> Session:
     """Return the session that shadows are copied from and committed to: the cluster, or the file in `CIB_file`."""
     path = os.environ.get(CIB_FILE)
-    return FileSession(path) if path else LiveSession(shell.run_dir)
+    return shell.guarded(FileSession(path) if path else LiveSession(shell.run_dir))
 
 
 def _begin(name: str, cib: etree._Element) -> None:
@@ -251,7 +252,7 @@ def rollback(
 ) -> None:
     """Go back to an earlier version of the configuration. The nodes and their names stay as they are."""
     shell = shell_of(context)
-    with closing(LiveSession(shell.run_dir)) as live:
+    with shell.previewing(show_only), closing(shell.guarded(LiveSession(shell.run_dir))) as live:
         current, earlier = live.query_cib(), versions.named(live, str(number))
         wanted = rolled_back(current, earlier)
         lines = difference.unified(current, wanted, (LIVE, str(number)))
@@ -259,10 +260,11 @@ def rollback(
             shell.say(f"the configuration is that of version {number}")
             return
         shell.say("\n".join(lines))
+        if shell.preview:
+            with shell.forcing(force):
+                changes.tell_consequences(shell, current, wanted)
         for line in preview.report(wanted):
             shell.say(line)
-        if show_only or shell.preview:
-            return
         cost = _cost(current, earlier, wanted)
         if not shell.sure(f"{cost} Go back to version {number}?".lstrip(), force, cost=cost):
             return
@@ -273,10 +275,8 @@ def rollback(
 
 def _cost(current: etree._Element, earlier: etree._Element, wanted: etree._Element) -> str:
     """Return sentences about what the cluster loses by a return to an earlier version. `wanted`: the CIB after it."""
-    texts = [former_nodes(current, earlier), *(each.text for each in losses.of_edit(current, wanted))]
-    if found := plan.of(current, wanted, limit=None):
-        texts += [*found.warnings, data_loss.of(current, found.steps)]
-    return " ".join(filter(None, texts))
+    costs = Review(current, wanted, thorough=True).costs(Client.SHELL_IN_SCRIPT.kinds(Stance.WARNS, Stance.REFUSES))
+    return f"{former_nodes(current, earlier)} {sentences(costs)}".strip()
 
 
 @app.command()
@@ -302,8 +302,6 @@ def commit(
         try:
             if xml.configuration_digest(configuration.base) != xml.configuration_digest(current):
                 configuration = committing.rebase(configuration, current, force=force or shell.force)
-            if shell.preview:
-                shell.show_preview(configuration.root)
             changes.refuse_emptying(configuration)
             with shell.forcing(force):
                 changes.tell_consequences(shell, current, configuration.root)

@@ -72,16 +72,16 @@ def test(
     force: Annotated[bool, typer.Option("--force", "-F", help="Do not ask.")] = False,
 ) -> None:
     """Really fence a node, and measure each step: confirmation, recovery of its resources, and the node's return."""
-    from crm.editing.review import leaving
+    from crm.commands.nodes import Fence
+    from crm.commands.review import review
+    from crm.shell import changes
 
     shell = shell_of(context)
     if action not in ("reboot", "off"):
         raise ShellError(f"{action!r} is no action for a test; expected reboot or off")
-    if shell.preview:
-        raise ShellError("a test cannot be previewed: it really fences the node")
     running = verbs.affected(_live(shell), node)
     what = f"It runs {', '.join(running)}, which will be interrupted." if running else "It runs nothing."
-    lost = leaving.cost(_live(shell), [node], power=True)
+    lost = changes.grave(review(Fence(node, action), _live(shell)))
     question = (f"{node} will lose its power without any warning ({action}).", what, lost, "Do it?")
     if not shell.sure(" ".join(filter(None, question)), force, cost=lost):
         return

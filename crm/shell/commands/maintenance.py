@@ -5,24 +5,21 @@ from __future__ import annotations
 
 import json
 from dataclasses import asdict
-from typing import TYPE_CHECKING, Annotated
+from typing import Annotated
 
 import typer
 
 from crm.api import errors
 from crm.api.errors import ApiError
-from crm.editing.configuration import Configuration
+from crm.commands.cluster import BeginMaintenance, EndMaintenance
+from crm.commands.review import review
 from crm.editing.review import preview
 from crm.shell import run_by_hand
-from crm.shell.changes import change, change_status
+from crm.shell.changes import carry_out
 from crm.shell.commandline.level import make_level
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
-from crm.verbs import lifecycle, maintenance, maintenance_check, moves, nodes, values
-from crm.verbs.target import read
-
-if TYPE_CHECKING:
-    from crm.verbs.target import Target
+from crm.verbs import lifecycle, maintenance_check, values
 
 app = make_level("maintenance", "Stop managing the cluster, a resource or a node for a time.")
 
@@ -43,8 +40,7 @@ def on(
 ) -> None:
     """Stop managing the cluster, a resource or a node: no start, stop or monitor. Running services continue."""
     shell = shell_of(context)
-    until = moves.end_of(lasting) if lasting else ""
-    change(shell, lambda configuration: maintenance.on(configuration.target, what, until), named=[what] if what else [])
+    until = carry_out(shell, BeginMaintenance(what, lasting))
     shell.say(f"{what or 'the cluster'} is in maintenance{f' until {until}' if until else ''}")
 
 
@@ -68,13 +64,16 @@ def check(
 
 
 @app.command()
-def off(context: typer.Context, what: What = None, preview: Preview = False) -> None:
+def off(context: typer.Context, what: What = None, show_only: Preview = False) -> None:
     """Manage the cluster, resource or node again. Prints what the cluster is going to do."""
     shell = shell_of(context)
     tell_changes(shell, what)
-    with shell.previewing(preview):
-        change(shell, lambda configuration: _off(shell, configuration, what))
-        change_status(shell, lambda target: _forget(target, what))
+    command = EndMaintenance(what)
+    with shell.previewing(show_only):
+        # All that has piled up happens now, so this command prints the full preview in any case.
+        for line in () if shell.preview else preview.report(review(command, shell.session.target).after):
+            shell.say(line)
+        carry_out(shell, command)
     shell.say(f"{what or 'the cluster'} is not in maintenance any more")
 
 
@@ -117,23 +116,3 @@ def action(
     shell.say(text)
     if not done:
         raise ShellError(f"{name} of {resource} failed")
-
-
-def _off(shell: Shell, configuration: Configuration, what: str | None) -> None:
-    """End the maintenance in an edited CIB, and print what the cluster will do.
-
-    The edit covers the whole CIB, because the status section may contain a maintenance attribute, too.
-    """
-    maintenance.off(configuration.target, what)
-    if not shell.preview:
-        for line in preview.report(configuration.root):
-            shell.say(line)
-
-
-def _forget(target: Target, what: str | None) -> None:
-    """Remove the maintenance attribute that a node has until its restart.
-
-    This attribute is in the status section, not in the configuration.
-    """
-    if what is not None and maintenance.kind_of(read(target), what) == "node":
-        nodes.unset_until_restart(target, what, "maintenance")

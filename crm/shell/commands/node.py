@@ -12,11 +12,15 @@ from lxml import etree
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.cib import connections, xml
+from crm.commands import nodes as commands
+from crm.commands.apply import apply
+from crm.commands.command import Edit
+from crm.commands.costs import EVERYTHING
 from crm.editing.grammar.words import attribute as pair_text
-from crm.shell.changes import change, change_status
+from crm.shell.changes import carry_out, change, grave
 from crm.shell.commandline.level import make_level
 from crm.shell.session import ShellError
-from crm.shell.shell import Shell, shell_of, wait_idle
+from crm.shell.shell import Shell, shell_of
 from crm.shell.value_commands import Values, as_queried, run_attribute
 from crm.verbs import attributes
 from crm.verbs import nodes as verbs
@@ -24,7 +28,6 @@ from crm.verbs.status.model import MAKE_SURE
 
 if TYPE_CHECKING:
     from crm.verbs.status.model import NodeStatus
-    from crm.verbs.target import Target
 
 app = make_level("node", "Nodes: standby, maintenance, fencing, attributes.")
 
@@ -62,55 +65,8 @@ def _meant(shell: Shell, words: list[str] | None, everyone: bool) -> tuple[list[
     return [_name(shell, each) for each in names] or [_name(shell, None)], lifetime
 
 
-def _set(shell: Shell, names: list[str], verb: Callable[[Target, str, str], object], lifetime: str) -> None:
-    """Set an attribute of nodes: in the status section if it ends with their restart, else in the configuration."""
-
-    def action(target: Target) -> None:
-        for name in names:
-            verb(target, name, lifetime)
-
-    if lifetime == "reboot":
-        change_status(shell, action, named=names)
-    else:
-        change(shell, lambda configuration: action(configuration.target), named=names)
-
-
-def end(shell: Shell, names: list[str], verb: Callable[[Target, str], object], attribute: str) -> None:
-    """Remove an attribute of nodes from the configuration and from the status section."""
-
-    def action(target: Target) -> None:
-        for name in names:
-            verb(target, name)
-
-    def forget(target: Target) -> None:
-        for name in names:
-            verbs.unset_until_restart(target, name, attribute)
-
-    change(shell, lambda configuration: action(configuration.target), named=names)
-    if any(attributes.get(shell.session.target, attributes.transient(name, attribute)) for name in names):
-        change_status(shell, forget, named=names)
-
-
-def _settle(shell: Shell, wait: bool) -> None:
-    if wait and shell.session.live:
-        wait_idle(shell.session)
-
-
 def _are(names: list[str]) -> str:
     return f"{', '.join(names)} {'is' if len(names) == 1 else 'are'}"
-
-
-def _refuse_if_services_end(shell: Shell, names: list[str]) -> None:
-    """Raise ShellError in a script if no other node can run a service of these nodes.
-
-    At a terminal, the user is asked later, when the plan is printed.
-    """
-    if shell.preview or shell.force or sys.stdin.isatty() or not shell.session.live:
-        return
-    from crm.editing.review import leaving
-
-    if lost := leaving.lost_services(shell.session.query_cib(), names, standby=True):
-        shell.confirm(f"{lost} Put {', '.join(names)} on standby all the same?")
 
 
 @app.command()
@@ -118,9 +74,7 @@ def standby(context: typer.Context, nodes: NodesAndLifetime = None, everyone: Al
     """Move all resources off nodes, and run nothing there."""
     shell = shell_of(context)
     names, lifetime = _meant(shell, nodes, everyone)
-    _refuse_if_services_end(shell, names)
-    _set(shell, names, verbs.standby, lifetime)
-    _settle(shell, wait)
+    carry_out(shell, commands.Standby(tuple(names), lifetime), wait=wait)
     shell.say(f"{_are(names)} on standby{' until it restarts' if lifetime == 'reboot' else ''}")
 
 
@@ -129,8 +83,7 @@ def online(context: typer.Context, nodes: SomeNodes = None, everyone: All = Fals
     """End the standby of nodes."""
     shell = shell_of(context)
     names, _ = _meant(shell, nodes, everyone)
-    end(shell, names, verbs.online, "standby")
-    _settle(shell, wait)
+    carry_out(shell, commands.Online(tuple(names)), wait=wait)
     shell.say(f"{', '.join(names)} may run resources")
 
 
@@ -139,7 +92,7 @@ def maintenance(context: typer.Context, nodes: NodesAndLifetime = None, everyone
     """Leave all resources on nodes as they are: no start, stop or monitor."""
     shell = shell_of(context)
     names, lifetime = _meant(shell, nodes, everyone)
-    _set(shell, names, verbs.maintain, lifetime)
+    carry_out(shell, commands.Maintain(tuple(names), lifetime))
     shell.say(f"{_are(names)} in maintenance")
 
 
@@ -148,8 +101,7 @@ def ready(context: typer.Context, nodes: SomeNodes = None, everyone: All = False
     """End the maintenance of nodes."""
     shell = shell_of(context)
     names, _ = _meant(shell, nodes, everyone)
-    end(shell, names, verbs.ready, "maintenance")
-    _settle(shell, wait)
+    carry_out(shell, commands.Ready(tuple(names)), wait=wait)
     shell.say(f"{_are(names)} managed by the cluster again")
 
 
@@ -161,17 +113,17 @@ def fence(
     force: Force = False,
 ) -> None:
     """Fence a node with its fencing device (reboot, off or on), and wait for the confirmation."""
-    from crm.editing.review import leaving
+    from crm.commands.review import review
 
     shell = shell_of(context)
     if action not in ("reboot", "off", "on"):
         raise ShellError(f"{action!r} is no fencing action; expected reboot, off or on")
     name = _name(shell, node)
-    session = shell.live
-    lost = "" if action == "on" else leaving.cost(session, [name], power=True)
+    command = commands.Fence(name, action)
+    lost = grave(review(command, shell.live))
     if not shell.sure(f"Fence {name} ({action})? What runs there dies. {lost}".rstrip(), force, cost=lost):
         return
-    session.call_patiently("node.fence", node=name, action=action)
+    apply(command, shell.live, EVERYTHING)
     shell.say(f"{name}: {action} confirmed")
 
 
@@ -187,7 +139,7 @@ def clearstate(
     session = shell.live
     if not shell.sure(f"Is {name} certainly off? {MAKE_SURE} If it still runs, data will be damaged.", force):
         return
-    session.call("node.confirm_fenced", node=name)
+    apply(commands.ConfirmOff(name), session, EVERYTHING)
     shell.say(f"{name} is taken to be off; what it ran may start elsewhere now")
 
 
@@ -321,10 +273,10 @@ def status_attribute(
             raise ShellError(f"{node} has no {name!r}")
         shell.say(as_queried("status", name, found))
     elif action == "set" and value is not None:
-        change_status(shell, lambda target: attributes.put(target, place, value), named=[node])
+        carry_out(shell, Edit(lambda target: attributes.put(target, place, value), (node,)))
         shell.say(f"{node}: {name}={value}")
     elif action == "delete":
-        change_status(shell, lambda target: attributes.delete(target, place), named=[node])
+        carry_out(shell, Edit(lambda target: attributes.delete(target, place), (node,)))
         shell.say(f"{node}: {name} deleted")
     else:
         raise ShellError("expected set NAME VALUE, show NAME or delete NAME")

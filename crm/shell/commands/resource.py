@@ -5,32 +5,29 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Callable, Sequence
-from copy import deepcopy
 from dataclasses import replace
-from typing import TYPE_CHECKING, Annotated, Final
+from typing import Annotated, Final
 
 import typer
 
 from agents.durations import milliseconds
 from crm.api import errors
 from crm.cib.connections import remote_nodes
-from crm.editing import move_leases, tracing
+from crm.commands import resources as commands
+from crm.commands.command import Edit
+from crm.editing import tracing
 from crm.editing.configuration import Configuration
-from crm.policy.reasons.facts import BAN
-from crm.shell import changes, run_tool
-from crm.shell.changes import change, change_status
+from crm.shell import run_tool
+from crm.shell.changes import carry_out, change
 from crm.shell.commandline.level import make_level
-from crm.shell.session import ShellError
-from crm.shell.shell import Shell, shell_of, wait_idle
+from crm.shell.session import Done, ShellError
+from crm.shell.shell import Shell, shell_of
 from crm.shell.status import lookup
 from crm.shell.value_commands import Values, run_attribute
-from crm.verbs import failures, hands_off, lifecycle, moves, nodes, values
+from crm.verbs import failures, moves, values
 from crm.verbs import resources as resources_now
 from crm.verbs.problems import SEVERAL, VerbError
 from crm.verbs.status.model import State
-
-if TYPE_CHECKING:
-    from crm.verbs.target import Target
 
 app = make_level("resource", "Start, stop, move and watch resources.")
 
@@ -52,8 +49,6 @@ TracedOperation = Annotated[
 TracedInterval = Annotated[str | None, typer.Argument(metavar="[INTERVAL]", help="Of a monitor: all, unless named.")]
 FORGIVING: Final = {"ignore_unknown_options": True}
 """Parser settings that ignore unknown options, because guides for crmsh use some that have no effect."""
-FOREVER: Final = "forever"
-"""Lifetime of a move or ban that only ends with `crm resource clear`."""
 STOP_LIMIT_S: Final = 300.0
 """Seconds that `restart` waits for the resource to stop."""
 
@@ -61,39 +56,36 @@ STOP_LIMIT_S: Final = 300.0
 # --- running ----------------------------------------------------------------------------------------------------------
 
 
-def _set_roles(
-    context: typer.Context, resources: list[str], role: str, verb: str, wait: bool, *, safe: bool = False
-) -> None:
+def _set_roles(context: typer.Context, command: commands.SetMeta, verb: str, wait: bool, *, safe: bool = False) -> None:
     shell = shell_of(context)
-
-    for name, done in _set_meta(shell, resources, lifecycle.TARGET_ROLE, role, safe=safe, wait=wait):
+    for name, done in carry_out(shell, command, safe=safe, wait=wait).items():
         whole = f" of {done.resource}, which it is cloned by" if done.resource != name else ""
         also = f"; removed the target-role of {', '.join(done.members)}" if done.members else ""
-        shell.say(f"{verb} {name}: target-role={role}{whole}{also}")
+        shell.say(f"{verb} {name}: target-role={command.value}{whole}{also}")
 
 
 @app.command()
 def start(context: typer.Context, resources: Resources, wait: Wait = False) -> None:
     """Start resources, and keep them running."""
-    _set_roles(context, resources, "Started", "start", wait)
+    _set_roles(context, commands.start(*resources), "start", wait)
 
 
 @app.command()
 def stop(context: typer.Context, resources: Resources, wait: Wait = False, safe: Safe = False) -> None:
     """Stop resources, and keep them stopped."""
-    _set_roles(context, resources, "Stopped", "stop", wait, safe=safe)
+    _set_roles(context, commands.stop(*resources), "stop", wait, safe=safe)
 
 
 @app.command()
 def promote(context: typer.Context, resource: Resource, wait: Wait = False) -> None:
     """Promote a promotable clone."""
-    _set_roles(context, [resource], "Promoted", "promote", wait)
+    _set_roles(context, commands.promote(resource), "promote", wait)
 
 
 @app.command()
 def demote(context: typer.Context, resource: Resource, wait: Wait = False) -> None:
     """Demote a promotable clone, and keep it demoted."""
-    _set_roles(context, [resource], "Unpromoted", "demote", wait)
+    _set_roles(context, commands.demote(resource), "demote", wait)
 
 
 @app.command()
@@ -103,29 +95,19 @@ def restart(context: typer.Context, resources: Resources, wait: Wait = False) ->
     Returns when they run again. With --wait: when the cluster is idle.
     """
     shell = shell_of(context)
-    session = shell.live
+    shell.need_cluster()
     for name in resources:
         if not lookup.is_running(lookup.find(shell, name)):
             raise ShellError(f"{name} is not running; crm resource start {name} starts it")
-        if shell.preview:
-            _set_roles(context, [name], "Stopped", "stop", False)
-        # The refusal comes first. Otherwise the operator would confirm a restart that cannot happen.
-        lifecycle.check_stops_for_restart(session, name)
-        stopped = Configuration(session.query_cib())
-        lifecycle.set_one(stopped.root, name, lifecycle.TARGET_ROLE, "Stopped")
-        changes.tell_plan(shell, stopped, named=[name])
-        reason = hands_off.starts_nothing(session.query_cib())
-        if reason and not shell.sure(f"{name} would stop and not start again: {reason}. Restart it all the same?"):
-            return
         try:
-            places = lifecycle.restart(session, name, limit_s=STOP_LIMIT_S, force=True)
+            places = carry_out(shell, commands.Restart(name, limit_s=STOP_LIMIT_S), wait=wait)
+        except Done:  # A preview goes on with the next resource.
+            continue
         except VerbError as error:
             if error.code != errors.TIMEOUT:
                 raise
             text = f"{name} has not stopped and started within {STOP_LIMIT_S:.0f} s; crm status says why"
             raise ShellError(text) from None
-        if wait:
-            shell.settle()
         shell.say(f"restarted {name} on {', '.join(places) or 'no node: crm why ' + name}")
 
 
@@ -156,27 +138,12 @@ def maintenance(
 
 def _leave(context: typer.Context, resources: list[str], name: str, value: str, words: str) -> None:
     shell = shell_of(context)
-    done = _set_meta(shell, resources, name, value)
+    done = carry_out(shell, commands.SetMeta(tuple(resources), name, value))
     shell.say(f"{words} {', '.join(resources)}")
-    contrary = [each for _, one in done for each in one.contrary]
+    contrary = [each for one in done.values() for each in one.contrary]
     if contrary:
         other = "is-managed" if name == "maintenance" else "maintenance"
         shell.say(f"{other} of {', '.join(contrary)} is gone: only the last word counts")
-
-
-def _set_meta(
-    shell: Shell, resources: list[str], name: str, value: str, *, safe: bool = False, wait: bool = False
-) -> list[tuple[str, lifecycle.Set]]:
-    """Set a meta-attribute of all named resources in one change. Return what was done for each resource.
-
-    The name of a tag stands for all resources of the tag.
-    """
-
-    def action(configuration: Configuration) -> list[tuple[str, lifecycle.Set]]:
-        root = configuration.root
-        return [(each, lifecycle.set_one(root, each, name, value)) for each in lifecycle.named(root, resources)]
-
-    return change(shell, action, named=resources, safe=safe, wait=wait)
 
 
 # --- places -----------------------------------------------------------------------------------------------------------
@@ -202,17 +169,12 @@ def move(
     The move lasts for the given time, else for the property move-lifetime, else until: crm resource clear.
     """
     shell = shell_of(context)
-    node, until, force = _node_and_end(shell, [*(words or ()), *filter(None, (span, until_then))])
-
-    def action(target: Target) -> moves.Moved:
-        # If the resource already runs on that node, the user wants it to stay there.
-        return moves.move(target, resource, node or None, until=until, promoted=promoted, force=force, may_stay=True)
-
-    moved = _placed(shell, resource, action, wait=wait)
+    node, lifetime, force = _node_and_lifetime(shell, [*(words or ()), *filter(None, (span, until_then))])
+    moved = _placed(shell, commands.Move(resource, node or None, lifetime, promoted=promoted, force=force), wait=wait)
     if node:
-        shell.say(f"{resource} is to run on {moved.node} {_until(until, resource)}")
+        shell.say(f"{resource} is to run on {moved.node} {_until(moved, resource)}")
     else:
-        shell.say(f"{resource} must not run on {moved.node}, where it was, {_until(until, resource)}")
+        shell.say(f"{resource} must not run on {moved.node}, where it was, {_until(moved, resource)}")
 
 
 @app.command(context_settings=FORGIVING)
@@ -235,26 +197,15 @@ def ban(
     The ban lasts for the given time, else for the property move-lifetime, else until: crm resource clear.
     """
     shell = shell_of(context)
-    node, until, _ = _node_and_end(shell, [*(words or ()), *filter(None, (span, until_then))])
-
-    def action(target: Target) -> moves.Moved:
-        return moves.ban(target, resource, node or None, until=until, promoted=promoted)
-
-    moved = _placed(shell, resource, action, wait=wait)
-    shell.say(f"{resource} must not run on {moved.node}{'' if node else ', where it was,'} {_until(until, resource)}")
+    node, lifetime, _ = _node_and_lifetime(shell, [*(words or ()), *filter(None, (span, until_then))])
+    moved = _placed(shell, commands.Ban(resource, node or None, lifetime, promoted=promoted), wait=wait)
+    shell.say(f"{resource} must not run on {moved.node}{'' if node else ', where it was,'} {_until(moved, resource)}")
 
 
-def _placed(shell: Shell, resource: str, action: Callable[[Target], moves.Moved], *, wait: bool) -> moves.Moved:
-    owner, now = move_leases.here(), int(time.time())
-
-    def lease(configuration: Configuration) -> moves.Moved:
-        move_leases.sweep(configuration.root, now)
-        moved = action(configuration.target)
-        move_leases.sign(configuration.root, (moved.id, f"{BAN}{moved.resource}-on-{moved.banned}"), owner)
-        return moved
-
+def _placed(shell: Shell, command: commands.Placement, *, wait: bool) -> moves.Moved:
+    resource = command.resource
     try:
-        return change(shell, lease, named=[resource], wait=wait)
+        return carry_out(shell, command, wait=wait)
     except VerbError as error:
         if error.code != SEVERAL:
             raise
@@ -263,8 +214,8 @@ def _placed(shell: Shell, resource: str, action: Callable[[Target], moves.Moved]
         raise ShellError(f"{resource} {where}; name the node that it must leave") from None
 
 
-def _node_and_end(shell: Shell, words: list[str]) -> tuple[str, str, bool]:
-    """Return the node ("" if none is named), the end of the lifetime, and whether `force` was given.
+def _node_and_lifetime(shell: Shell, words: list[str]) -> tuple[str, str, bool]:
+    """Return the node and the lifetime ("" if none is named), and whether `force` was given.
 
     The node and the lifetime are both optional, so the first word may be either.
     """
@@ -277,18 +228,15 @@ def _node_and_end(shell: Shell, words: list[str]) -> tuple[str, str, bool]:
     names += [name for name in remote_nodes(configuration.root) if name not in names]
     node = words[0] if words and words[0] in names else ""
     rest = " ".join(words[1:] if node else words)
-    if not rest:
-        return node, moves.default_end(configuration.root), forced
-    if rest == FOREVER:
-        return node, "", forced
+    if node or rest in ("", commands.FOREVER):
+        return node, rest, forced
     try:
-        return node, moves.end_of(rest), forced
+        moves.end_of(rest)
     except VerbError:
-        if node:
-            raise
         raise ShellError(
             f"{words[0]!r} is neither a node ({', '.join(names) or 'there are none'}) nor a lifetime such as 5min"
         ) from None
+    return node, rest, forced
 
 
 def _lifetimes(shell: Shell, options: Sequence[str]) -> list[str]:
@@ -307,8 +255,8 @@ def _lifetimes(shell: Shell, options: Sequence[str]) -> list[str]:
     return found
 
 
-def _until(until: str, resource: str) -> str:
-    return f"until {until}" if until else f"until: crm resource clear {resource}"
+def _until(moved: moves.Moved, resource: str) -> str:
+    return f"until {moved.until}" if moved.until else f"until: crm resource clear {resource}"
 
 
 @app.command()
@@ -320,10 +268,7 @@ def clear(
 ) -> None:
     """Take back the moves and bans of a resource. Its data stays as it is."""
     shell = shell_of(context)
-
-    gone = change(
-        shell, lambda configuration: moves.clear(configuration.target, resource, node), named=[resource], wait=wait
-    )
+    gone = carry_out(shell, commands.Clear(resource, node), wait=wait)
     if not gone:
         shell.say(f"there are no moves or bans of {resource}{' for ' + node if node else ''}")
         return
@@ -416,7 +361,7 @@ def scores(context: typer.Context) -> None:
     from crm.policy.schedule import schedule
 
     shell = shell_of(context)
-    transition = schedule(shell.session.query_cib(), int(time.time()), for_dc=True, show_scores=True)
+    transition = schedule(shell.session.query_cib(), int(time.time()), show_scores=True)
     for line in transition.assignment.score_lines:
         shell.say(line)
 
@@ -498,32 +443,14 @@ def _clear_history(
     alone: bool = False,
 ) -> None:
     shell = shell_of(context)
-    if node is not None:
-        nodes.name_of(shell.live, node)
-    _tell_retry(shell, resource, node, alone=alone)
-    number = lifecycle.forget(shell.live, resource, node, everything=what == "history", alone=alone)
+    shell.need_cluster()
+    number = carry_out(shell, commands.Cleanup(resource, node, refresh=what == "history", alone=alone), wait=wait)
     where = f" on {node}" if node else ""
     shell.say(
         f"cleared the {what} of {resource or 'all resources'}{where}: {number} record{'' if number == 1 else 's'}"
     )
     if resource and what == "history" and not number:
         shell.warn(f"nothing was cleared; what holds {resource}:  crm why {resource}")
-    if wait or shell.wait:
-        wait_idle(shell.session)
-
-
-def _tell_retry(shell: Shell, resource: str | None, node: str | None, *, alone: bool) -> None:
-    """Say what the cluster will do when it tries resources again.
-
-    When a node's failures are cleared, its score may rise, so that a running service moves there. At a terminal, ask
-    before that. In a script, only print it.
-    """
-    before = shell.live.query_cib()
-    wanted = deepcopy(before)
-    if failures.forget_in(wanted, resource, node, alone=alone) and not shell.preview:
-        changes.tell_consequences(shell, before, wanted, script_goes_on=True)
-    if shell.preview:
-        shell.show_preview(wanted)
 
 
 @app.command()
@@ -571,8 +498,8 @@ def _set_failcount(
     interval_ms = milliseconds(interval)
     if interval_ms is None:
         raise ShellError(f"{interval!r} is no interval; expected 10s, 1min or 0")
-    done = change_status(
-        shell, lambda target: failures.set_count(target, resource, node, count, operation, interval_ms)
+    done = carry_out(
+        shell, Edit(lambda target: failures.set_count(target, resource, node, count, operation, interval_ms))
     )
     shell.say(f"{resource} on {node}: {count} ({', '.join(done)})")
 

@@ -2,18 +2,18 @@
 
 from __future__ import annotations
 
-from copy import deepcopy
 from datetime import datetime
 from typing import TYPE_CHECKING, Annotated, Final
 
 import typer
 
+from crm.commands.apply import apply
+from crm.commands.cluster import ChangeTicket
 from crm.shell import changes
 from crm.shell.commandline.level import make_level
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
 from crm.verbs import tickets
-from crm.verbs.documents import DocumentTarget
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -22,12 +22,7 @@ app = make_level(
     "site", "Manage tickets. A ticket allows a service to run at this site, and only one site may hold it."
 )
 
-_CHANGES: Final = {
-    "grant": (tickets.grant, "granted"),
-    "revoke": (tickets.revoke, "revoked"),
-    "standby": (tickets.standby, "on standby"),
-    "activate": (tickets.activate, "active"),
-}
+_CHANGES: Final = {"grant": "granted", "revoke": "revoked", "standby": "on standby", "activate": "active"}
 _ASKED: Final = ("grant", "revoke")
 """Actions that always need a confirmation."""
 _ACTIONS: Final = (*_CHANGES, "show", "time", "delete")
@@ -82,18 +77,15 @@ def ticket(
     """
     shell = shell_of(context)
     if action in _CHANGES:
-        cib = shell.session.query_cib()
-        wanted = deepcopy(cib)
-        _CHANGES[action][0](DocumentTarget(wanted, check=False), name)
-        if shell.preview:
-            shell.show_preview(wanted)
-        changes.tell_consequences(shell, cib, wanted, ask=action not in _ASKED)
+        from crm.commands.review import review
+
+        command = ChangeTicket(action, name)
+        accepted = changes.consent(shell, review(command, shell.session.target), ask=action not in _ASKED)
         if action in _ASKED and not shell.sure(_question(shell, action, name)):
             return
-        change, state = _CHANGES[action]
-        change(shell.session.target, name)
+        apply(command, shell.session.target, accepted)
         shell.settle()  # Another site may get the ticket only after everything that needs it has stopped here.
-        shell.say(f"{name} is {state}")
+        shell.say(f"{name} is {_CHANGES[action]}")
         _warn_of_users(shell, name)
     elif action == "delete":
         held = any(each.granted for each in tickets.every(shell.session.target) if each.id == name)

@@ -18,7 +18,7 @@ from typing import Any, Final
 from crm.api.errors import ApiError
 from crm.shell.commandline.levels import ABBREVIATIONS, LEVELS
 from crm.shell.error_text import text_of
-from crm.shell.session import ShellError
+from crm.shell.session import Done, ShellError, only_reading
 from crm.shell.shell import Shell
 
 UP: Final = ("up", "end", "back", "..", "cd ..")
@@ -59,6 +59,8 @@ class Walker:
             return Outcome.GOOD
         try:
             return self._execute(self._as_typed(stripped))
+        except Done:
+            return Outcome.GOOD
         except (ShellError, ApiError) as error:
             print(f"crm: {text_of(error)}", file=sys.stderr)
             return Outcome.FAILED
@@ -90,6 +92,8 @@ class Walker:
 
     def _execute(self, text: str) -> Outcome:
         if text.startswith("!"):
+            if self.shell.preview:
+                raise only_reading()
             return Outcome.GOOD if subprocess.run(text[1:], shell=True, check=False).returncode == 0 else Outcome.FAILED
         first = text.split(maxsplit=1)[0]
         if text in UP:

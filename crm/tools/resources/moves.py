@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 
 from agents.durations import iso_seconds
 from crm.api import errors
+from crm.commands.resources import FOREVER, Ban, Clear, Move, Placement
 from crm.policy.reasons.facts import BAN
 from crm.tools import asking, exits
 from crm.tools.command import Failure, usage
-from crm.verbs import data_loss, moves
 from crm.verbs.problems import NOT_SO, SEVERAL, VerbError
 
 if TYPE_CHECKING:
@@ -19,34 +19,24 @@ if TYPE_CHECKING:
 
 
 def move(cluster: Cluster, given: Given) -> int:
-    resource, until = _resource(given), _until(given)
-    promoted, force = given.has("promoted"), given.has("force")
-
-    def verb(target: Cluster) -> Moved:
-        return moves.move(target, resource, given.get("node"), until=until, promoted=promoted, force=force)
-
-    try:
-        asking.before_change(given, cluster, verb)
-        made = data_loss.careful(cluster, verb, force=force)
-    except VerbError as error:
-        raise _failure(error) from None
-    if made.id.startswith(BAN):
-        _warn(made, given)
-    return exits.OK
+    how = {"promoted": given.has("promoted"), "force": given.has("force")}
+    return _place(cluster, given, Move(_resource(given), given.get("node"), _lifetime(given), may_stay=False, **how))
 
 
 def ban(cluster: Cluster, given: Given) -> int:
-    resource, until = _resource(given), _until(given)
+    command = Ban(_resource(given), given.get("node"), _lifetime(given), promoted=given.has("promoted"))
+    return _place(cluster, given, command)
 
-    def verb(target: Cluster) -> Moved:
-        return moves.ban(target, resource, given.get("node"), until=until, promoted=given.has("promoted"))
 
+def _place(cluster: Cluster, given: Given, command: Placement) -> int:
     try:
-        asking.before_change(given, cluster, verb)
-        made = data_loss.careful(cluster, verb, force=given.has("force"))
+        made = asking.carry_out(given, cluster, command)
     except VerbError as error:
         raise _failure(error) from None
-    _warn(made, given)
+    if made.until and not given.has("quiet"):
+        print(f"Migration will take effect until: {made.until}")
+    if made.id.startswith(BAN):
+        _warn(made, given)
     return exits.OK
 
 
@@ -55,14 +45,14 @@ def clear(cluster: Cluster, given: Given) -> int:
 
     Options limit this to those of a node, of the promoted role, or with an expired lifetime.
     """
-    gone = moves.clear(
-        cluster,
+    command = Clear(
         _resource(given),
         given.get("node"),
         promoted=given.has("promoted"),
         expired=given.has("expired"),
         force=given.has("force"),
     )
+    gone = asking.carry_out(given, cluster, command)
     for identity in gone if not given.has("quiet") else ():
         print(f"Removing constraint: {identity}")
     return exits.OK
@@ -72,16 +62,13 @@ def _resource(given: Given) -> str:
     return given.text("resource") or usage("Must supply a resource id with -r")
 
 
-def _until(given: Given) -> str:
+def _lifetime(given: Given) -> str:
     if not given.has("lifetime"):
-        return ""
+        return FOREVER  # Pacemaker has no property move-lifetime.
     text = given.text("lifetime")
     if not text.startswith("P") or not iso_seconds(text):
         usage(f"Invalid duration specified: {text} (an ISO 8601 duration is expected, such as PT30M or P1D)")
-    until = moves.end_of(text)
-    if not given.has("quiet"):
-        print(f"Migration will take effect until: {until}")
-    return until
+    return text
 
 
 def _warn(made: Moved, given: Given) -> None:

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from crm.tools import exits
+from crm.commands.resources import Cleanup, Restart
+from crm.tools import asking, exits
 from crm.tools.cluster import milliseconds
 from crm.tools.command import Failure, usage
-from crm.verbs import data_loss, lifecycle, moves
+from crm.verbs import lifecycle
 
 if TYPE_CHECKING:
     from crm.tools.cluster import Cluster
@@ -26,15 +27,15 @@ def clear_history(cluster: Cluster, given: Given) -> int:
         if everything or resource is None or operation is None:
             usage("--operation (and --interval) go with --cleanup and --resource")
         interval_ms = milliseconds(given.text("interval"), "--interval") if given.has("interval") else 0
-    cleared = lifecycle.forget(
-        cluster,
+    command = Cleanup(
         resource,
         node,
-        everything=everything,
+        refresh=everything,
         alone=given.has("force"),
         operation=operation,
         interval_ms=interval_ms,
     )
+    cleared = asking.carry_out(given, cluster, command, for_agents=True)
     if not given.has("quiet"):
         where = f" on {node}" if node else " on all nodes"
         count = f" ({cleared} histories cleared)"
@@ -63,15 +64,7 @@ def restart(cluster: Cluster, given: Given) -> int:
 
     With `--node`, restart only a clone's instance there, which is banned from the node for that time.
     """
-    resource, node = given.text("resource"), given.get("node")
-
-    def verb(target: Cluster) -> object:
-        return lifecycle.restart(target, resource, node, limit_s(given), force=given.has("force"))
-
-    def trial(target: Cluster) -> object:
-        return moves.ban(target, resource, node) if node else None
-
-    data_loss.careful(cluster, verb, force=given.has("force"), trial=trial)
+    asking.carry_out(given, cluster, Restart(given.text("resource"), given.get("node"), limit_s=limit_s(given)))
     return exits.OK
 
 

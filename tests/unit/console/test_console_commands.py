@@ -7,7 +7,7 @@ import pytest
 from crm.api.errors import ApiError
 from crm.cib import xml
 from crm.console.commands import understand, understood
-from crm.console.consequences import consequences
+from crm.verbs.documents import DocumentTarget
 
 CIB = """<cib admin_epoch="0" epoch="1" num_updates="0" validate-with="pacemaker-3.0" have-quorum="1"><configuration>
 <crm_config><cluster_property_set id="o"><nvpair id="o1" name="stonith-enabled" value="false"/></cluster_property_set></crm_config>
@@ -75,7 +75,7 @@ def test_everything_else_is_refused(text: str) -> None:
 def test_the_plan_is_what_the_policy_engine_decides(text: str, steps: list[tuple[str, str, str]]) -> None:
     cib = cluster()
     before = xml.to_text(cib)
-    found = consequences(understand(text), cib)
+    found = understand(text).review(DocumentTarget(cib))
     assert found.steps is not None
     assert [(step.change, step.what, step.where) for step in found.steps] == steps
     assert xml.to_text(cib) == before, "a plan changes nothing"
@@ -83,4 +83,4 @@ def test_the_plan_is_what_the_policy_engine_decides(text: str, steps: list[tuple
 
 def test_a_refused_command_has_no_plan() -> None:
     with pytest.raises(ApiError, match="not found"):
-        consequences(understand("crm resource stop nothing"), cluster())
+        understand("crm resource stop nothing").review(DocumentTarget(cluster()))

@@ -8,8 +8,8 @@ import pytest
 
 from crm.api.errors import ApiError
 from crm.cib import xml
+from crm.commands.costs import Kind
 from crm.console.commands import understand
-from crm.console.consequences import consequences, run
 from crm.console.drafts import Draft, commit, examine
 from crm.verbs.documents import DocumentTarget
 
@@ -31,7 +31,7 @@ def cluster(score: int) -> xml.etree._Element:
 
 
 def by_button(cib: xml.etree._Element, lose: bool) -> None:
-    run(understand("crm node standby n1"), DocumentTarget(cib), lose=lose)
+    understand("crm node standby n1").run(DocumentTarget(cib), "ann", lose=lose)
 
 
 def by_configuration(cib: xml.etree._Element, lose: bool) -> None:
@@ -53,5 +53,6 @@ def test_losing_data_needs_consent(change: Callable[[xml.etree._Element, bool], 
 
 def test_the_plan_says_which_data_would_be_lost() -> None:
     command = understand("crm node standby n1")
-    assert "datas: n2 is not connected" in consequences(command, cluster(1000)).lost
-    assert consequences(command, cluster(10000)).lost == ""
+    (lost,) = command.review(DocumentTarget(cluster(1000))).costs(frozenset((Kind.DATA,)))
+    assert "datas: n2 is not connected" in lost.text
+    assert command.review(DocumentTarget(cluster(10000))).costs(frozenset((Kind.DATA,))) == ()

@@ -9,8 +9,10 @@ from test_console_commands import cluster
 
 from crm.api.errors import ApiError
 from crm.cib import xml
+from crm.commands.costs import Client, Stance
+from crm.commands.resources import Restart
+from crm.commands.review import review
 from crm.console.commands import understand
-from crm.console.consequences import consequences, run
 from crm.console.drafts import Draft, examine
 from crm.console.html import Html
 from crm.console.jobs import Job
@@ -22,6 +24,10 @@ LOST = """<node_state id="3" uname="n3" in_ccm="false" crmd="offline" join="down
 <lrm_resource id="web" class="ocf" provider="heartbeat" type="Dummy"><lrm_rsc_op id="web_last_0" operation_key="web_start_0"
 operation="start" transition-key="1:1:0:a" transition-magic="0:0;1:1:0:a" call-id="1" rc-code="0" op-status="0" interval="0"/>
 </lrm_resource></lrm_resources></lrm></node_state>"""
+
+
+def warnings(text: str, cib: xml.etree._Element) -> tuple[str, ...]:
+    return tuple(each.text for each in understand(text).review(Live(cib)).costs(Client.CONSOLE.kinds(Stance.WARNS)))
 
 
 def with_a_lost_node() -> xml.etree._Element:
@@ -41,12 +47,11 @@ def test_a_change_without_quorum_may_be_lost(quorate: str) -> None:
     cib.set("have-quorum", quorate)
     text = "This side of the cluster has no quorum. If the other side changes the configuration, too, its changes count"
     expected = quorate == "0"
-    found = consequences(understand("crm resource stop web"), cib).warnings
+    found = warnings("crm resource stop web", cib)
     assert any(each.startswith(text) for each in found) is expected
     assert any(text in each for each in examine(DocumentTarget(cib), cib, Draft(delete="l1")).warnings) is expected
-    assert consequences(understand("crm resource restart web"), cib).warnings == (), (
-        "a restart does not change the configuration"
-    )
+    restart = review(Restart("web"), DocumentTarget(cib))
+    assert not any(text in each.text for each in restart.costs()), "a restart does not change the configuration"
 
 
 def test_the_warnings_of_the_daemon_are_on_the_page_of_the_action() -> None:
@@ -57,7 +62,7 @@ def test_the_warnings_of_the_daemon_are_on_the_page_of_the_action() -> None:
 
 @pytest.mark.parametrize("command", ["maintenance on", "resource unmanage web", "node maintenance n1"])
 def test_maintenance_says_that_services_lose_their_protection(command: str) -> None:
-    assert consequences(understand(command), cluster()).warnings == (
+    assert warnings(command, cluster()) == (
         "The cluster stops protecting web: if it or its node fails, it stays down.",
     )
 
@@ -69,12 +74,11 @@ def test_no_button_removes_a_safeguard_that_is_in_use(command: str) -> None:
     cib = with_a_lost_node()
     before = xml.to_text(cib)
     with pytest.raises(ApiError, match=r"n3 is lost and may still run web.*crm --force configure") as refused:
-        consequences(understand(command), cib)
+        warnings(command, cib)
     assert refused.value.code == "unsafe"
-    if "set" in command:  # the other command refuses by itself, but only on a live cluster
-        with pytest.raises(ApiError, match="n3 is lost"):
-            run(understand(command), DocumentTarget(cib), lose=False)
-        assert xml.to_text(cib) == before
+    with pytest.raises(ApiError, match="n3 is lost"):
+        understand(command).run(DocumentTarget(cib), "ann", lose=True)
+    assert xml.to_text(cib) == before
 
 
 class Live(DocumentTarget):
@@ -94,10 +98,11 @@ class Live(DocumentTarget):
 
 def test_fencing_a_node_warns_of_the_loss_of_quorum() -> None:
     cib = cluster()
-    (warning,) = consequences(understand("crm node fence n2"), cib, Live(cib)).warnings
+    warning, stops = warnings("crm node fence n2", cib)
+    assert stops == "web would stop or move."
     assert warning.startswith("Without n2 the rest (n1) has no quorum (")
     assert warning.endswith("it stops all its resources.")
-    assert consequences(understand("crm node standby n2"), cib, Live(cib)).warnings == ()
+    assert warnings("crm node standby n2", cib) == ()
 
 
 def test_an_empty_text_does_not_remove_all_resources() -> None:

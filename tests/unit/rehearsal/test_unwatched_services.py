@@ -10,13 +10,12 @@ from lxml import etree
 from test_fence_reach import EACH_ITS_OWN, REMOTE, WEB, edited, site
 from test_rehearsal import NOW
 
-from crm.console.commands import understand
-from crm.console.consequences import consequences
+from crm.commands.costs import Client, Stance
+from crm.commands.resources import stop
+from crm.commands.review import review
 from crm.editing.review import leaving, plan
-from crm.gateway import costs
 from crm.shell.commandline.tree import run as crm
 from crm.shell.commands import cib as cib_commands
-from crm.verbs import lifecycle
 from crm.verbs.documents import DocumentTarget
 from crm.why.answer import answer
 
@@ -77,19 +76,16 @@ def test_nothing_is_said_if_the_cluster_keeps_its_service(node: str, setting: st
     assert planned(serving(node, setting=setting), edit).warnings == ()
 
 
-def test_the_questions_before_a_standby_and_before_a_tool_name_the_service() -> None:
+def test_the_question_before_a_standby_names_the_service() -> None:
     cib = serving(GUEST)
     assert "web would die with far" in leaving.lost_services(cib, ["a"], standby=True)
     assert leaving.lost_services(cib, ["b"], standby=True) == ""
-    assert "web would die with far" in leaving.ended_by(cib, lambda target: lifecycle.stop(target, "vm"))
 
 
-def test_the_console_and_the_network_api_name_the_service() -> None:
-    cib = serving(GUEST)
-    warning = f"web would die with far, and start nowhere else: {UNMANAGED}"
-    assert warning in consequences(understand("crm resource stop vm"), cib).warnings
-    told = costs.refuse(DocumentTarget(cib), lambda target: lifecycle.stop(target, "vm"), ["vm", "far"])
-    assert [each.message for each in told] == [warning]
+@pytest.mark.parametrize("client", [each for each in Client if each is not Client.TOOL_IN_SCRIPT])
+def test_the_clients_name_the_service(client: Client) -> None:
+    told = review(stop("vm"), DocumentTarget(serving(GUEST))).costs(client.kinds(Stance.WARNS, Stance.ASKS))
+    assert f"web would die with far, and start nowhere else: {UNMANAGED}" in [each.text for each in told]
 
 
 def test_a_rollback_names_the_service(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:

@@ -11,8 +11,8 @@ import pytest
 from lxml import etree
 
 from crm.api.errors import ApiError
-from crm.editing.review import leaving
 from crm.tools import exits, stonith_admin
+from crm.verbs import quorum
 
 SCHEMA = Path("/usr/share/pacemaker/api/api-result-2.25.rng")
 ENTRY = {"action": "reboot", "reason": "it is lost", "device": "power", "text": "", "began": 90, "origin": "n1"}
@@ -171,10 +171,10 @@ def test_agents_are_listed_described_and_validated_without_a_cluster(capsys: pyt
 def test_only_a_person_is_asked_about_a_loss(
     daemon: Daemon, monkeypatch: pytest.MonkeyPatch, words: str, terminal: bool, typed: str, fenced: bool
 ) -> None:
-    monkeypatch.setattr(leaving, "cost", lambda *_, **__: "The others lose their quorum.")
+    monkeypatch.setattr(quorum, "lost_without", lambda *_, **__: "The others lose their quorum.")
     monkeypatch.setattr(sys, "stdin", io.StringIO(typed))
     monkeypatch.setattr(sys, "stderr", io.StringIO())
     for stream in (sys.stdin, sys.stderr):
         monkeypatch.setattr(stream, "isatty", lambda: terminal)
     assert stonith_admin.main(words.split()) == (exits.OK if fenced else exits.UNSAFE)
-    assert bool(daemon.calls) == fenced
+    assert ("node.fence" in dict(daemon.calls)) == fenced
