@@ -162,9 +162,22 @@ class Vigil:
         self.steps: list[str] = []
 
     def settle(self) -> None:
-        wait(lambda: cluster.online(self.lab) == set(self.lab.nodes), "the nodes are not together")
+        wait(self.together, "the nodes are not together")
         with cluster.api(self.lab, "n1") as client:
             client.call("wait", timeout_ms=60_000)
+
+    def together(self) -> bool:
+        """Return whether all nodes are online. Report a node that is off without a cut, and switch it on.
+
+        A node that stalls for longer than `deadtime` is fenced. With `--action off` it would stay off for ever.
+        """
+        for node, state in ask(self.lab, "status")["nodes"].items():
+            if state["power"] == "off":
+                logs = "".join(self.lab.log(each).read_text(errors="replace") for each in self.lab.nodes)
+                causes = sorted(re.findall(rf".* (?:node {node} is dead|fencing {node} ).*", logs))
+                print(f"{node} is off without a cut:", *causes[-2:], sep="\n  ", flush=True)
+                ask(self.lab, "power-on", node=node)
+        return cluster.online(self.lab) == set(self.lab.nodes)
 
     def owner(self) -> str:
         nodes = ask(self.lab, "status")["nodes"]
