@@ -22,7 +22,7 @@ demo: setup
 
 # The unit tests that start no daemons and wait for nothing. Run them after each change.
 quick: setup
-	$(PYTEST) -q -n 2 -m "not slow" tests/unit
+	$(PYTEST) -q -n 2 -m "not long" tests/unit
 
 # What needs only Python, make and git, and does not take long (tests/parts.py).
 test: check basic

@@ -21,7 +21,7 @@ from hypothesis import HealthCheck, settings
 settings.register_profile("vigil", deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("vigil")
 
-SLOW = frozenset(
+LONG = frozenset(
     [
         "test_agent_output",
         "test_agents_shipped",
@@ -31,7 +31,6 @@ SLOW = frozenset(
         "test_bad_input",
         "test_crm_host",
         "test_crmsh_habits",
-        "test_documentation",
         "test_fence_members",
         "test_foreign_terminals",
         "test_grammar",
@@ -49,7 +48,7 @@ SLOW = frozenset(
         "test_workbench",
     ]
 )
-"""Names of the files that take most of the time of the unit tests."""
+"""Names of the files that take most of the time of the unit tests. They get the marker `long`."""
 
 _SHORT = pytest.StashKey[str]()
 SUMMARY_LINES = 20
@@ -76,8 +75,8 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
-        if item.path.stem in SLOW:
-            item.add_marker(pytest.mark.slow)
+        if item.path.stem in LONG:
+            item.add_marker(pytest.mark.long)
 
 
 def pytest_collection_finish() -> None:

@@ -218,6 +218,7 @@ def test_a_port_in_use_is_reported(paths: AgentPaths, web: dict[str, str]) -> No
     assert run(paths, str(WEB), "monitor", "web", **web).rc == 7
 
 
+@pytest.mark.needs("kill")
 def test_a_web_server_that_hangs_is_a_failure_and_can_be_stopped(paths: AgentPaths, web: dict[str, str]) -> None:
     assert run(paths, str(WEB), "start", "web", **web).ok
     pid = int((paths.rsctmp / "vigil-WebServer-web.pid").read_text().split()[0])
@@ -229,6 +230,7 @@ def test_a_web_server_that_hangs_is_a_failure_and_can_be_stopped(paths: AgentPat
     assert not alive(pid)
 
 
+@pytest.mark.needs("kill")
 def test_a_killed_web_server_is_not_running_and_a_recycled_pid_is_not_taken_for_it(
     paths: AgentPaths, web: dict[str, str]
 ) -> None:
@@ -261,6 +263,7 @@ def test_the_web_server_names_a_wrong_parameter(paths: AgentPaths, params: dict[
 # --- IPaddr -----------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.needs("namespaces")
 def test_ipaddr_starts_and_stops_idempotently(tmp_path: Path) -> None:
     ip = {"ip": "10.9.0.50"}
     walk = ["monitor", "start", "start", "monitor", "stop", "stop", "monitor"]
@@ -270,6 +273,7 @@ def test_ipaddr_starts_and_stops_idempotently(tmp_path: Path) -> None:
     assert "10.9.0.50/24 brd 10.9.0.255" in results[4]["stdout"], "prefix and broadcast are those of the network"
 
 
+@pytest.mark.needs("namespaces")
 def test_an_address_on_an_interface_that_is_down_is_a_failure(tmp_path: Path) -> None:
     ip = {"ip": "10.9.0.50", "nic": "v0"}
     results = in_namespace(tmp_path, op("start", **ip), {"shell": "ip link set v0 down"}, op("monitor", **ip))
@@ -278,6 +282,7 @@ def test_an_address_on_an_interface_that_is_down_is_a_failure(tmp_path: Path) ->
 
 
 @pytest.mark.needs("IPv6")
+@pytest.mark.needs("namespaces")
 def test_an_ipv6_address_can_be_used_at_once(tmp_path: Path) -> None:
     ip = {"ip": "fd00::5", "nic": "v0", "cidr_netmask": "64"}
     bound = {"shell": f"{sys.executable} -c \"import socket as s; s.socket(s.AF_INET6).bind(('fd00::5', 4444))\""}
@@ -288,6 +293,7 @@ def test_an_ipv6_address_can_be_used_at_once(tmp_path: Path) -> None:
 
 
 @pytest.mark.needs("IPv6")
+@pytest.mark.needs("namespaces")
 def test_an_ipv6_address_in_use_elsewhere_is_not_taken(tmp_path: Path) -> None:
     careful = {"nic": "v0", "cidr_netmask": "64", "check_conflict": "true"}
     elsewhere = (
@@ -309,10 +315,12 @@ def test_an_ipv6_address_in_use_elsewhere_is_not_taken(tmp_path: Path) -> None:
     assert results[3]["rc"] == 0 and results[4]["stdout"] == "", "a start ends when the address can be used"
 
 
+@pytest.mark.needs("ip")
 def test_a_stop_with_invalid_parameters_succeeds(paths: AgentPaths) -> None:
     assert run(paths, "ocf:vigil:IPaddr", "stop", ip="host").ok
 
 
+@pytest.mark.needs("namespaces")
 def test_ipaddr_sends_gratuitous_arp_and_detects_a_conflict(tmp_path: Path) -> None:
     """v0 and v1 are the two ends of one cable."""
     heard = tmp_path / "heard"
@@ -346,11 +354,13 @@ def test_ipaddr_sends_gratuitous_arp_and_detects_a_conflict(tmp_path: Path) -> N
         ({"ip": "10.0.0.1", "cidr_netmask": "255.0.0.0"}, "cidr_netmask is '255.0.0.0', expected a number"),
     ],
 )
+@pytest.mark.needs("ip")
 def test_ipaddr_names_a_wrong_parameter(paths: AgentPaths, params: dict[str, str], words: str) -> None:
     result = run(paths, "ocf:vigil:IPaddr", "validate-all", **params)
     assert (result.rc, result.exit_reason) == (OcfCode.NOT_CONFIGURED, words)
 
 
+@pytest.mark.needs("namespaces")
 def test_ipaddr_says_when_there_is_no_such_interface(tmp_path: Path) -> None:
     (result,) = in_namespace(tmp_path, op("start", ip="10.9.0.50", nic="eth77"))
     assert (result["rc"], result["reason"]) == (1, "there is no interface eth77 on this node")
@@ -359,6 +369,7 @@ def test_ipaddr_says_when_there_is_no_such_interface(tmp_path: Path) -> None:
 # --- agents of others -------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.needs("namespaces", "ocf:heartbeat:IPaddr2")
 def test_heartbeat_ipaddr2_runs_unmodified(tmp_path: Path) -> None:
     agent, ip = "ocf:heartbeat:IPaddr2", {"ip": "10.9.0.51", "cidr_netmask": "24", "nic": "v0"}
     walk = ["monitor", "start", "monitor", "stop", "monitor"]
@@ -366,6 +377,7 @@ def test_heartbeat_ipaddr2_runs_unmodified(tmp_path: Path) -> None:
     assert codes(results) == [7, 0, 0, 0, 7], results
 
 
+@pytest.mark.needs("namespaces", "ocf:heartbeat:IPaddr2", "nginx")
 def test_heartbeat_nginx_runs_unmodified(tmp_path: Path) -> None:
     config = tmp_path / "nginx.conf"
     folders = "".join(
@@ -387,6 +399,7 @@ def test_heartbeat_nginx_runs_unmodified(tmp_path: Path) -> None:
     assert results[3]["stdout"] == "nginx here"
 
 
+@pytest.mark.needs("ocf:pacemaker:Dummy")
 def test_pacemakers_dummy_runs_unmodified(paths: AgentPaths) -> None:
     walk = ["monitor", "start", "monitor", "stop", "monitor"]
     state = str(paths.rsctmp / "pcmk.state")
@@ -421,6 +434,7 @@ def test_metadata_says_which_parameters_need_a_restart(paths: AgentPaths) -> Non
 
 
 @pytest.mark.parametrize("name", SHIPPED)
+@pytest.mark.needs("ip")
 def test_a_stop_succeeds_with_wrong_parameters(paths: AgentPaths, name: str) -> None:
     """The cluster stops a resource that has failed to start, and fences the node if the stop fails, too."""
     agent = f"ocf:vigil:{name}"

@@ -16,6 +16,8 @@ from agents import hints
 from agents.expired_certificate import expired_certificate
 from agents.hints import Failure
 
+pytestmark = pytest.mark.needs("openssl")
+
 
 def certificate(path: Path, days: int) -> None:
     """Write a certificate that expires in `days` days."""

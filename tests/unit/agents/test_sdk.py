@@ -133,6 +133,7 @@ def test_process_watches_any_command(workshop: Workshop) -> None:
     assert workshop.run(agent, "monitor", **settings).rc == 7
 
 
+@pytest.mark.needs("ps")
 def test_a_service_with_leftover_processes_is_not_stopped(workshop: Workshop) -> None:
     """The kernel may kill only the main process for lack of memory. Its workers go on writing."""
     agent, settings = "ocf:vigil:Process", {"command": "sleep 1000 & sleep 2000"}

@@ -330,6 +330,7 @@ async def talk_over_a_link_local_address() -> None:
 
 
 @pytest.mark.needs("IPv6")
+@pytest.mark.needs("namespaces")
 def test_a_machine_listens_on_a_link_local_address() -> None:
     network = "ip link set lo up && ip addr add fe80::1/64 dev lo nodad"
     program = "import test_remote_link as link; link.run(link.talk_over_a_link_local_address)"

@@ -61,7 +61,7 @@ def test_a_file_that_ends_before_the_values_of_a_section_replaces_nothing(
     cib: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str], end: str
 ) -> None:
     before, path = cib.read_bytes(), tmp_path / "site.crm"
-    path.write_text(f"primitive other ocf:pacemaker:Dummy {end}")
+    path.write_text(f"primitive other ocf:vigil:Dummy {end}")
     assert run(["configure", "load", "replace", str(path)]) == 1
     assert "is the file truncated? Nothing was changed" in capsys.readouterr().err
     assert cib.read_bytes() == before
@@ -72,7 +72,7 @@ def test_a_file_that_ends_before_the_values_of_a_section_replaces_nothing(
 @pytest.mark.parametrize("end", ["\n# here follow the params\n", " params state=/run/x # and no other meta"])
 def test_the_last_word_of_a_comment_belongs_to_no_statement(cib: Path, tmp_path: Path, end: str) -> None:
     path = tmp_path / "site.crm"
-    path.write_text(f"primitive other ocf:pacemaker:Dummy{end}")
+    path.write_text(f"primitive other ocf:vigil:Dummy{end}")
     assert run(["configure", "load", "replace", str(path)]) == 0
     assert b'id="other"' in cib.read_bytes()
 

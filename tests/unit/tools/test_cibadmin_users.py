@@ -53,6 +53,7 @@ def test_another_user_changes_what_that_user_may_write(guarded: Bench) -> None:
 
 
 @pytest.mark.parametrize("form", ["text", "namespace", "color"])
+@pytest.mark.needs("/usr/sbin/cibadmin")
 def test_access_is_shown_as_pacemaker_shows_it(guarded: Bench, form: str) -> None:
     words = ["-Q", "-U", "somebody", f"--show-access={form}"]
     environment = {"PATH": os.environ["PATH"], "CIB_file": str(guarded.path), "LC_ALL": "C"}

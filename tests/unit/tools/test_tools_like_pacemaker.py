@@ -155,8 +155,6 @@ CHANGES = [
 @pytest.fixture
 def theirs(tmp_path: Path) -> Path:
     """Provide a second file with the same content, for Pacemaker's commands."""
-    if not (THEIRS / "crm_attribute").exists():
-        pytest.skip("pacemaker-cli-utils is not installed")
     return write(tmp_path / "theirs.xml")
 
 
@@ -177,6 +175,7 @@ def run_theirs(line: str, path: Path) -> subprocess.CompletedProcess[str]:
 
 
 @pytest.mark.parametrize("line", ANSWERS)
+@pytest.mark.needs("/usr/sbin/crm_mon")
 def test_the_same_answer(bench: Bench, theirs: Path, line: str) -> None:
     expected = run_theirs(line, theirs)
     command, *words = words_of(line)
@@ -187,6 +186,7 @@ def test_the_same_answer(bench: Bench, theirs: Path, line: str) -> None:
 
 
 @pytest.mark.parametrize("line", CHANGES)
+@pytest.mark.needs("/usr/sbin/crm_mon")
 def test_the_same_change(bench: Bench, theirs: Path, line: str) -> None:
     expected = run_theirs(line, theirs)
     command, *words = words_of(line)
@@ -263,6 +263,7 @@ def section(text: str, name: str) -> list[str]:
 @pytest.mark.parametrize(
     "part", ["nodes", "resources", "node_attributes", "node_history", "failures", "bans", "status"]
 )
+@pytest.mark.needs("/usr/sbin/crm_mon")
 def test_the_same_status_as_xml(bench: Bench, theirs: Path, part: str) -> None:
     for path in (bench.path, theirs):
         path.write_text(RICH)
@@ -306,6 +307,7 @@ MONITORS = [
 
 
 @pytest.mark.parametrize("options", MONITORS)
+@pytest.mark.needs("/usr/sbin/crm_mon")
 def test_the_same_status_as_text(bench: Bench, theirs: Path, options: str) -> None:
     for path in (bench.path, theirs):
         path.write_text(RICH)

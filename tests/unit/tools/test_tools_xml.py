@@ -106,6 +106,7 @@ def shown(root: etree._Element) -> list[str]:
 
 
 @pytest.mark.parametrize("line", SAME)
+@pytest.mark.needs("/usr/sbin/crm_mon")
 def test_the_same_elements(with_constraints: Bench, beside: Path, line: str) -> None:
     beside.write_text(with_constraints.path.read_text())
     expected = run_theirs(f"{line} --output-as=xml", beside)
