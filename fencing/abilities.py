@@ -52,7 +52,16 @@ def from_metadata(text: str) -> AgentAbilities | None:
         automatic=unfencing is not None and (_says(unfencing, "automatic") or _says(unfencing, "required")),
         advised_ms={name: ms for name, ms in times.items() if ms},
         one_machine="list" not in actions and (by_address or without_target),
+        method=_method(parameters),
     )
+
+
+def _method(parameters: dict[str, etree._Element]) -> str:
+    """Return how an agent reboots. The common library adds `power_timeout`, and without `method` knows only one way."""
+    content = parameters["method"].find("content") if "method" in parameters else None
+    if content is not None:
+        return content.get("default", "")
+    return "onoff" if "power_timeout" in parameters else ""
 
 
 def _says(element: etree._Element, name: str) -> bool:

@@ -5,6 +5,10 @@ two decisions do not switch a node off twice. A job carries out the rounds of it
 one succeeds. The node counts as fenced as soon as every step of the round has succeeded. Further steps, such as
 switching the node on again, follow later, and no request waits for them.
 
+Recovery needs only a confirmed "off", and a broken server may never come on again. So if an agent says that it reboots
+by `off` and `on`, the fencer gives these orders itself. Any other agent gets `reboot`. If that fails and the device
+reports the node as off, an `off` follows. The report alone is not enough: a broken script also ends with that code.
+
 A step is tried as often as its device permits, within its time limit. Any member that may use the device can run its
 agent. The best member is the one where the device's resource is running, since the device is reachable from there. The
 target itself never runs the agent, unless the agent's metadata require this. Steps wait while their device is busy
@@ -36,7 +40,7 @@ from fencing import sbd
 from fencing.devices import Device, HostCheck
 from fencing.history import HISTORY_LIMIT, History
 from fencing.jobs import Call, DeviceCalls, Job
-from fencing.plan import WATCHDOG, Round, Step, repeated, rounds_for
+from fencing.plan import WATCHDOG, Round, Step, divided, repeated, rounds_for
 from fencing.reach import LIST_VALID_MS, Reach, parse_list
 from fencing.topology import Level, levels_for
 from fencing.types import (
@@ -181,21 +185,27 @@ class Fencer:
     def on_result(self, call_id: int, result: OperationResult, now_ms: int, epoch_s: int) -> list[Effect]:
         """Handle the result of a fence agent."""
         call, effects = self._calls.ended(call_id)
-        job = call.job
-        if call.kind == "after" or job is None or job.over:
-            return effects
+        if call.job is not None and not call.job.over:
+            effects += self._go_on(call.job, call, result, now_ms, epoch_s)
+        return effects + self._calls.use_idle_devices()
+
+    def _go_on(self, job: Job, call: Call, result: OperationResult, now_ms: int, epoch_s: int) -> list[Effect]:
         if call.kind == "ask":
-            again = self._ask_again(call, result, now_ms)
-            if again:
-                return effects + again
-            effects += self._learn(call, job, result, now_ms)
+            if again := self._ask_again(call, result, now_ms):
+                return again
+            effects = self._learn(call, job, result, now_ms)
             job.questions -= 1
             return effects + (self._plan(job, now_ms, epoch_s) if job.questions == 0 else [])
         if call.kind == "proof":
             lies = result.status is ExecStatus.DONE and result.rc == STATUS_ON
             doubt = f"{call.device} says that {job.target} is off, and then that it is on" if lies else ""
-            return effects + self._proved(job, doubt, now_ms, epoch_s)
-        return effects + self._step_ended(job, call, result, now_ms, epoch_s)
+            return self._proved(job, doubt, now_ms, epoch_s)
+        if call.kind == "look":
+            assert job.rounds is not None and job.current is not None
+            if result.status is ExecStatus.DONE and result.rc == STATUS_OFF:
+                job.rounds.appendleft(divided(job.current))
+            return self._begin_round(job, now_ms, epoch_s)
+        return self._step_ended(job, call, result, now_ms, epoch_s)
 
     def on_timer(self, name: str, now_ms: int, epoch_s: int) -> list[Effect]:
         """Continue the request that has waited for this timer."""
@@ -249,6 +259,7 @@ class Fencer:
         for job in [job for job in self._jobs.values() if job.target == target and not job.asked]:
             if job.action is not FenceAction.ON:
                 effects += [*self._calls.stop(job), *self._finish(job, False, "", text, now_ms, epoch_s)]
+                effects += self._complete_reboot(job.current, job)
         return effects
 
     def confirm(self, target: str, who: str, now_ms: int, epoch_s: int) -> list[Effect]:
@@ -370,6 +381,8 @@ class Fencer:
                 reason = "none of the fence devices is for it"
             return self._finish(job, False, "", f"no device can fence {job.target}: {reason}", now_ms, epoch_s)
         job.current = job.rounds.popleft()
+        if (switch := self._rebooting_switch(job)) is not None and switch.reboot_method == "onoff":
+            job.current = divided(job.current)
         job.position, job.tries, job.step_deadline_ms = 0, 0, 0
         job.unfenced = (job.target, FenceAction.ON) in self._jobs and job.action is not FenceAction.ON
         job.overtaken = False
@@ -383,6 +396,15 @@ class Fencer:
             if delay > 0:
                 return [SetTimer(_timer(job), now_ms + delay)]
         return self._step(job, now_ms, epoch_s)
+
+    def _rebooting_switch(self, job: Job) -> Device | None:
+        """Return the device of the current round, if `off` and `on` could take the place of its `reboot`."""
+        assert job.current is not None
+        step = job.current.steps[0]
+        device = self._devices.get(step.device)
+        # A fencer that switches its own node off cannot switch it on again.
+        possible = step.action is FenceAction.REBOOT and job.target != self._node
+        return device if possible and device is not None and device.switches_power else None
 
     def _may_reset_itself(self, target: str) -> bool:
         """Return whether the cluster may rely on the target's watchdog.
@@ -406,7 +428,7 @@ class Fencer:
         if not hands:
             job.errors.append(_nobody(device, job.target, step.action))
             return self._begin_round(job, now_ms, epoch_s)
-        timeout = device.timeout_ms(step.action, job.timeout_ms)
+        timeout = device.timeout_ms(_limited_as(job, step.action), job.timeout_ms)
         if job.tries == 0:
             job.step_deadline_ms = now_ms + timeout
         job.tries += 1
@@ -429,11 +451,14 @@ class Fencer:
                 return self._step(job, now_ms, epoch_s)
             return self._prove(job, now_ms, epoch_s)
         device = self._devices.get(call.device)
-        tries = device.rule(call.action).retries if device is not None else 1
+        tries = device.rule(_limited_as(job, call.action)).retries if device is not None else 1
         if job.tries < tries and now_ms < job.step_deadline_ms and result.status not in HOPELESS:
             return self._step(job, now_ms, epoch_s)
         by = "" if call.on == self._node else f" (on {call.on})"
         job.errors.append(f"{call.device}{by} could not switch {job.target} {_word(call.action)}: {_why(result)}")
+        if (switch := self._rebooting_switch(job)) is not None and result.status not in HOPELESS:
+            look = Call(switch.id, "look", "status", job, job.target, call.on)
+            return self._call(look, switch, _asking_ms(switch, "status"))
         return self._begin_round(job, now_ms, epoch_s)
 
     def _prove(self, job: Job, now_ms: int, epoch_s: int) -> list[Effect]:
@@ -471,7 +496,13 @@ class Fencer:
         if not job.doubts:
             return self._succeed(job, now_ms, epoch_s)
         job.errors += job.doubts
-        return self._begin_round(job, now_ms, epoch_s)
+        tried = job.current  # The device may have hit another machine.
+        return self._begin_round(job, now_ms, epoch_s) + self._complete_reboot(tried, job)
+
+    def _complete_reboot(self, given_up: Round | None, job: Job) -> list[Effect]:
+        """Send the `on` of a divided reboot that is given up. A reboot must not leave a machine off."""
+        after = given_up.after if given_up is not None and given_up.divided else ()
+        return [effect for step in after for effect in self._afterwards(step, job)]
 
     def _succeed(self, job: Job, now_ms: int, epoch_s: int) -> list[Effect]:
         assert job.current is not None
@@ -519,7 +550,7 @@ class Fencer:
             resource=device.id,
             parameters=device.options(call.action, call.target),
             timeout_ms=timeout_ms,
-            environment=ENVIRONMENT,
+            environment={} if call.kind == "after" else ENVIRONMENT,  # A vain `on` should free its device early.
             node=call.on,
         )
         if not self.trusts_sbd:
@@ -555,6 +586,11 @@ class Fencer:
             return True
         devices = [self._devices.get(step.device) for step in job.current.steps] if job.current is not None else []
         return any(device is not None and device.ends_life for device in devices)
+
+
+def _limited_as(job: Job, action: str) -> str:
+    """Return the action whose time limit and attempts apply. `pcmk_reboot_timeout` also holds for a divided reboot."""
+    return FenceAction.REBOOT if job.current is not None and job.current.divided else action
 
 
 def _asking_ms(device: Device, action: str) -> int:

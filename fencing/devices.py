@@ -25,6 +25,7 @@ from typing import Final
 from agents.durations import milliseconds
 from agents.stonith import SELF_FENCING
 from agents.types import AgentId
+from fencing import sbd
 
 DEFAULT_TIMEOUT_MS: Final = 60_000
 DEFAULT_RETRIES: Final = 2
@@ -95,6 +96,8 @@ class AgentAbilities:
     automatic: bool = False
     advised_ms: Mapping[str, int] = field(default_factory=dict)
     one_machine: bool = False
+    method: str = ""
+    """How the agent reboots by default: `onoff`, `cycle` (a reset), or "" if it does not say."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,6 +160,20 @@ class Device:
         return (
             self.fences and "status" in self.abilities.actions and name.startswith("fence_") and name != "fence_legacy"
         )
+
+    @property
+    def reboot_method(self) -> str:
+        return (self.parameters.get("method") or self.abilities.method).lower()
+
+    @property
+    def switches_power(self) -> bool:
+        """Whether `off` and `on` can do the work of a reboot, and `status` says whether the power is off.
+
+        SBD's agent has these actions, too. But its `status` only reads a mailbox, and its `on` starts no machine.
+        """
+        plain = all(self.supports(each) and self.rule(each).name == each for each in ("reboot", "off", "on"))
+        remote = not self.abilities.on_target and self.agent.type not in sbd.AGENTS
+        return plain and remote and self.tells_state and self.ends_life
 
     @property
     def fences(self) -> bool:

@@ -1,6 +1,8 @@
 """The fencer's work in progress: its jobs, and the fence agents that run or wait for them. No I/O.
 
 A device handles as many calls at a time as it permits, usually one. Further calls wait in the order of their arrival.
+Only the `on` after a reboot yields to others, because it hangs if the server is broken. It waits until the device has
+nothing else to do. If it is running already, it is interrupted once, and repeated later.
 """
 
 from __future__ import annotations
@@ -63,8 +65,10 @@ class Job:
 class Call:
     """An agent that is running or waiting.
 
-    `kind`: a step of a job (`step`), a question for a job (`ask`), a check at its end (`proof`), or a later step
-    (`after`). `on`: the member that runs it. For a question, `nth` is the number of members that were asked before,
+    `kind`: a step of a job (`step`), a question for a job (`ask`), a check at its end (`proof`), a check after a
+    failed reboot (`look`), or a later step (`after`).
+
+    `on`: the member that runs it. For a question, `nth` is the number of members that were asked before,
     `tries` the number of attempts on this one, and `until_ms` the end of the time for attempts.
     """
 
@@ -88,13 +92,47 @@ class DeviceCalls:
         self._busy: dict[str, int] = {}
         self._calls: dict[int, Call] = {}
         self._last_call = 0
+        self._later: list[tuple[Call, Operation, Device]] = []
+        """Calls of the kind `after` that wait."""
+        self._yielding: dict[int, tuple[Call, Operation, Device]] = {}
+        """Those that run, and may be interrupted."""
 
     def add(self, call: Call, operation: Operation, device: Device) -> list[Effect]:
         """Run a call, or let it wait until its device is free."""
-        if 0 <= device.limit <= self._busy.get(device.id, 0):
+        if call.kind == "after":
+            self._later.append((call, operation, device))
+            return self.use_idle_devices()
+        if self._is_free(device):
+            effects = self._run(call, operation)
+        else:
             self._waiting.setdefault(device.id, deque()).append((call, operation, device))
-            return []
-        return self._run(call, operation)
+            effects = self._interrupt(device)
+        if call.kind == "step":  # An earlier `on` must not undo this step.
+            self._later = [each for each in self._later if (each[0].device, each[0].target) != (device.id, call.target)]
+        return effects
+
+    def use_idle_devices(self) -> list[Effect]:
+        """Run the later steps whose devices have nothing else to do."""
+        effects: list[Effect] = []
+        for entry in list(self._later):
+            call, _, device = entry
+            if self._is_free(device):
+                self._later.remove(entry)
+                effects += self._run(*self._placed(*entry))
+                if call.tries == 1:
+                    self._yielding[self._last_call] = entry
+        return effects
+
+    def _is_free(self, device: Device) -> bool:
+        return not 0 <= device.limit <= self._busy.get(device.id, 0)
+
+    def _interrupt(self, device: Device) -> list[Effect]:
+        for call_id, (call, operation, owner) in self._yielding.items():
+            if owner.id == device.id:
+                del self._yielding[call_id]
+                self._later.append((replace(call, tries=call.tries + 1), operation, owner))
+                return [StopDevice(call_id)]
+        return []
 
     def ended(self, call_id: int) -> tuple[Call, list[Effect]]:
         """Return the call whose agent has ended, and the effects that start the next call of its device."""
@@ -102,6 +140,7 @@ class DeviceCalls:
         if call is None:
             raise InvariantBroken(f"result for fencing call {call_id}, which is not running")
         self._busy[call.device] -= 1
+        self._yielding.pop(call_id, None)
         return call, self._release(call.device)
 
     def stop(self, job: Job) -> list[Effect]:

@@ -55,6 +55,8 @@ class Round:
     steps: tuple[Step, ...]
     after: tuple[Step, ...] = ()
     nth: int = 0
+    divided: bool = False
+    """Whether this is the reboot of one device, as `off` and then `on`."""
 
 
 def rounds_for(
@@ -115,6 +117,13 @@ def repeated(rounds: Sequence[Round], members: Callable[[str], int]) -> list[Rou
         for each, width in zip(rounds, widest, strict=True)
         if nth < max(1, width)
     ]
+
+
+def divided(reboot: Round) -> Round:
+    """Return the reboot of one device as `off` and then `on`, so that no request waits for the `on`."""
+    (step,) = reboot.steps
+    off, on = (Step(step.device, action) for action in (FenceAction.OFF, FenceAction.ON))
+    return replace(reboot, steps=(off,), after=(on,), divided=True)
 
 
 def _does(device: Device, action: FenceAction) -> bool:

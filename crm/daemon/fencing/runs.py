@@ -12,6 +12,7 @@ agent inserts them.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Callable, Mapping
 from typing import Any, Final
@@ -31,6 +32,7 @@ ANSWER_LIMIT_S: Final = 10.0
 """Time for a result to arrive from another member, after the agent's own time limit."""
 ASK_AGAIN_S: Final = 0.05
 """Pause before a call is repeated while the view changes."""
+_STOPPED: Final = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.CANCELLED, "nobody waits for it any more")
 
 
 class Hands:
@@ -56,12 +58,21 @@ class Hands:
         self._calls: dict[str, asyncio.Task[OperationResult]] = {}
         """Calls of other members, by the id that they chose."""
         self._mine: dict[int, asyncio.Task[OperationResult]] = {}
+        self._theirs: dict[int, str] = {}
+        """The members that switch a node on for this node."""
+        self._stops: set[asyncio.Task[None]] = set()
         self._life = 0
+        peers.handler("fence_stop", self._stop_for_peer)
         peers.handler("fence_run", self._run_for_peer)
 
     async def run(self, call_id: int, on: str, operation: Operation, target: str = "") -> OperationResult:
         if on not in ("", self._node):
-            return await self._run_there(call_id, on, operation, target)
+            if operation.action == "on":  # Other agents run to their end, which that member has to note.
+                self._theirs[call_id] = on
+            try:
+                return await self._run_there(call_id, on, operation, target)
+            finally:
+                self._theirs.pop(call_id, None)
         task = self._mine[call_id] = asyncio.create_task(self._run_here(operation))
         try:
             return await task
@@ -69,20 +80,38 @@ class Hands:
             if not task.cancelled():
                 task.cancel()
                 raise
-            return OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.CANCELLED, "nobody waits for it any more")
+            return _STOPPED
         finally:
             self._mine.pop(call_id, None)
 
     def stop(self, call_id: int) -> None:
-        """End an agent that runs on this node, because its result is no longer needed."""
+        """End an agent, because its result is no longer needed."""
         task = self._mine.get(call_id)
         if task is not None:
             task.cancel()
+        elif (member := self._members().get(self._theirs.get(call_id, ""))) is not None:
+            stop = asyncio.create_task(self._stop_there(member, call_id))
+            self._stops.add(stop)
+            stop.add_done_callback(self._stops.discard)
 
     async def close(self) -> None:
-        for task in self._calls.values():
+        tasks = (*self._calls.values(), *self._stops)
+        for task in tasks:
             task.cancel()
-        await asyncio.gather(*self._calls.values(), return_exceptions=True)
+        await asyncio.gather(*tasks, return_exceptions=True)
+
+    def _key(self, call_id: int) -> str:
+        self._life = self._life or epoch_ms()
+        return f"{self._node}.{self._life}.{call_id}"
+
+    async def _stop_there(self, member: int, call_id: int) -> None:
+        with contextlib.suppress(ApiError):  # A member of an earlier version lets its agent run to the end.
+            await self._peers.call(member, "fence_stop", {"call": self._key(call_id)})
+
+    async def _stop_for_peer(self, params: dict[str, Any]) -> dict[str, Any]:
+        if (task := self._calls.get(str(params["call"]))) is not None:
+            task.cancel()
+        return {}
 
     async def _run_here(self, operation: Operation) -> OperationResult:
         try:
@@ -94,9 +123,8 @@ class Hands:
             return OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, f"internal error: {error!r}")
 
     async def _run_there(self, call_id: int, on: str, operation: Operation, target: str) -> OperationResult:
-        self._life = self._life or epoch_ms()
         params = {
-            "call": f"{self._node}.{self._life}.{call_id}",
+            "call": self._key(call_id),
             "agent": operation.agent.type,
             "action": operation.action,
             "resource": operation.resource,
@@ -149,7 +177,8 @@ class Hands:
             task = self._calls[key] = asyncio.create_task(self._run_and_note(operation, target))
             for old in [key for key, task in self._calls.items() if task.done()][:-KEPT_CALLS]:
                 del self._calls[old]
-        result = await asyncio.shield(task)
+        await asyncio.wait((task,))
+        result = _STOPPED if task.cancelled() else task.result()
         return {
             "rc": int(result.rc),
             "status": int(result.status),

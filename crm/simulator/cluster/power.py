@@ -46,6 +46,8 @@ class Power:
         self.listing = Listing.GOOD
         self.dead_until = 0
         """Time until which all fence devices do nothing and report a failure."""
+        self.dead_boards: dict[str, int] = {}
+        """Machines that do not come on, with the time after which an agent gives up waiting for that."""
         self.world = world
         self.rng = world.dice.of("power")
 
@@ -80,6 +82,8 @@ class Power:
         mute = bool(switches.mute) and rng.random() < switches.mute
         world.clock.after(cut_ms, partial(self._act, box, job, target))
         limit_ms = job.operation.timeout_ms or NEVER_MS
+        if action != "off" and target.name in self.dead_boards:
+            took_ms, mute = took_ms + self.dead_boards[target.name], True
         if took_ms >= limit_ms:
             world.clock.after(limit_ms, partial(self.end, box, job, target, OcfCode.UNKNOWN_ERROR))
         else:
@@ -137,7 +141,7 @@ class Power:
             world.note(f"{box.name}     {action} of {target.name}: its power is cut")
             world.cut_power(target.node_id)
             world.moment(Moment.SHOT, box)
-        if action != "off":
+        if action != "off" and target.name not in self.dead_boards:
             world.clock.after(self.rng.randint(*BOOT_MS), partial(world.power_on, target.node_id))
 
     def _tell(self, box: Box, job: Job, target: Box) -> None:
