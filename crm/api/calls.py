@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
@@ -124,6 +124,8 @@ class Session:
     user: str
     serial: str
     certificate: str = ""
+    confirm: Callable[[], Awaitable[None]] | None = None
+    """Raises ApiError if the access of the user was withdrawn since the login."""
 
 
 def not_text(value: Any) -> str | None:

@@ -45,6 +45,8 @@ MAX_SUBSCRIPTIONS: Final = 16
 """Subscriptions of one client. The limit is lower than MAX_PENDING, so there is always room for other requests."""
 SLOW_GRACE_S: Final = 2.0
 """Time for a slow client to read its last frame before the connection is cut."""
+CONFIRM_S: Final = 2.0
+"""Time between two checks of the account behind an open session. Nothing announces that an account was locked."""
 _CHUNK = 256 * 1024
 
 _log = logging.getLogger("vigil.api")
@@ -144,6 +146,7 @@ class Connection:
         self._room = asyncio.Event()
         self._room.set()
         self._sender: asyncio.Task[None] | None = None
+        self._confirming: asyncio.Task[None] | None = None
         self._done = asyncio.Event()
 
     async def run(self) -> None:
@@ -281,6 +284,9 @@ class Connection:
         if (text := call.text("session")) is not None and self._methods.sessions is not None:
             found = self._methods.sessions(text)
             user, session, certificate = found.user, found.serial, found.certificate
+            if found.confirm is not None:
+                await found.confirm()
+                self._confirming = self._confirming or asyncio.create_task(self._keep_confirming(found.confirm))
         else:
             user, certificate = call.need_text("user"), call.need_text("certificate")
         if not user:
@@ -289,6 +295,14 @@ class Connection:
         self._methods.guard(replace(call, peer=peer))
         self._peer = peer
         return {}
+
+    async def _keep_confirming(self, confirm: Callable[[], Awaitable[None]]) -> None:
+        try:
+            while True:
+                await asyncio.sleep(CONFIRM_S)
+                await confirm()
+        except ApiError as error:
+            self._last(None, error)
 
     async def _handle(self, identity: int, call: Call) -> Any:
         if call.method == LOGIN:
@@ -336,7 +350,7 @@ class Connection:
     async def _finish(self) -> None:
         for feed in self._feeds.values():
             feed._close()
-        tasks = [*self._tasks.values()]
+        tasks = [*self._tasks.values(), *filter(None, [self._confirming])]
         if self._sender is not None:
             if self._ending and not self._sender.done():
                 with contextlib.suppress(OSError):

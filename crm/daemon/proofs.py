@@ -30,6 +30,8 @@ MAX_FROM_ADDRESS: Final = 30
 MAX_KNOWN: Final = 10_000
 """Number of names and addresses whose failed logins are remembered."""
 _SIGNATURE_BYTES: Final = 64
+_DISALLOW_NULL_AUTHTOK: Final = 1
+"""Flag of pam_authenticate(3). It overrides Debian's `nullok`, which accepts any text for an empty password."""
 
 
 class Attempts:
@@ -92,8 +94,16 @@ def check(proof: Mapping[str, str]) -> dict[str, Any] | None:
 def _by_password(proof: Mapping[str, str]) -> dict[str, Any] | None:
     import pamela  # type: ignore[import-untyped]
 
+    if not proof["password"]:
+        return None
+    # `pamela.authenticate` asks as for a login at the keyboard: without flags, and without the remote host.
+    conversation = pamela.new_simple_password_conv((proof["password"],), "utf-8")
     try:
-        pamela.authenticate(proof["user"], proof["password"], service=SERVICE, resetcred=0)
+        handle = pamela.pam_start(SERVICE, proof["user"], conv_func=conversation)
+        if proof.get("address"):
+            handle.set_item(pamela.PAM_RHOST, proof["address"])  # access.conf(5): without it, a login is LOCAL
+        refused = pamela.PAM_AUTHENTICATE(handle, _DISALLOW_NULL_AUTHTOK)
+        pamela.pam_end(handle, refused or pamela.PAM_ACCT_MGMT(handle, _DISALLOW_NULL_AUTHTOK))
     except pamela.PAMError:
         return None
     return {"user": proof["user"]}

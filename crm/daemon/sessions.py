@@ -17,6 +17,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import TYPE_CHECKING, Final
 
+from crm.daemon.accounts import EXISTS
+
 if TYPE_CHECKING:
     from messaging.keyring import Key, Keyring
 
@@ -51,6 +53,12 @@ class Token:
     serial: str
     certificate: str = ""
 
+    @property
+    def standing(self) -> str:
+        """The standing of the account when the token was made. Earlier versions did not record it."""
+        _, recorded, standing = self.serial.partition("_")
+        return standing if recorded or self.certificate else EXISTS
+
 
 class InvalidTokenError(Exception):
     """The token is not accepted. The message gives the reason and a remedy."""
@@ -62,10 +70,12 @@ class Sessions:
     def __init__(self) -> None:
         self.ended: dict[str, int] = {}
 
-    def issue(self, ring: Keyring, kind: Kind, user: str, now_s: int, certificate: str = "") -> str:
-        """Return a new token for this user."""
+    def issue(self, ring: Keyring, kind: Kind, user: str, now_s: int, certificate: str = "", standing: str = "") -> str:
+        """Return a new token for this user. `standing`: that of the account now (`crm.daemon.accounts`)."""
         until = now_s + (SESSION_S if kind is Kind.SESSION else LINK_S)
-        body = f"{kind}.{until}.{secrets.token_hex(_SERIAL_BYTES)}.{user.encode().hex()}-{certificate}"
+        # Members of earlier versions accept no further field, but any serial number.
+        serial = f"{secrets.token_hex(_SERIAL_BYTES)}_{standing}"
+        body = f"{kind}.{until}.{serial}.{user.encode().hex()}-{certificate}"
         return f"{body}.{_sign(ring, body)}"
 
     def check(self, ring: Keyring, kind: Kind, text: str, now_s: int) -> Token:

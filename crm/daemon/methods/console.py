@@ -18,7 +18,7 @@ from crm.api.users import groups_of
 from crm.cib import xml
 from crm.cib.brief import brief
 from crm.controller.status import ForgetOperation, ForgetResource, Lock, Operation, Update
-from crm.daemon import access, proofs
+from crm.daemon import access, accounts, proofs
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.methods.gateway import issue_certificate
 from crm.daemon.node import Node
@@ -78,7 +78,10 @@ class ConsoleMethods(NodeMethods):
     async def link(self, call: Call) -> dict[str, Any]:
         """Return a one-time token that opens a session for the caller, and the console's address on each member."""
         call.only()
-        token = self._sessions.issue(self._ring(), Kind.LINK, access.name_of(call.peer), int(time.time()))
+        user, certificate = access.name_of(call.peer), call.peer.certificate
+        # A link ends with the access that it comes from. Root gets one even if the user database does not answer.
+        standing = "" if certificate or user == "root" else await self._standing(user)
+        token = self._sessions.issue(self._ring(), Kind.LINK, user, int(time.time()), certificate, standing)
         return {"token": token, "node": self.node.settings.node_name, "urls": await self._urls()}
 
     async def open(self, call: Call) -> dict[str, Any]:
@@ -90,11 +93,13 @@ class ConsoleMethods(NodeMethods):
         if call.text("token") is not None:
             found = self._check(Kind.LINK, call.need_text("token"))
             await self._end(found)
-            return self._new_session(found.user)
+            await self._need_account(found)
+            return self._new_session(found.user, found.certificate, found.standing)
         proof = {"address": call.text("address", "") or ""}
         if call.text("password") is not None:
             proof |= {"user": call.need_text("user"), "password": call.need_text("password")}
-            return self._new_session(await self._member(proof))
+            user = await self._member(proof)
+            return self._new_session(user, standing=await self._standing(user))
         challenge = self._check(Kind.CHALLENGE, call.need_text("challenge"))
         await self._end(challenge)
         names = ("certificate", "challenge", "signature")
@@ -123,8 +128,6 @@ class ConsoleMethods(NodeMethods):
         found = await proofs.ask(proof)
         if found is None:
             self._refuse(proof, "", "this is no certificate of a user of this cluster with its key")
-        peer = Peer(0, 0, 0, (), found["user"], found["certificate"])
-        access.guard(Call(LOGIN, {}, peer), self.node.cib.document)
         return self._new_session(found["user"], found["certificate"])
 
     def _need_attempt(self, user: str, address: str) -> None:
@@ -147,7 +150,18 @@ class ConsoleMethods(NodeMethods):
     def session(self, text: str) -> Session:
         """Return the user and certificate of this session. Raise ApiError if it is invalid."""
         found = self._check(Kind.SESSION, text)
-        return Session(found.user, found.serial, found.certificate)
+        return Session(found.user, found.serial, found.certificate, lambda: self._need_account(found))
+
+    async def _need_account(self, token: Token) -> None:
+        """Raise ApiError if the user's access was withdrawn. The token then ends at all members, and for good."""
+        if token.standing and (why := accounts.withdrawn(token.user, token.standing, await self._standing(token.user))):
+            _log.warning("a login to the web console has ended: %s", why)
+            # This ends the connection that asks, and with it the calling task.
+            await asyncio.shield(self._end(token))
+            raise ApiError(errors.PERMISSION_DENIED, why)
+
+    async def _standing(self, user: str) -> str:
+        return await look_up_users(accounts.standing, user, self.node.settings.api_group, time.time())
 
     async def brief(self, call: Call) -> dict[str, Any]:
         """Return the parts of the CIB that a status needs, for all resources or only for `resources`."""
@@ -205,8 +219,10 @@ class ConsoleMethods(NodeMethods):
         view, own = self.node.controller.view, self.node.settings.node_id
         return [(each.node_id, each.name) for each in (view.members if view is not None else ()) if each.node_id != own]
 
-    def _new_session(self, user: str, certificate: str = "") -> dict[str, Any]:
-        token = self._sessions.issue(self._ring(), Kind.SESSION, user, int(time.time()), certificate)
+    def _new_session(self, user: str, certificate: str = "", standing: str = "") -> dict[str, Any]:
+        if certificate:
+            access.guard(Call(LOGIN, {}, Peer(0, 0, 0, (), user, certificate)), self.node.cib.document)
+        token = self._sessions.issue(self._ring(), Kind.SESSION, user, int(time.time()), certificate, standing)
         return {"session": token, "user": user, "until": self._check(Kind.SESSION, token).until}
 
     async def _end(self, token: Token) -> None:

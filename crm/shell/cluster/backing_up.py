@@ -143,15 +143,33 @@ def restore(
     document = backup_file.unpack(data, _password(password_file, new=False))
     made = _as_here(document, this, node or ())
     files = _files(document, made, Path(to).absolute())
+    accepted = _accepted_certificates(str(document["cib"]))
     running = run_afterwards(shell, to, only_files)
     secrets = secret_files.files(document.get("secrets") or {})
     setup.write_all(files, force=force or shell.force, then=running, over=secrets)
     when = time.strftime("%Y-%m-%d %H:%M", time.localtime(document.get("made_s", 0)))
     shell.say(f"{made.node.name} is part of cluster {made.cluster_name}, with the configuration of {when}")
+    for line in accepted:
+        shell.say(line)
     others = [entry.name for entry in made.nodes if entry.name != made.node.name]
     if others:
         shell.say(f"the same command follows on {' and '.join(others)}")
     shell.say(RUNS if running else "start it:  crm cluster start")
+
+
+def _accepted_certificates(cib: str) -> list[str]:
+    """Return lines about the certificates in a backup. It cannot know which of them were revoked later."""
+    from crm.cib import certificates, xml
+
+    today = time.strftime("%Y-%m-%d", time.gmtime())
+    valid = [each for each in certificates.listed(xml.parse(cib)) if each.until >= today]
+    if not valid:
+        return []
+    return [
+        "the cluster accepts these certificates, also if they were revoked after the backup:",
+        *(f"  {each.number}  {each.user}  until {each.until}" for each in valid),
+        "to revoke one:  crm cluster certificate --revoke NUMBER",
+    ]
 
 
 def _as_here(document: dict[str, Any], this: str, moved: Sequence[str]) -> Config:
