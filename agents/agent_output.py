@@ -15,10 +15,11 @@ the CIB.
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from agents import secrecy
 from agents.environment import EXIT_REASON_PREFIX
 from agents.types import ExecStatus, OcfCode, Operation, OperationResult
 
@@ -66,9 +67,6 @@ _FAILURE: Final = re.compile(
 )
 _TRACE: Final = re.compile(r"\++ ")
 _CONTROL: Final = re.compile(r"\x1b\[[0-9;]*[A-Za-z]|[\x00-\x1f\x7f\ufffd]+")
-_SECRET: Final = re.compile(r"pass|secret|token|credential|private_?key", re.IGNORECASE)
-_SHORTEST_SECRET: Final = 4
-"""Minimum length of a hidden value. Shorter values are parts of too many words."""
 _AS_EXPECTED: Final = frozenset(
     (OcfCode.OK, OcfCode.NOT_RUNNING, OcfCode.RUNNING_PROMOTED, OcfCode.DEGRADED, OcfCode.DEGRADED_PROMOTED)
 )
@@ -85,11 +83,9 @@ class Line:
     text: str
 
 
-def covered(text: str, parameters: Mapping[str, str]) -> str:
-    """Return the text with the values of secret parameters hidden."""
-    for secret in _secrets(parameters) if text else ():
-        text = text.replace(secret, COVER)
-    return text
+def covered(text: str, parameters: Mapping[str, str], declared: Collection[str] = ()) -> str:
+    """Return the text without secrets. `declared`: parameters that are secret whatever their names."""
+    return secrecy.covered(text, secrecy.values_in(parameters, declared), declared, COVER) if text else ""
 
 
 def without_warnings(text: str) -> str:
@@ -164,8 +160,3 @@ def _line(raw: str) -> Line | None:
     if not text:
         return None
     return Line(level, text if len(text) <= MAX_LINE else text[: MAX_LINE - 1] + "…")
-
-
-def _secrets(parameters: Mapping[str, str]) -> tuple[str, ...]:
-    found = {value for name, value in parameters.items() if _SECRET.search(name) and len(value) >= _SHORTEST_SECRET}
-    return tuple(sorted(found, key=len, reverse=True))

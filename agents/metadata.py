@@ -20,6 +20,7 @@ from typing import Any, Final
 
 from lxml import etree
 
+from agents import secrecy
 from agents.durations import milliseconds
 from agents.heartbeat import MOST_ARGUMENTS
 from agents.paths import AgentPaths, first_existing
@@ -327,7 +328,8 @@ def check_parameters(metadata: AgentMetadata, params: Mapping[str, str]) -> list
             continue
         expected = _wrong_type(parameter, value)
         if expected:
-            text = f"parameter {name!r} of {agent} is {value!r}, expected {expected}"
+            shown = secrecy.shown(name, value, metadata.private_parameters())
+            text = f"parameter {name!r} of {agent} is {shown!r}, expected {expected}"
             problems.append(ParameterProblem("warning", "wrong-type", name, text))
         if parameter.deprecated:
             text = f"parameter {name!r} of {agent} is deprecated"

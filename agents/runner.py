@@ -21,7 +21,7 @@ from dataclasses import replace
 from functools import partial
 from typing import Final
 
-from agents import agent_output, command, published
+from agents import agent_output, command, published, secrecy
 from agents.command import Command, Convention
 from agents.environment import base_environment
 from agents.expired_certificate import expired_certificate
@@ -31,6 +31,7 @@ from agents.ledger import TOKEN, Ledger, Orphan, UnwritableLedgerError
 from agents.lsb import LsbConvention
 from agents.ocf import OcfConvention
 from agents.paths import DEFAULT_RUN_DIR, AgentPaths, first_existing
+from agents.private_parameters import PrivateParameters
 from agents.process import Ended, run_process
 from agents.remains import Remains, mark_for
 from agents.stonith import StonithConvention
@@ -73,6 +74,7 @@ class Runner:
         self, paths: AgentPaths | None = None, ledger: Ledger | None = None, remains: Remains | None = None
     ) -> None:
         self.paths = paths or AgentPaths.from_environment()
+        self.private = PrivateParameters(self.paths, self._describe)
         self._ledger = ledger
         self._remains = remains
         # A daemon has a ledger. Other callers run agents by hand, and use the daemon's environment.
@@ -176,13 +178,42 @@ class Runner:
                     continue
                 result = following
             if result is not None:
-                result = _with_last_words(operation, _covered(operation, result))
+                result = _with_last_words(operation, await self._covered(operation, result))
                 return replace(await _with_surroundings(operation, result), run_ms=spent)
             if operation.timeout_ms and spent + ASK_AGAIN_MS >= operation.timeout_ms:
                 reason = f"{operation.agent} did not settle within {operation.timeout_ms} ms"
                 return command.finished(ended, OcfCode.UNKNOWN_ERROR, ExecStatus.TIMEOUT, reason)
             await asyncio.sleep(ASK_AGAIN_MS / 1000)
             left = _left(operation, spent + ASK_AGAIN_MS)
+
+    async def _covered(self, operation: Operation, result: OperationResult) -> OperationResult:
+        """Return the result with its secrets hidden, because the output appears in logs, in the CIB and on screens.
+
+        The list of hosts from a fence agent is not changed, because a password may be part of a node's name.
+        """
+        listed = operation.agent.standard == Standard.STONITH and operation.action.startswith("list")
+        said = result.stderr + result.exit_reason + ("" if listed else result.stdout)
+        if not said:
+            return result
+        parameters, declared = operation.parameters, operation.secret
+        if any(len(value) >= secrecy.SHORTEST_SEARCHED and value in said for value in parameters.values()):
+            declared |= await self.private.of(operation.agent)
+        # Programs read the standard output, such as meta-data with examples. Only known values are hidden there.
+        values = () if listed else secrecy.values_in(parameters, declared)
+        return replace(
+            result,
+            stdout=secrecy.without_values(result.stdout, values, agent_output.COVER),
+            stderr=agent_output.covered(result.stderr, parameters, declared),
+            exit_reason=agent_output.covered(result.exit_reason, parameters, declared),
+        )
+
+    async def _describe(self, operation: Operation) -> OperationResult:
+        """Ask an agent for its meta-data. This waits for no slot, because the caller may hold the last one."""
+        convention = self._conventions[operation.agent.standard]
+        prepared = convention.prepare(operation)
+        if isinstance(prepared, OperationResult):
+            return prepared
+        return await self._until_settled(convention, operation, prepared)
 
     async def _run(self, operation: Operation, prepared: Command, timeout_ms: int) -> Ended:
         entry = None if self._ledger is None else self._ledger.open(operation, prepared.argv[0])
@@ -213,22 +244,6 @@ def _without_answer(operation: Operation, prepared: Command, ended: Ended) -> Op
 def _left(operation: Operation, spent_ms: int) -> int:
     """Return the remaining milliseconds of the operation's time limit; 0: no limit."""
     return max(1, operation.timeout_ms - spent_ms) if operation.timeout_ms else 0
-
-
-def _covered(operation: Operation, result: OperationResult) -> OperationResult:
-    """Return the result with the values of secret parameters hidden.
-
-    The output appears in logs, in the CIB and on screens. The list of hosts from a fence agent is not changed, because
-    a password may be part of a node's name.
-    """
-    parameters = operation.parameters
-    listed = operation.agent.standard == Standard.STONITH and operation.action.startswith("list")
-    return replace(
-        result,
-        stdout=result.stdout if listed else agent_output.covered(result.stdout, parameters),
-        stderr=agent_output.covered(result.stderr, parameters),
-        exit_reason=agent_output.covered(result.exit_reason, parameters),
-    )
 
 
 def _with_last_words(operation: Operation, result: OperationResult) -> OperationResult:

@@ -179,6 +179,8 @@ class Operation:
     interval_ms: int = 0
     environment: Mapping[str, str] = field(default_factory=dict)
     node: str = ""
+    secret: frozenset[str] = frozenset()
+    """Names of the parameters whose values the administrator keeps outside the CIB."""
 
     def __str__(self) -> str:
         interval = f" every {self.interval_ms} ms" if self.interval_ms else ""

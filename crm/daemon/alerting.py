@@ -18,6 +18,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
+from agents import secrecy
 from agents.environment import base_environment
 from agents.paths import SHIPPED_ALERTS
 from agents.process import Ended, run_process
@@ -112,7 +113,7 @@ class Alerting:
             return False, _missing(path, command[0])
         except (OSError, ValueError) as error:  # ValueError: a zero byte in a value
             return False, str(getattr(error, "strerror", None) or error)
-        text = _how(ended, call.timeout_ms)
+        text = _how(ended, call.timeout_ms, secrecy.values_in(run.environment))
         if ended.code and len(command) > 1 and text.startswith(f"{command[0]}: "):
             # This message comes from setpriv: the agent never started.
             return False, _missing(path, path) if not _there(path) else f"as {self._user.name}: {text}"
@@ -151,11 +152,11 @@ class Alerting:
         return found
 
 
-def _how(ended: Ended, timeout_ms: int) -> str:
+def _how(ended: Ended, timeout_ms: int, secrets: set[str]) -> str:
     """Return why an agent failed: the last line of its output, or how the process ended."""
     if ended.timed_out:
         return f"it did not end within {timeout_ms} ms"
-    said = ended.stderr.decode("utf-8", "replace").strip().rpartition("\n")[2][:TEXT_LIMIT]
+    said = secrecy.covered(ended.stderr.decode("utf-8", "replace"), secrets).strip().rpartition("\n")[2][:TEXT_LIMIT]
     return said or (f"exit code {ended.code}" if ended.code is not None else f"signal {ended.signal}")
 
 

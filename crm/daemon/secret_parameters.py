@@ -18,10 +18,11 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
+from agents.secrecy import STASHED
 from agents.types import Operation
 
 FOLDER: Final = Path("/var/lib/pacemaker/lrm/secrets")
-MARK: Final = "lrm://"
+MARK: Final = STASHED
 SIGN: Final = ".sign"
 
 _log = logging.getLogger("vigil.executor")
@@ -50,7 +51,7 @@ def revealed(operation: Operation, folder: Path | None = None, received: Path | 
             if operation.action != "stop":
                 raise
             _log.warning("%s is stopped without a secret: %s", operation.resource, error)
-    return replace(operation, parameters={**operation.parameters, **found})
+    return replace(operation, parameters={**operation.parameters, **found}, secret=frozenset(found))
 
 
 def file_of(resource: str, name: str, folder: Path | None = None) -> Path:

@@ -17,7 +17,7 @@ NAME: Final = "cibsecret"
 PURPOSE: Final = """manage sensitive information in Pacemaker CIB
 
 Commands and their parameters:
-  set RESOURCE PARAMETER VALUE     Set the value of a sensitive resource parameter
+  set RESOURCE PARAMETER VALUE     Set the value of a sensitive resource parameter; - reads it from standard input
   get RESOURCE PARAMETER           Display the locally stored value
   check RESOURCE PARAMETER         Verify that the locally stored value is what was written
   stash RESOURCE PARAMETER         Make a parameter that is in the CIB sensitive
@@ -28,6 +28,8 @@ TABLE: Final[Table] = (
     "Options:",
     ("C", "no-cib", "", "Don't read or write the CIB"),
 )
+MAX_CHARACTERS: Final = 65_536
+"""Maximum length of a value from standard input. Agents get it in their environment."""
 _WORDS: Final = {"set": 3, "get": 2, "check": 2, "stash": 2, "unstash": 2, "delete": 2, "sync": 0}
 """Number of parameters of each command."""
 
@@ -45,7 +47,7 @@ def work(given: Given) -> int:
     missing: list[str] = []
     match command, words:
         case "set", [resource, name, value]:
-            missing = secrets.hide(cluster, resource, name, value, cib=cib)
+            missing = secrets.hide(cluster, resource, name, _from_input(name) if value == "-" else value, cib=cib)
         case "get", [resource, name]:
             print(secrets.value_of(cluster, resource, name))
         case "check", [resource, name]:
@@ -64,6 +66,20 @@ def work(given: Given) -> int:
         later = f"After the return, type on this node:  {NAME} sync"
         print(f"{NAME}: not here, and so without the new value: {', '.join(missing)}. {later}", file=sys.stderr)
     return exits.OK
+
+
+def _from_input(name: str) -> str:
+    """Return a value from standard input, without its line end. Unlike an argument, it does not appear in `ps`."""
+    import getpass
+
+    try:
+        text = getpass.getpass(f"{name}: ") if sys.stdin.isatty() else sys.stdin.read(MAX_CHARACTERS + 1)
+    except (UnicodeDecodeError, EOFError):
+        text = ""
+    value = text.rstrip("\r\n")
+    if not value or len(text) > MAX_CHARACTERS:
+        usage(f"expected the value of {name} on standard input: a text of 1 to {MAX_CHARACTERS} characters")
+    return value
 
 
 def main(argv: list[str] | None = None) -> int:

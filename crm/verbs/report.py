@@ -7,14 +7,16 @@ node follow: logs, inputs of decisions, the configuration. The daemon fetches th
 (`crm.daemon.methods.report`), where this module runs as a program. They are in `nodes/NAME`.
 
 Everything that cannot be read is left out and named in `problems.txt`, because a report is most important when
-something is broken. Values of parameters with names of secrets are masked before they leave their node. Keys are never
-read.
+something is broken. Secrets are hidden before they leave their node (`crm.verbs.secrecy`). The decisions are read
+before the logs, because a log may quote a password that only an earlier configuration has. Keys are never read.
 """
 
 from __future__ import annotations
 
 import base64
 import bz2
+import contextlib
+import html
 import io
 import json
 import os
@@ -30,22 +32,26 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from lxml import etree
+
+from agents import secrecy
 from crm.api.client import DEFAULT_RUN_DIR
 from crm.api.errors import ApiError
+from crm.cib import xml
 from crm.verbs import overview
-from crm.verbs.target import query
+from crm.verbs.secrecy import Secrets
+from crm.verbs.secrets import referred_to, value_of
+from crm.verbs.target import query, read
 
 if TYPE_CHECKING:
     from crm.verbs.target import Target
 
-SECRET: Final = "passw.*"
-"""Default pattern for names of parameters whose values are masked."""
-MASK: Final = "******"
+SECRET: Final = r"passw\w*"
+"""Default pattern for further names of secrets. Members of earlier versions hide nothing else."""
 LOG_BYTES: Final = 64 << 20
 """Maximum number of bytes from the end of each log."""
-_PAIR: Final = r'(name="(?:{0})"[^>]*?value=")[^"]*(")'
-_REVERSED: Final = r'(value=")[^"]*("[^>]*?name="(?:{0})")'
-_SETTING: Final = r"(?im)^(\s*(?:{0})\s*=\s*).*$"
+_WORD: Final = re.compile(r'(?<![\w.-])([\w.-]+)(?=[ \t]*=|")')
+"""Word that may be the name of a setting."""
 
 
 @dataclass(slots=True)
@@ -68,12 +74,49 @@ class _Report:
     folder: Path
     wanted: Wanted
     problems: list[str] = field(default_factory=list)
+    secrets: Secrets = field(init=False)
+
+    def __post_init__(self) -> None:
+        self.secrets = Secrets(also=self._is_named)
+
+    def _is_named(self, name: str) -> bool:
+        return any(re.fullmatch(pattern, name, re.IGNORECASE) for pattern in self.wanted.secrets)
 
     def masked(self, text: str) -> str:
-        names = "|".join(self.wanted.secrets)
-        for pattern in (_PAIR, _REVERSED):
-            text = re.sub(pattern.format(names), rf"\g<1>{MASK}\g<2>", text)
-        return re.sub(_SETTING.format(names), rf"\g<1>{MASK}", text)
+        """Return the text of a file without secrets. A CIB and JSON stay valid, whatever the secrets look like."""
+        with contextlib.suppress(ValueError, xml.CibSyntaxError):
+            if text.startswith("{"):
+                return json.dumps(self._masked_json(json.loads(text)), indent=1, ensure_ascii=False)
+            if text.lstrip().startswith("<"):
+                cib = xml.parse(text)
+                self.secrets.learn(cib)
+                hidden = self.secrets.hidden(cib)
+                for comment in hidden.iter(etree.Comment):
+                    comment.text = self.secrets.text(comment.text or "")
+                return xml.to_text(hidden)
+        further = () if self.wanted.secrets == (SECRET,) else filter(self._is_named, set(_WORD.findall(text)))
+        values = self.secrets.values
+        quoted = {form for value in values for form in (json.dumps(value)[1:-1], html.escape(value))}
+        return secrecy.covered(text, values | quoted, self.secrets.names.union(further))
+
+    def _masked_json(self, value: object) -> object:
+        if isinstance(value, dict):
+            return {key: self._masked_json(each) for key, each in value.items()}
+        if isinstance(value, list):
+            return [self._masked_json(each) for each in value]
+        return self.secrets.text(value) if isinstance(value, str) else value
+
+    def copy(self, source: Path, kept: Path) -> None:
+        """Write a file without its secrets, or note why it is missing. Decisions are compressed."""
+        packed = source.suffix == ".bz2"
+        try:
+            data = bz2.decompress(source.read_bytes()) if packed else source.read_bytes()
+        except (OSError, ValueError, EOFError) as error:
+            self.problems.append(f"{source}: {error}")
+            return
+        data = self.masked(data.decode("utf-8", "replace")).encode("utf-8", "replace")
+        kept.parent.mkdir(parents=True, exist_ok=True)
+        kept.write_bytes(bz2.compress(data) if packed else data)
 
     def put(self, name: str, make: Callable[[], str]) -> None:
         """Write a file, or note why it is missing."""
@@ -93,6 +136,8 @@ def gather(target: Target, folder: Path, wanted: Wanted) -> list[str]:
     report = _Report(folder, wanted)
     report.put("description.txt", lambda: _description(wanted))
     report.put("cib.xml", lambda: query(target) or "")
+    _learn_stashed(target, report)
+    _files_of_this_node(report)
     report.put("crm_mon.txt", lambda: "\n".join(overview.lines(target, overview.view(in_detail=True, operations=True))))
     for name, method, parameters in (
         ("status.json", "status", {}),
@@ -107,12 +152,19 @@ def gather(target: Target, folder: Path, wanted: Wanted) -> list[str]:
         ),
     ):
         report.put(name, lambda method=method, parameters=parameters: _asked(target, method, parameters))  # type: ignore[misc]
-    _files_of_this_node(report)
     for name in _others(target) if wanted.others else ():
         _files_of(target, name, report)
     if report.problems:
         (folder / "problems.txt").write_text("\n".join([*report.problems, ""]), encoding="utf-8")
     return report.problems
+
+
+def _learn_stashed(target: Target, report: _Report) -> None:
+    """Learn the values that are kept outside the CIB. The logs of earlier versions and of services may have them."""
+    with contextlib.suppress(ApiError):
+        for resource, name in referred_to(read(target)):
+            with contextlib.suppress(ApiError):
+                report.secrets.values.add(value_of(target, resource, name))
 
 
 def _others(target: Target) -> list[str]:
@@ -136,8 +188,12 @@ def _files_of(target: Target, node: str, report: _Report) -> None:
             until_ms=int(wanted.end_s * 1000),
             secrets=list(wanted.secrets),
         )
-        with tarfile.open(fileobj=io.BytesIO(base64.b64decode(answer["archive"]))) as archive:
-            unpack(archive, report.folder / "nodes" / node)
+        with tempfile.TemporaryDirectory(prefix="crm-report-") as place:
+            with tarfile.open(fileobj=io.BytesIO(base64.b64decode(answer["archive"]))) as archive:
+                unpack(archive, Path(place))
+            # A member of an earlier version leaves secrets in its files.
+            for path in sorted(filter(Path.is_file, Path(place).rglob("*"))):
+                report.copy(path, report.folder / "nodes" / node / path.relative_to(place))
     except (ApiError, OSError, ValueError, KeyError, tarfile.TarError) as error:
         report.problems.append(f"the files of {node}: {error}")
 
@@ -184,6 +240,11 @@ def _files_of_this_node(report: _Report) -> None:
     except (OSError, ValueError, KeyError) as error:
         report.problems.append(f"the configuration of this node: {error}")
         paths, source = {}, None
+    if state_dir := paths.get("state_dir"):
+        with contextlib.suppress(OSError, xml.CibSyntaxError):  # The daemon may be down, and nobody else has asked it.
+            report.secrets.learn(xml.parse(Path(state_dir, "cib", "cib.xml").read_bytes()))
+        for path in _inputs(Path(state_dir), report.wanted):
+            report.copy(path, report.folder / "decisions" / path.name)
     if source:
         report.put("vigil.toml", lambda: Path(str(source)).read_text(encoding="utf-8"))
     logs = [log for log in (paths.get("log_file"), *report.wanted.logs) if log]
@@ -191,16 +252,6 @@ def _files_of_this_node(report: _Report) -> None:
         report.put(f"logs/{Path(log).name}", lambda log=log: _end_of(Path(log)))  # type: ignore[misc]
     if not paths.get("log_file"):
         report.put("logs/journal.txt", lambda: _journal(report.wanted))
-    state_dir = paths.get("state_dir")
-    for path in _inputs(Path(state_dir), report.wanted) if state_dir else ():
-        kept = report.folder / "decisions" / path.name
-        kept.parent.mkdir(exist_ok=True)
-        try:
-            text = bz2.decompress(path.read_bytes()).decode("utf-8", "replace")
-        except (OSError, ValueError, EOFError) as error:
-            report.problems.append(f"{path}: {error}")
-        else:
-            kept.write_bytes(bz2.compress(report.masked(text).encode()))
 
 
 def _inputs(state_dir: Path, wanted: Wanted) -> Iterator[Path]:

@@ -8,6 +8,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
+from agents import secrecy
+
 _USER: Final = re.compile(r'\(\("([^"]+)",pid=(\d+)')
 _SERVICE: Final = re.compile(r"/([^/\n]+\.service)(?:/[^\n]*)?$", re.MULTILINE)
 _OF_CLUSTER: Final = ("vigild.service", "vigil-remote.service")
@@ -42,7 +44,7 @@ def user_of(port: str) -> PortUser | None:
     unit = _unit(int(found[2]))
     # Systemd would start a service again after a kill.
     stop = f"systemctl disable --now {unit}" if unit else f"kill {found[2]}"
-    return PortUser(f"{words or found[1]} (pid {found[2]}{f', of {unit}' if unit else ''})", stop)
+    return PortUser(f"{secrecy.covered(words) or found[1]} (pid {found[2]}{f', of {unit}' if unit else ''})", stop)
 
 
 def _unit(pid: int) -> str:
