@@ -8,27 +8,33 @@ accepts a draft if the configuration has not changed since the check.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import re
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from agents.secrecy import HIDDEN
+from agents.types import AgentError, AgentId
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.cib import difference as changes
-from crm.cib import xml
+from crm.cib import ownership, xml
 from crm.cib.report import ReportItem, Severity
-from crm.console.consequences import agreed
-from crm.editing import difference
+from crm.commands.costs import Client, Kind, Stance, sentences
+from crm.commands.review import Review
+from crm.editing import difference, edited_text
 from crm.editing.catalogue import Installed
 from crm.editing.configuration import Configuration, Mode
+from crm.editing.edited_text import EditConflictError
 from crm.editing.grammar import statements
-from crm.editing.grammar.secrets import is_secret
+from crm.editing.grammar.secrets import restore
 from crm.editing.review import checks, plan
 from crm.editing.review.data_risks import new_risks
 from crm.editing.review.emptied import emptied
 from crm.editing.rollback import rolled_back
-from crm.verbs import data_loss, fencing, losses, values
+from crm.verbs import fencing, values
+from crm.verbs.secrecy import Secrets, marked_by
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -55,6 +61,10 @@ class Draft:
     delete: str = ""
     secret: tuple[str, ...] = ()
     """Parameters that their agent's metadata marks as private. Pages do not show their values."""
+    new: bool = False
+    """True if the text only creates objects. It then replaces none."""
+    seen: Mapping[str, str] | None = None
+    """The objects when the editor of the whole text was opened (`crm.editing.edited_text`)."""
 
     @property
     def title(self) -> str:
@@ -81,10 +91,16 @@ class Examined:
     wanted: _Element
     lost: str = ""
     """Warning about data that a standby lacks, if it would replace its primary; "" if there is none."""
+    conflict: EditConflictError | None = None
 
     @property
     def possible(self) -> bool:
         return not self.errors and bool(self.lines)
+
+
+def current(target: Target) -> _Element:
+    """Return the CIB with its comments. They are a part of the configuration that a commit must find unchanged."""
+    return xml.parse(target.call("cib.query")["xml"])
 
 
 def changed(target: Target, cib: _Element, draft: Draft) -> Configuration:
@@ -96,14 +112,36 @@ def changed(target: Target, cib: _Element, draft: Draft) -> Configuration:
     elif draft.delete:
         configuration.delete([draft.delete])
     elif draft.resource:
-        for name, value in draft.parameters:
-            if value:
-                values.put(configuration.target, draft.resource, name, value)
-            else:
-                values.delete(configuration.target, draft.resource, name)
+        _set_parameters(configuration, draft)
+    elif draft.whole and draft.seen is not None:
+        both = edited_text.merged(draft.seen, draft.text, configuration.text(hide_secrets=True))
+        configuration.apply(both, Mode.REPLACE, keep=(ownership.Kind.CERTIFICATE,))
     else:
-        configuration.apply(statements.parse(draft.text), Mode.REPLACE if draft.whole else Mode.UPDATE)
+        mode = Mode.REPLACE if draft.whole else Mode.CREATE if draft.new else Mode.UPDATE
+        configuration.apply(statements.parse(draft.text), mode)
     return configuration
+
+
+def _set_parameters(configuration: Configuration, draft: Draft) -> None:
+    for name, value in draft.parameters:
+        if value:
+            values.put(configuration.target, draft.resource, name, value)
+        else:
+            values.delete(configuration.target, draft.resource, name)
+    # The field of a URL has `******` in place of its password.
+    if missing := restore(
+        xml.ensure_section(configuration.root, "resources"), xml.section(configuration.base, "resources")
+    ):
+        raise ValueError(f"{missing[0]} has {HIDDEN}, but there is no old value for it; expected the value itself")
+
+
+def secret_names(cib: _Element, draft: Draft) -> tuple[str, ...]:
+    """Return the names that are declared secret in the cluster or in a draft, even if its text has mistakes."""
+    names = {*draft.secret, *Secrets(cib).names}
+    for agent in set(re.findall(r"\b(?:ocf:[\w.-]+|stonith):[\w.-]+", draft.text)):
+        with suppress(AgentError):
+            names |= marked_by(AgentId.parse(agent))
+    return tuple(sorted(names))
 
 
 def examine(target: Target, cib: _Element, draft: Draft) -> Examined:
@@ -112,13 +150,15 @@ def examine(target: Target, cib: _Element, draft: Draft) -> Examined:
     try:
         configuration = changed(target, cib, draft)
     except ValueError as error:
-        return Examined(tuple(str(error).splitlines()), (), (), plan.Plan((), ()), digest, cib)
+        conflict = error if isinstance(error, EditConflictError) else None
+        return Examined(tuple(str(error).splitlines()), (), (), plan.Plan((), ()), digest, cib, conflict=conflict)
     items = [*checks.new_items(configuration), *checks.new_relations(configuration)]
     items += checks.new_agent_items(configuration, Installed())
     wrong = tuple(_sentence(item) for item in items if item.severity is Severity.ERROR)
     warnings = tuple(_sentence(item) for item in items if item.severity is not Severity.ERROR)
+    review = Review(cib, configuration.root)
     if not wrong:
-        harm = [each.text for each in losses.of_edit(cib, configuration.root) if each.data]
+        harm = [each.text for each in review.costs(Client.CONSOLE.kinds(Stance.REFUSES))]
         if harm:
             edit = f"delete {draft.delete}" if draft.delete else "edit"
             command = f"crm cib rollback {draft.version}" if draft.version else f"crm configure {edit}"
@@ -130,13 +170,12 @@ def examine(target: Target, cib: _Element, draft: Draft) -> Examined:
             warnings = (
                 *warnings,
                 *(f"{each.element}: {each.message}" for each in risks),
-                *losses.warnings(cib, configuration.root),
+                *(each.text for each in review.costs(Client.CONSOLE.kinds(Stance.WARNS) - {Kind.OTHERS})),
                 *_duels(target, cib, configuration.root),
             )
-    lines = (*difference.unified(cib, configuration.root, ("now", "then"))[2:], *_passwords(cib, configuration.root))
-    found = plan.Plan((), ()) if wrong else plan.of(cib, configuration.root)
-    lost = data_loss.of(cib, found.steps) if found is not None else ""
-    warnings += found.warnings if found is not None else ()
+    lines = tuple(difference.unified(cib, configuration.root, ("now", "then"))[2:])
+    found = plan.Plan((), ()) if wrong else review.plan
+    lost = "" if wrong else sentences(review.costs(Client.CONSOLE.kinds(Stance.ASKS)))
     return Examined(wrong, warnings, lines, found, digest, configuration.root, lost)
 
 
@@ -144,15 +183,6 @@ def _duels(target: Target, cib: _Element, wanted: _Element) -> list[str]:
     with suppress(ApiError):  # A user may change devices without the right to see the votes.
         return fencing.new_duels(target, cib, wanted)
     return []
-
-
-def _passwords(cib: _Element, wanted: _Element) -> Iterator[str]:
-    """Yield a line for each changed password. The difference hides old and new values, so they look the same there."""
-    before = {pair.get("id"): pair.get("value") for pair in cib.iter("nvpair") if is_secret(pair.get("name", ""))}
-    for pair in wanted.iter("nvpair"):
-        if pair.get("id") in before and before[pair.get("id")] != pair.get("value"):
-            owner = next((each.get("id") for each in pair.iterancestors("primitive", "template")), "the cluster")
-            yield f"+{pair.get('name')} of {owner} gets a new value, which stays hidden"
 
 
 def commit(target: Target, cib: _Element, draft: Draft, digest: str, *, lose: bool = False) -> None:
@@ -167,8 +197,8 @@ def commit(target: Target, cib: _Element, draft: Draft, digest: str, *, lose: bo
         raise ApiError(errors.CONFLICT, text)
     if found.errors:
         raise ApiError(errors.INVALID, found.errors[0])
-    if not lose:
-        agreed(found.lost)
+    if found.lost and not lose:
+        raise ApiError(errors.CONFLICT, f"{found.lost} Nothing was changed: look at the plan again, and agree there")
     put(target, cib, found.wanted)
 
 

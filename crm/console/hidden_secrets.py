@@ -5,7 +5,7 @@ has typed, including passwords. A saved page or a screenshot must not show them.
 encrypted form (`sealed`). Only this console can decrypt it, with a key that is derived from the session. A text that
 the user can continue to edit has a mark such as `******1` in place of each secret. `restored` puts the secrets back.
 
-A value is secret if the name of its parameter or the agent's metadata says so.
+`agents.secrecy` says what is secret.
 """
 
 from __future__ import annotations
@@ -19,15 +19,13 @@ from collections.abc import Collection, Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Final
 
+from agents import secrecy
+from agents.secrecy import HIDDEN
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.console.drafts import Draft
-from crm.editing.grammar.secrets import HIDDEN
-from crm.verbs.secrets import MARK
 
 NONCE_BYTES: Final = 12
-_NAME: Final = r"[\w.-]{0,64}(?:passw|passphrase|passkey|secret|token|credential|private_?key|community)[\w.-]{0,64}(?<!_script)(?<!_file)(?<!_path)"  # noqa: E501
-_VALUE: Final = r""""(?:[^"\\]|\\.)*"|'[^']*'|[^\s"'][^\s]*"""
 _MARK: Final = re.compile(re.escape(HIDDEN) + r"\d+")
 
 
@@ -44,39 +42,22 @@ class Cover:
 
     def text(self, text: str) -> str:
         """Return a text in the configure language, or in XML, without its secrets."""
-        names = "|".join((*map(re.escape, self.names), _NAME))
-        pair = re.compile(rf"(?<![\w.-])((?:{names})=)({_VALUE})", re.IGNORECASE)
-        element = re.compile(
-            rf"""(<nvpair\b[^<>]{{0,500}}?\bname=["'](?:{names})["'][^<>]{{0,500}}?\bvalue=)("[^"]*"|'[^']*')""",
-            re.IGNORECASE,
-        )
-        turned = re.compile(
-            rf"""(<nvpair\b[^<>]{{0,500}}?\bvalue=)("[^"]*"|'[^']*')(?=[^<>]{{0,500}}?\bname=["'](?:{names})["'])""",
-            re.IGNORECASE,
-        )
-        for pattern in (element, turned, pair):
-            text = pattern.sub(self._mark, text)
-        return text
+        return secrecy.replaced(text, self._mark, self.names)
 
     def hides(self, name: str) -> bool:
         """Return whether a parameter of this name is secret."""
-        return name in self.names or re.fullmatch(_NAME, name, re.IGNORECASE) is not None
+        return secrecy.is_secret(name, declared=self.names)
 
-    def _mark(self, found: re.Match[str]) -> str:
-        value = found[2]
-        if value.strip("\"'").startswith((HIDDEN, MARK)):
-            return found[0]
+    def _mark(self, value: str) -> str:
+        if value.startswith(HIDDEN):
+            return value
         mark = f"{HIDDEN}{len(self.values) + 1}"
-        quote = value[0] if value[0] in "\"'" else ""
-        self.values[mark] = value.removeprefix(quote).removesuffix(quote)
-        return f"{found[1]}{quote}{mark}{quote}"
+        self.values[mark] = value
+        return mark
 
     def message(self, text: str) -> str:
         """Return a message without the secrets that were found so far, and without other secrets in it."""
-        for value in sorted(self.values.values(), key=len, reverse=True):
-            if len(value) > 3:  # shorter secrets would match parts of other words
-                text = text.replace(value, HIDDEN)
-        return _MARK.sub(HIDDEN, Cover(self.names).text(text))
+        return secrecy.covered(text, self.values.values(), self.names)
 
 
 def sealed(draft: Draft, cover: Cover, session: str) -> str:

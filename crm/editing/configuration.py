@@ -6,8 +6,9 @@ Theory of operation. `Configuration` owns a copy of a CIB. Statements are applie
   nodes are merged.
 - update: a new object replaces the existing one, and corresponding parts keep their ids. Other objects stay as they
   are.
-- replace: the configuration consists of these objects alone afterwards. Only nodes and the options that the cluster
-  writes itself stay.
+- replace: the configuration consists of these objects alone afterwards. Only the nodes stay.
+
+Neither update nor replace touches what the cluster owns (`crm.cib.ownership`).
 
 A new group, clone or bundle takes over its members and their constraints. When it is deleted, its members stay, and the
 first one gets the constraints (`crm.editing.references`). Deleting a resource also deletes the constraints that refer
@@ -17,15 +18,18 @@ Problems are collected and raised together. In that case nothing has changed.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from copy import deepcopy
 from dataclasses import replace
 from enum import StrEnum
+from fnmatch import fnmatchcase
 from typing import Final
 
 from lxml import etree
 
-from crm.cib import xml
+from agents.secrecy import HIDDEN
+from crm.cib import ownership, xml
+from crm.cib.ownership import Kind
 from crm.editing import elements, references
 from crm.editing.grammar import canonical, document, secrets, show
 from crm.editing.grammar.ids import Ids
@@ -34,6 +38,7 @@ from crm.editing.grammar.show import Shown
 from crm.editing.grammar.statements import MONITOR, Parsed
 from crm.editing.selection import select
 from crm.verbs.documents import DocumentTarget
+from crm.verbs.secrecy import Secrets
 
 _MERGED: Final = ("property", "rsc_defaults", "op_defaults", "node")
 
@@ -100,9 +105,14 @@ class Configuration:
         """
         items = self.select(identities)
         obscured = tuple(word.partition(":")[2] for word in identities if word.startswith("obscure:"))
+        root = self.root
+        if hide_secrets or obscured:
+            root = Secrets(root, also=lambda name: any(fnmatchcase(name, each) for each in obscured)).hidden(root)
+            chosen = {_key(item.element) for item in items}
+            items = [item for item in show.objects(root) if _key(item.element) in chosen]
         if as_xml:
-            return xml.to_text(document.of(self.root, items if identities else None))
-        naming = replace(show.naming_of(self.root, hide_secrets=hide_secrets), obscured=obscured)
+            return xml.to_text(document.of(root, items if identities else None))
+        naming = show.naming_of(root)
         return "".join(f"{show.show_object(item, naming)}\n" for item in items)
 
     def select(self, words: Sequence[str]) -> list[Shown]:
@@ -128,14 +138,28 @@ class Configuration:
 
     # --- changes
 
-    def apply(self, parsed: Iterable[Parsed], mode: Mode, *, take_along: bool = True) -> None:
+    def apply(
+        self, parsed: Iterable[Parsed], mode: Mode, *, take_along: bool = True, keep: Collection[Kind] = tuple(Kind)
+    ) -> None:
         """Apply all statements, or none. Raise ConfigurationError with every problem.
 
-        `take_along`: move the constraints of new members to their group, clone or bundle.
+        `take_along`: move the constraints of new members to their group, clone or bundle. `keep`: what stays as the
+        cluster has it. An edit of the present configuration may change more than a file may.
         """
         # The statements are copied, because a commit may apply them again to a configuration that others have changed.
         statements = [replace(statement, element=deepcopy(statement.element)) for statement in parsed]
         saved = deepcopy(self.root)
+        taken: list[ownership.Part] = []
+        if mode is not Mode.CREATE:
+            taken = ownership.take(self.root, keep)
+            statements = [each for each in statements if ownership.strip(each.element, taken, keep)]
+        if problems := self._apply(statements, mode, take_along=take_along):
+            self.root = saved
+            raise ConfigurationError(problems)
+        ownership.put_back(self.root, taken)
+
+    def _apply(self, statements: list[Parsed], mode: Mode, *, take_along: bool) -> list[str]:
+        """Apply the statements, and return the problems. If there are any, the copy is of no use."""
         self.followed = []
         monitors = [statement for statement in statements if statement.keyword == MONITOR]
         statements = [statement for statement in statements if statement.keyword != MONITOR]
@@ -144,15 +168,11 @@ class Configuration:
         for monitor in monitors:
             if monitor.identity in here:
                 problems.extend(elements.add_monitor(here[monitor.identity], monitor.element, monitor.identity))
-        old = {_key(item.element): deepcopy(item.element) for item in show.objects(saved)}
+        old = {_key(item.element): deepcopy(item.element) for item in self.objects()}
         touched: list[Parsed] = []
         for statement in sorted(statements, key=lambda item: item.section != "resources"):
             before = old.get(_key(statement.element, statement.section))
-            problems.extend(
-                f"{statement.identity}: {name} is given as {secrets.HIDDEN} but there is no old value; "
-                f"expected the value itself"
-                for name in secrets.restore(statement.element, before)
-            )
+            problems += _restore_secrets(statement.identity, statement.element, before)
             if mode is not Mode.CREATE and before is not None and _unchanged(statement, before):
                 continue
             touched.append(statement)
@@ -172,8 +192,7 @@ class Configuration:
                     owner = known.get(("", monitor.identity))
                     problems.extend(elements.add_monitor(owner, monitor.element, monitor.identity, taken))
         if problems:
-            self.root = saved
-            raise ConfigurationError(problems)
+            return problems
         ids = Ids(_all_ids(self.root), show.naming_of(self.root).referenced)
         for statement in touched:
             key = _key(statement.element, statement.section)
@@ -182,6 +201,7 @@ class Configuration:
             references.name_kind(self.root, known[key])
         if take_along:
             self._take_along(touched, old)
+        return []
 
     def _take_along(self, touched: list[Parsed], old: dict[Key, etree._Element]) -> None:
         """Move the constraints of new members to their group, clone or bundle.
@@ -304,14 +324,22 @@ class Configuration:
             elif item.keyword in _MERGED:
                 elements.empty(element)
 
-    def replace_with(self, cib: etree._Element) -> None:
-        """Take over the configuration of another CIB unchanged, with its ids."""
+    def replace_with(self, cib: etree._Element, *, keep: Collection[Kind] = (Kind.CERTIFICATE,)) -> None:
+        """Take over the configuration of another CIB, with its ids. `keep`: what stays as the cluster has it."""
+        cib = deepcopy(cib)
         new = xml.section(cib, xml.CONFIGURATION)
         old = xml.ensure_section(self.root, xml.CONFIGURATION)
         parent = old.getparent()
         if new is None or parent is None:
             raise ConfigurationError(["there is no <configuration> in it"])
-        parent.replace(old, deepcopy(new))
+        before = {_key(item.element): item.element for item in self.objects()}
+        problems: list[str] = []
+        for item in show.objects(cib):
+            problems += _restore_secrets(item.identity, item.element, before.get(_key(item.element)))
+        if problems:
+            raise ConfigurationError(problems)
+        ownership.carry_over(self.root, cib, keep)
+        parent.replace(old, new)
 
     def delete(self, identities: Iterable[str], *, users: bool = False) -> list[str]:
         """Delete objects and the constraints that refer to them. Return the names of everything else that was deleted.
@@ -397,11 +425,11 @@ class Configuration:
         self.followed = [name for name in self.followed if name not in also]
 
     def erase(self, *, nodes: bool = False) -> None:
-        """Remove everything except the nodes and the options that the cluster writes itself.
+        """Remove everything except the nodes, the certificates, and the options that the cluster writes itself.
 
         `nodes`: remove the nodes' entries, too.
         """
-        self.apply([], Mode.REPLACE)
+        self.apply([], Mode.REPLACE, keep=(Kind.CERTIFICATE,))
         self.erased = True
         section = xml.section(self.root, "nodes")
         if nodes and section is not None:
@@ -440,6 +468,14 @@ def _key(element: etree._Element, section: str = "") -> Key:
         parent = element.getparent()
         return section or ("" if parent is None else str(parent.tag)), element.get("id-ref", "")
     return "", element.get("id") or str(element.tag)
+
+
+def _restore_secrets(identity: str, new: etree._Element, old: etree._Element | None) -> list[str]:
+    """Give an object the old values of its hidden secrets. Return the problems."""
+    return [
+        f"{identity}: {name} is given as {HIDDEN} but there is no old value; expected the value itself"
+        for name in secrets.restore(new, old)
+    ]
 
 
 def _unchanged(statement: Parsed, before: etree._Element) -> bool:

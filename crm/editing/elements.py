@@ -12,17 +12,12 @@ from typing import Final
 from lxml import etree
 
 from crm.cib import xml
+from crm.cib.ownership import OF_THE_DAEMONS
 from crm.editing.grammar.resources import RESOURCE_TAGS
 
 COLLECTIVES: Final = ("group", "clone", "master", "bundle")
 _TARGETS: Final = frozenset({"target", "target-pattern", "target-attribute"})
-WRITTEN_BY_CLUSTER: Final = (
-    "dc-version",
-    "cluster-infrastructure",
-    "cluster-name",
-    "have-watchdog",
-    "last-lrm-refresh",
-)
+WRITTEN_BY_CLUSTER: Final = OF_THE_DAEMONS | {"cluster-name"}
 """Options that the cluster sets itself. They stay when a configuration without them replaces the current one."""
 
 

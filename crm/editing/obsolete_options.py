@@ -5,8 +5,6 @@ cluster options (`default-resource-stickiness`). Pacemaker has ignored these sin
 so crmsh and pcs would refuse every later change.
 `todays` moves such options into the defaults, unless the defaults already have a value. Other obsolete options are left
 out. A warning names each of them.
-
-Such texts also contain options that the other cluster wrote about itself. This cluster keeps its own values.
 """
 
 from __future__ import annotations
@@ -23,7 +21,6 @@ from crm.cib.upgrades import MOVED
 from crm.editing.grammar import words
 from crm.editing.grammar.statements import Parsed, parse
 
-ABOUT_THE_CLUSTER: Final = frozenset({"dc-version", "cluster-infrastructure", "have-watchdog", "last-lrm-refresh"})
 _DEFAULTS: Final = ("rsc_defaults", "op_defaults")
 
 
@@ -63,17 +60,6 @@ def _move(found: list[Parsed], root: etree._Element | None, section: str, option
     else:
         etree.SubElement(own.element, "nvpair", name=option, value=value)
     return True
-
-
-def keep_own(parsed: Sequence[Parsed], root: etree._Element) -> list[Parsed]:
-    """Return the statements without values that another cluster wrote about itself, if this cluster has its own."""
-    own = {pair.get("name") for pair in root.iterfind("configuration/crm_config/cluster_property_set/nvpair")}
-    found = _with_copies_of_options(parsed)
-    for statement in [each for each in found if each.keyword == "property"]:
-        for pair in list(statement.element.iterchildren("nvpair")):
-            if pair.get("name") in ABOUT_THE_CLUSTER & own:
-                statement.element.remove(pair)
-    return found
 
 
 def _with_copies_of_options(parsed: Sequence[Parsed]) -> list[Parsed]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from lxml import etree
 
-from crm.cib import xml
+from crm.cib import ownership, xml
 
 
 def with_configuration(cib: etree._Element, root: etree._Element) -> etree._Element:
@@ -20,6 +20,7 @@ def rolled_back(current: etree._Element, earlier: etree._Element) -> etree._Elem
     """Return the earlier configuration with the current nodes, so that no node is added, removed or renamed.
 
     A node gets its earlier attributes only if it has the same id and name. An id may belong to another machine by now.
+    What the cluster owns stays as it is now (`crm.cib.ownership`).
     """
     wanted = with_configuration(current, earlier)
     old = {(node.get("id"), node.get("uname")): node for node in xml.elements(xml.section(wanted, "nodes"), "node")}
@@ -28,6 +29,8 @@ def rolled_back(current: etree._Element, earlier: etree._Element) -> etree._Elem
         nodes.remove(node)
     for node in xml.elements(xml.section(xml.parse(xml.to_bytes(current)), "nodes"), "node"):
         nodes.append(old.get((node.get("id"), node.get("uname")), node))
+    ownership.take(wanted)  # A record that an agent has deleted since then must not return either.
+    ownership.carry_over(current, wanted)
     return wanted
 
 

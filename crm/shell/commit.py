@@ -17,6 +17,7 @@ from lxml import etree
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.cib import difference, xml
+from crm.cib.ownership import Kind
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar import canonical, show
 from crm.editing.grammar.statements import parse
@@ -133,7 +134,7 @@ def rebase(configuration: Configuration, cib: etree._Element, *, force: bool = F
         for item in configuration.objects()
         if (item.keyword, item.identity) in changed_here
     ]
-    fresh.apply(parse("\n".join(texts)), Mode.UPDATE)
+    fresh.apply(parse("\n".join(texts)), Mode.UPDATE, keep=(Kind.CERTIFICATE,))
     return fresh
 
 

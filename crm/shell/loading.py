@@ -7,7 +7,9 @@ from typing import Final
 
 from lxml import etree
 
+from agents.secrecy import covered
 from crm.cib import xml
+from crm.cib.ownership import Kind
 from crm.editing import obsolete_options
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar import show
@@ -40,10 +42,10 @@ def put_statement(shell: Shell, statement: Statement) -> None:
 
 
 def language_error(problems: Sequence[Problem], source: str = "") -> ShellError:
-    lines = [f"{source + ', ' if source else ''}{problem}" for problem in problems]
+    lines = [covered(f"{source + ', ' if source else ''}{problem}") for problem in problems]
     if len(problems) == 1 and not source:
         problem = problems[0]
-        return ShellError(f"{problem.statement + ': ' if problem.statement else ''}{problem.message}")
+        return ShellError(f"{problem.statement + ': ' if problem.statement else ''}{covered(problem.message)}")
     return ShellError(f"{counted(len(lines), 'problem')}; nothing was changed", tuple(lines))
 
 
@@ -72,7 +74,7 @@ def load_text(shell: Shell, text: str, source: str, mode: Mode) -> None:
             raise ShellError(f"{cut}; is the file truncated? Nothing was changed (--force loads it nevertheless)")
         shell.warn(f"warning: {cut}; is the file truncated?")
     parsed = parse_text(text, source, mode)
-    changed = _apply(shell, parsed, mode, copied=True)
+    changed = _apply(shell, parsed, mode)
     _loaded(shell, len(parsed), source, changed=changed)
 
 
@@ -84,16 +86,13 @@ def _truncated(text: str, source: str) -> str:
     return f"{source}: the text ends after `{last}`, and its values are missing" if last in SECTION_WORDS else ""
 
 
-def _apply(shell: Shell, parsed: Sequence[Parsed], mode: Mode, *, copied: bool = False) -> bool:
-    """Apply statements in one edit. Obsolete options get their current form. Return whether anything differs.
-
-    `copied`: the statements may come from another cluster.
-    """
+def _apply(shell: Shell, parsed: Sequence[Parsed], mode: Mode) -> bool:
+    """Apply statements in one edit. Obsolete options get their current form. Return whether anything differs."""
     notes: list[str] = []
 
     def action(configuration: Configuration) -> bool:
         statements, notes[:] = obsolete_options.todays(parsed, None if mode is Mode.REPLACE else configuration.root)
-        configuration.apply(obsolete_options.keep_own(statements, configuration.root) if copied else statements, mode)
+        configuration.apply(statements, mode)
         return configuration.changed
 
     changed = change(shell, action)
@@ -145,7 +144,7 @@ def load_xml(shell: Shell, text: str, source: str, mode: Mode) -> None:
 
     def action(configuration: Configuration) -> bool:
         if mode is Mode.REPLACE:
-            configuration.replace_with(root)
+            configuration.replace_with(root, keep=tuple(Kind))
         else:
             configuration.apply(parse(show.show(root)), Mode.UPDATE)
         return configuration.changed

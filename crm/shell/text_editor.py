@@ -10,6 +10,8 @@ import tempfile
 from pathlib import Path
 
 from crm.api.errors import ApiError
+from crm.cib.ownership import Kind
+from crm.editing import edited_text
 from crm.editing.configuration import Configuration, ConfigurationError, Mode
 from crm.editing.grammar import show
 from crm.editing.grammar.statements import LanguageError, parse
@@ -31,14 +33,14 @@ def edit_text(shell: Shell, objects: list[str]) -> None:
         shown = [item.identity for item in configuration.select(objects)]
     except ConfigurationError as error:
         raise shell_error(error) from None
-    text = before
+    text, seen = before, edited_text.seen_in(before)
     while True:
         text = run_editor(text)
         if text == before:
             shell.say("nothing was changed")
             return
         try:
-            apply_edit(shell, text, objects, shown)
+            apply_edit(shell, text, objects, shown, seen)
         except (ShellError, ApiError) as error:
             shell.warn(f"crm: {text_of(error)}")
             again = shell.ask("Edit again? [Y/n] ") if sys.stdin.isatty() else None
@@ -58,21 +60,34 @@ def _keep(text: str) -> str:
     return file.name
 
 
-def apply_edit(shell: Shell, text: str, objects: list[str], shown: list[str]) -> None:
-    """Replace the shown objects with a text. Objects that are missing in the text are deleted."""
+def apply_edit(
+    shell: Shell, text: str, objects: list[str], shown: list[str], seen: dict[str, str] | None = None
+) -> None:
+    """Replace the shown objects with a text. Objects that are missing in the text are deleted.
+
+    `seen`: the objects when the editor was opened. What others have changed since then stays. A conflict is reported
+    once, and then counts as seen.
+    """
     try:
-        identities = {item.identity for item in parse(text)}
+        given = parse(text)
     except LanguageError as error:
         raise language_error(error.problems) from None
 
     def action(configuration: Configuration) -> None:
-        if not objects:
-            configuration.apply(parse(text), Mode.REPLACE)
-            return
-        gone = [name for name in shown if name not in identities]
-        if gone:
+        existing = {item.identity for item in configuration.objects()}
+        left = [name for name in shown if name in existing]
+        statements = given
+        if seen is not None:
+            present = configuration.text() if not objects else configuration.text(left) if left else ""
+            try:
+                statements = edited_text.merged(seen, text, present)
+            except edited_text.EditConflictError as conflict:
+                seen.update(conflict.seen)
+                raise ShellError(f"{'; '.join(conflict.problems)}. If you edit again, your text replaces it") from None
+        identities = {item.identity for item in statements}
+        if objects and (gone := [name for name in left if name not in identities]):
             configuration.delete(gone)
-        configuration.apply(parse(text), Mode.UPDATE)
+        configuration.apply(statements, Mode.UPDATE if objects else Mode.REPLACE, keep=(Kind.CERTIFICATE,))
 
     change(shell, action)
 

@@ -6,10 +6,11 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeVar
 
-from crm.editing.grammar.secrets import HIDDEN, is_secret
+from agents.secrecy import shown
 from crm.shell.changes import change, current
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
+from crm.verbs.secrecy import Secrets
 
 if TYPE_CHECKING:
     from crm.verbs.target import Target
@@ -38,11 +39,15 @@ def as_queried(scope: str, name: str, value: str) -> str:
     return f"scope={scope}  name={name} value={value}" if scope else value
 
 
+def _declared(shell: Shell, held: Values) -> frozenset[str]:
+    return frozenset() if held.scope else Secrets(current(shell).root).declared(held.owner)
+
+
 def run_attribute(shell: Shell, held: Values, action: str, name: str | None, value: str | None) -> None:
     """Run `set NAME VALUE`, `show [NAME]` or `delete NAME` for a resource or a node."""
     if action == "set" and name and value is not None:
         change(shell, lambda configuration: held.put(configuration.target, name, value), named=[held.owner])
-        shell.say(f"{held.owner}: {name}={HIDDEN if is_secret(name) else value}")
+        shell.say(f"{held.owner}: {name}={shown(name, value, _declared(shell, held))}")
     elif action == "delete" and name and value is None:
         found = change(shell, lambda configuration: held.delete(configuration.target, name), named=[held.owner])
         shell.say(f"{held.owner}: {name} deleted" if found else f"{held.owner} has no {name!r} of its own")
@@ -53,9 +58,10 @@ def run_attribute(shell: Shell, held: Values, action: str, name: str | None, val
                 raise ShellError(f"{held.owner} has no {name!r} of its own")
             shell.warn(f"Attribute {name!r} not found for {held.owner!r}")
             return
+        declared = () if name else _declared(shell, held)
         for key, text in dict(pairs).items():
             if name in (None, key):
-                shell.say(as_queried(held.scope, key, text) if name else f"{key}={text}")
+                shell.say(as_queried(held.scope, key, text) if name else f"{key}={shown(key, text, declared)}")
     else:
         raise ShellError(
             f"{' '.join(filter(None, (action, name, value)))!r} is not known; expected set NAME VALUE, "

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 
 from crm.api import errors, shadows
 from crm.api.errors import ApiError, ErrorItem
-from crm.cib import difference, schema, xml
+from crm.cib import difference, ownership, schema, xml
 from crm.verbs.documents import DocumentTarget, FileTarget
 from crm.verbs.problems import UNSAFE, UNWRITABLE, VerbError, bad_request
 from crm.verbs.target import edit, read
@@ -134,6 +134,8 @@ def _take_over(cib: _Element, shadow: _Element, name: str) -> None:
             f"cibadmin --erase --force empties it"
         )
         raise VerbError(UNSAFE, text, subject="shadow")
+    shadow = deepcopy(shadow)
+    ownership.carry_over(cib, shadow)
     for section in xml.SECTIONS:
         old, new = xml.section(cib, section), xml.section(shadow, section)
         if section == "nodes" and not len(() if new is None else new):

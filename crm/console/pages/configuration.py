@@ -8,15 +8,17 @@ from typing import TYPE_CHECKING, Final
 from aiohttp import web
 from markupsafe import Markup
 
+from agents import secrecy
 from agents.metadata import AgentMetadata
+from crm.cib import xml
 from crm.cib.options import CLUSTER_PROPERTIES
-from crm.console.drafts import Draft, Examined, commit, examine
+from crm.console.drafts import Draft, Examined, commit, current, examine, secret_names
 from crm.console.hidden_secrets import Cover, opened, restored, sealed
 from crm.console.pages.action import DISTURBING, WORDS, place
 from crm.console.pages.parameters import changes, settings
 from crm.editing.configuration import Configuration
+from crm.editing.edited_text import seen_in
 from crm.verbs import agents
-from crm.verbs.target import read
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -39,22 +41,21 @@ async def show(console: Console, request: web.Request, visitor: Visitor) -> web.
         from crm.editing.review import drawing
         from crm.editing.review.dependencies import Dependencies
 
-        cib = read(target)
+        cib = current(target)
         count = sum(1 for _ in cib.iter("primitive"))
         picture = drawing.svg(Dependencies(cib)) if 0 < count <= MAX_DRAWN else ""
         return Configuration(cib).text(hide_secrets=True), picture, _properties(cib)
 
     text, picture, properties = await console.daemon.verb(visitor.session, ask)
+    seen = await console.daemon.think(lambda: seen_in(text))
     cover = Cover()
     shown = cover.text(text)
     body = console.html.render(
         "configuration.html",
         text=shown,
-        sealed=sealed(Draft(whole=True), cover, visitor.session) if cover.values else "",
+        sealed=sealed(Draft(whole=True, seen=seen), cover, visitor.session),
         graph=Markup(picture),
-        properties=[
-            (name, cover.text(f"{name}={value}").partition("=")[2], *more) for name, value, *more in properties
-        ],
+        properties=[(name, secrecy.shown(name, value), *more) for name, value, *more in properties],
         csrf=visitor.csrf,
     )
     return console.page(request, visitor, "Configuration", body)
@@ -92,18 +93,33 @@ async def review(console: Console, request: web.Request, visitor: Visitor) -> we
     A page that checks the text while the user is typing gets only the findings.
     """
     form = request.query if request.method == "GET" else await request.post()
-    draft = draft_of(form, visitor.session)
-    found = await console.daemon.verb(visitor.session, lambda target: examine(target, read(target), draft))
+    return await _plan_page(console, request, visitor, draft_of(form, visitor.session))
+
+
+async def _plan_page(
+    console: Console, request: web.Request, visitor: Visitor, given: Draft, notice: str = ""
+) -> web.StreamResponse:
+    def ask(target: Target) -> tuple[Draft, Examined]:
+        cib = current(target)
+        return replace(given, secret=secret_names(cib, given)), examine(target, cib, given)
+
+    draft, found = await console.daemon.verb(visitor.session, ask)
     cover = Cover(draft.secret, {str(number): value for number, value in enumerate(_typed(draft))})
     found = covered(found, cover)
     findings = console.html.parts("draft.parts.html").findings(found, WORDS, place, DISTURBING)
     if request.headers.get("accept") == "text/fragment":
         return web.Response(text=str(findings), content_type="text/html")
+    conflicts = []
+    if found.conflict is not None:
+        conflicts = [(cover.message(each.mine), cover.message(each.theirs)) for each in found.conflict.conflicts]
+        draft = replace(draft, seen=found.conflict.seen)
     cover = Cover(draft.secret)
     body = console.html.render(
         "draft.html",
         findings=findings,
         found=found,
+        notice=notice,
+        conflicts=conflicts,
         draft=replace(draft, text=cover.text(draft.text)),
         sealed=sealed(draft, cover, visitor.session),
         may_change=(await console.snapshot(visitor)).may_change,
@@ -117,7 +133,7 @@ def _typed(draft: Draft) -> Iterator[str]:
     cover = Cover(draft.secret)
     cover.text(draft.text)
     yield from cover.values.values()
-    yield from (value for name, value in draft.parameters if value and cover.hides(name))
+    yield from secrecy.values_in(dict(draft.parameters), draft.secret)
 
 
 def covered(found: Examined, cover: Cover) -> Examined:
@@ -128,14 +144,21 @@ def covered(found: Examined, cover: Cover) -> Examined:
 
 
 async def apply(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:
-    """Commit a draft that was reviewed, and show how the cluster carries it out."""
+    """Commit a draft that was reviewed, and show how the cluster carries it out.
+
+    If the plan on the screen was made for another text or configuration, show the new plan instead.
+    """
     form = await request.post()
     draft, digest = draft_of(form, visitor.session), str(form.get("digest", ""))
+    if form.get("sealed") and draft != opened(str(form["sealed"]), visitor.session)[0]:
+        return await _plan_page(console, request, visitor, draft, "You have changed the text.")
+    if digest != await console.daemon.verb(visitor.session, lambda target: xml.configuration_digest(current(target))):
+        return await _plan_page(console, request, visitor, draft, "Somebody has changed the configuration meanwhile.")
     job = await console.jobs.begin(
         visitor.session,
         visitor.name,
         draft.title,
-        lambda target: commit(target, read(target), draft, digest, lose=form.get("lose") == "yes"),
+        lambda target: commit(target, current(target), draft, digest, lose=form.get("lose") == "yes"),
         draft.resource,
     )
     return web.Response(status=303, headers={"location": f"/progress/{job.id}"})
@@ -159,9 +182,9 @@ def draft_of(form: Mapping[str, object], session: str) -> Draft:
     if form.get("resource"):
         return Draft(resource=str(form["resource"]), parameters=changes(form), secret=secret)
     if form.get("agent"):
-        return Draft(_statement(form), secret=secret)
+        return Draft(_statement(form), secret=secret, new=True)
     text = restored(str(form.get("text", "")).replace("\r\n", "\n"), marks)
-    return Draft(text, whole=form.get("whole") == "yes", secret=known.secret if known is not None else ())
+    return replace(known or Draft(), text=text, whole=form.get("whole") == "yes")
 
 
 def _statement(form: Mapping[str, object]) -> str:

@@ -5,11 +5,10 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 from urllib.parse import quote
 
-from crm.console.hidden_secrets import Cover
+from agents import secrecy
 from crm.console.pages import grid, lookup
 from crm.console.pages.buttons import node_buttons
 from crm.console.pages.resource import said
-from crm.editing.grammar.secrets import HIDDEN
 from crm.verbs.target import read
 
 if TYPE_CHECKING:
@@ -37,9 +36,8 @@ class NodePage:
         configured = [
             each for each in read(target).iterfind("configuration/nodes/node") if each.get("uname") == self._name
         ]
-        cover = Cover()
         attributes = [
-            (pair.get("name", ""), HIDDEN if cover.hides(pair.get("name", "")) else pair.get("value", ""))
+            (pair.get("name", ""), secrecy.shown(pair.get("name", ""), pair.get("value", "")))
             for element in configured
             for pair in element.iterfind("instance_attributes/nvpair")
         ] + [

@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from aiohttp import web
 
+from agents import secrecy
 from agents.metadata import PRIVATE_NAMES, SUPPLIED, AgentMetadata, Parameter
 from crm.api import errors
 from crm.api.errors import ApiError
-from crm.console.hidden_secrets import Cover
 from crm.verbs import agents
+from crm.verbs.secrecy import Secrets
 from crm.verbs.secrets import MARK
 from crm.verbs.target import read
 
@@ -43,19 +44,21 @@ class Setting:
     stashed: bool = False
 
 
-def settings(given: Mapping[str, str], about: AgentMetadata | None) -> Iterator[Setting]:
+def settings(
+    given: Mapping[str, str], about: AgentMetadata | None, declared: Collection[str] = ()
+) -> Iterator[Setting]:
     """Yield the parameters that are set, then the other parameters of the agent. Private values are hidden."""
     known = dict(about.parameters) if about is not None else {}
-    cover = Cover()
     fence = about is not None and about.agent.standard == "stonith"
     for name in (*given, *(name for name in known if name not in given)):
         parameter, value = known.get(name, _UNKNOWN), given.get(name)
         if value is None and (parameter.deprecated or (fence and name in SUPPLIED)):
             continue
-        secret = parameter.private or name in PRIVATE_NAMES or value == MARK or cover.hides(name)
+        secret = (parameter.private and name not in PRIVATE_NAMES) or value == MARK
+        secret |= secrecy.is_secret(name, value or "", declared)
         yield Setting(
             name,
-            "" if secret and value is not None else value,
+            value and ("" if secret else secrecy.shown(name, value)),
             parameter.default or "",
             " ".join((parameter.longdesc or parameter.shortdesc).split()),
             secret,
@@ -70,7 +73,8 @@ def of_resource(element: etree._Element | None) -> list[Setting]:
     if element is None:
         return []
     given = {pair.get("name", ""): pair.get("value", "") for pair in element.iterfind("instance_attributes/nvpair")}
-    return list(settings(given, described(element)))
+    declared = Secrets(element.getroottree().getroot()).declared(element.get("id", ""))
+    return list(settings(given, described(element), declared))
 
 
 def described(element: etree._Element) -> AgentMetadata | None:

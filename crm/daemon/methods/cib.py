@@ -18,7 +18,7 @@ from crm.cib.operation_types import MAX_STEPS
 from crm.cib.operations import Kind, Operation, Refusal
 from crm.cib.replica import durable_bytes
 from crm.cib.report import ReportItem
-from crm.cib.saved_copy import without_status
+from crm.cib.saved_copy import with_present_certificates, without_status
 from crm.cib.store import StoreError
 from crm.cib.upgrade_for_clients import resolved
 from crm.cib.xml import Version
@@ -128,7 +128,7 @@ def _admit(
     document: etree._Element, given: Operation, settings: DaemonSettings
 ) -> tuple[Operation, tuple[ReportItem, ...]]:
     """Return the operation that the members apply, and remarks about it. Raise ApiError if this node refuses it."""
-    operation, notes = resolved(document, without_status(given))
+    operation, notes = resolved(document, with_present_certificates(document, without_status(given)))
     if settings.needs_fencing and without_fencing.is_disabled_by(operation):
         raise ApiError(errors.REFUSED, without_fencing.danger(settings.needs_fencing))
     members = {str(number): name for number, name in settings.nodes}

@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable
 from dataclasses import dataclass
-from fnmatch import fnmatchcase
 from typing import Final
 
 from lxml import etree
@@ -18,7 +17,6 @@ from crm.editing.grammar import rules, words
 from crm.editing.grammar.cursor import Cursor
 from crm.editing.grammar.inexpressible import Inexpressible, children, items, require
 from crm.editing.grammar.lexer import Word
-from crm.editing.grammar.secrets import HIDDEN, is_secret
 
 SECTION_TAGS: Final = {
     "params": "instance_attributes",
@@ -42,13 +40,6 @@ class Naming:
     """Settings for printing. `referenced`: ids that an `id-ref` refers to. They must be printed."""
 
     referenced: frozenset[str] = frozenset()
-    hide_secrets: bool = False
-    """True to print passwords as `******`. Reading that text keeps the old values."""
-    obscured: tuple[str, ...] = ()
-    """Globs of additional names whose values are hidden."""
-
-    def hides(self, name: str) -> bool:
-        return (self.hide_secrets and is_secret(name)) or any(fnmatchcase(name, each) for each in self.obscured)
 
     def mark(self, element: etree._Element, conventional: str) -> str:
         """Return `$id=...` if something refers to the id and the convention would give another one, else ""."""
@@ -219,8 +210,6 @@ def _show_pair(pair: etree._Element, conventional: str, naming: Naming) -> str:
     require(pair, {"id", "name", "value"})
     if not name or value is None or name.startswith(("$", "@")) or not _is_word(name):
         raise Inexpressible(f"nvpair {name!r}")
-    if naming.hides(name):
-        value = HIDDEN
     identity = pair.get("id")
     if identity in naming.referenced and identity != conventional:
         return f"${identity}:{words.attribute(name, value)}"

@@ -1,40 +1,61 @@
-"""Hide passwords as `******`, and keep their old values when such a text is read."""
+"""Put the old values back where a text has `******`, so that the output of `show` can be loaded again."""
 
 from __future__ import annotations
 
-from typing import Final
-
 from lxml import etree
 
-HIDDEN: Final = "******"
+from agents import secrecy
+from agents.secrecy import HIDDEN
+from crm.editing.grammar.resources import RESOURCE_TAGS
+from crm.verbs.secrecy import texts
 
-
-def is_secret(name: str) -> bool:
-    """Return whether an attribute is a password by its name: passwd, password, ..."""
-    return name.startswith("passw")
+_Place = tuple[str, str, str, str]
 
 
 def restore(new: etree._Element, old: etree._Element | None) -> list[str]:
-    """Replace `******` in `new` with the old values.
+    """Replace `******` in `new` with the old values. Return the names without an old value.
 
-    The values of each name are used in their order. Return the names without an old value.
+    Secrets of the same name are used in their order. A value with credentials inside gets those of the old value that
+    looks the same, or of the only old value.
     """
-    values: dict[str, list[str]] = {}
-    if old is not None:
-        for pair in old.iter("nvpair"):
-            if is_secret(pair.get("name", "")):
-                values.setdefault(pair.get("name", ""), []).append(pair.get("value", ""))
+    if not any(HIDDEN in value for _, _, value in texts(new)):
+        return []
+    before: dict[_Place, list[str]] = {}
+    for element, key, value in () if old is None else texts(old):
+        before.setdefault(_place(element, key), []).append(value)
     missing: list[str] = []
-    for pair in new.iter("nvpair"):
-        name = pair.get("name", "")
-        if not is_secret(name):
-            continue
-        known = values.get(name, [])
-        value = known.pop(0) if known else None
-        if pair.get("value") != HIDDEN:
-            continue
-        if value is None:
-            missing.append(name)
-        else:
-            pair.set("value", value)
+    for element, key, value in texts(new):
+        known = before.get(_place(element, key), [])
+        position = next((number for number, each in enumerate(known) if _looks_like(each, value)), None)
+        if position is not None:
+            element.set(key, known.pop(position))
+        elif value == HIDDEN or HIDDEN in _credentials(value):
+            if len(known) == 1 and (filled := _filled(value, known[0])):
+                element.set(key, filled)
+            else:
+                missing.append(element.get("name") or str(element.tag))
+        elif known and element.tag == "nvpair":
+            known.pop(0)
     return missing
+
+
+def _place(element: etree._Element, key: str) -> _Place:
+    owner = next((each.get("id", "") for each in element.iterancestors(*RESOURCE_TAGS)), "")
+    return owner, str(element.tag), element.get("name", ""), key
+
+
+def _looks_like(old: str, value: str) -> bool:
+    return value in (HIDDEN, old, secrecy.covered(old))
+
+
+def _credentials(value: str) -> list[str]:
+    return [value[begin:end] for begin, end in secrecy.spans(value)]
+
+
+def _filled(value: str, old: str) -> str:
+    """Return an edited value with the credentials of the old one; "" if their numbers differ."""
+    given, known = _credentials(value), _credentials(old)
+    if len(given) != len(known):
+        return ""
+    wanted = (was if now == HIDDEN else now for now, was in zip(given, known, strict=True))
+    return secrecy.replaced(value, lambda _: next(wanted))

@@ -11,10 +11,11 @@ from typing import Final
 
 from lxml import etree
 
-from crm.cib import xml
+from crm.cib import ownership, xml
 from crm.editing.grammar import comments, constraints, options, resources
 from crm.editing.grammar.attributes import Naming
 from crm.editing.grammar.inexpressible import Inexpressible
+from crm.verbs.secrecy import Secrets
 
 CONTINUED: Final = " \\\n\t"
 
@@ -79,14 +80,16 @@ def _append(found: list[Shown], keyword: str, elements: object) -> None:
     found.extend(sorted(new, key=lambda item: item.identity))
 
 
-def naming_of(document: etree._Element, *, hide_secrets: bool = False) -> Naming:
+def naming_of(document: etree._Element) -> Naming:
     """Return the settings for printing a configuration, with all ids that an `id-ref` refers to."""
     configuration = xml.section(document, xml.CONFIGURATION)
     if configuration is None:
         return Naming()
     references = configuration.xpath(".//*[@id-ref]/@id-ref")
     found = frozenset(str(reference) for reference in references) if isinstance(references, list) else frozenset()
-    return Naming(found, hide_secrets)
+    # Without its id, a saved maintenance window would return as an ordinary set when the text is loaded.
+    ruled = (rule.getparent() for rule in configuration.iter("rule"))
+    return Naming(found | {each.get("id", "") for each in ruled if each is not None and ownership.is_window(each)})
 
 
 def show_object(item: Shown, naming: Naming) -> str:
@@ -132,5 +135,7 @@ def show_xml(item: Shown) -> str:
 
 def show(document: etree._Element, *, hide_secrets: bool = False) -> str:
     """Return a whole configuration, one statement after the other."""
-    naming = naming_of(document, hide_secrets=hide_secrets)
+    if hide_secrets:
+        document = Secrets(document).hidden(document)
+    naming = naming_of(document)
     return "".join(f"{show_object(item, naming)}\n" for item in objects(document))

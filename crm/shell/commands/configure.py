@@ -7,6 +7,7 @@ In both cases the result is checked first. Errors that the edit adds prevent the
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Annotated, Final, TypeVar
@@ -14,6 +15,7 @@ from typing import Annotated, Final, TypeVar
 import typer
 from lxml import etree
 
+from agents.secrecy import shown
 from crm.cib import options, xml
 from crm.cib import schema as schemas
 from crm.editing import difference, single_values
@@ -30,6 +32,7 @@ from crm.shell.error_text import suggestion
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
 from crm.verbs.documents import DocumentTarget
+from crm.verbs.secrecy import Secrets
 
 app = make_level("configure", "Show and change the configuration.")
 T = TypeVar("T")
@@ -60,9 +63,9 @@ def show(
     words = list(objects or ())
     as_xml = "xml" in words[:1]
     configuration = changes.current(shell)
-    text = _translate(
-        lambda: configuration.text(words[1:] if as_xml else words, as_xml=as_xml, hide_secrets=not as_xml)
-    )
+    # Programs such as Puppet compare the XML with their own values, and write it back.
+    hide = not as_xml or sys.stdout.isatty()
+    text = _translate(lambda: configuration.text(words[1:] if as_xml else words, as_xml=as_xml, hide_secrets=hide))
     printing.print_configuration(text, "plain" if as_xml else shell.display)
 
 
@@ -107,8 +110,7 @@ def _statement_command(keyword: str) -> Callable[..., None]:
             raise ShellError(f"{keyword} needs arguments: {_STATEMENT_HELP.get(keyword, 'crm help configure')}")
         loading.put_statement(shell_of(context), statement_of(keyword, given))
 
-    # typer would take brackets for markup.
-    command.__doc__ = _STATEMENT_HELP.get(keyword, "An old spelling.").replace("[", "\\[")
+    command.__doc__ = _STATEMENT_HELP.get(keyword, "An old spelling.")
     return command
 
 
@@ -397,6 +399,9 @@ def set_value(
     """Change the value of an attribute. It must have one already, except the attributes of operations."""
     shell = shell_of(context)
     before = changes.change(shell, lambda configuration: single_values.set_value(configuration, path, value))
+    owner, _, name = path.rpartition(".")
+    declared = Secrets(changes.current(shell).root).declared(owner)
+    value, before = (shown(name, each, declared) for each in (value, before))
     shell.say(f"{path}={value}{', was ' + before if before else ''}")
 
 

@@ -1,0 +1,64 @@
+"""A commit changes only what its author has changed."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+from lxml.etree import _Element
+
+from crm.cib import xml
+from crm.console.drafts import Draft, changed
+from crm.console.pages.configuration import draft_of
+from crm.editing.configuration import Configuration, ConfigurationError, Mode
+from crm.editing.edited_text import EditConflictError, seen_in
+from crm.editing.grammar.statements import parse
+from crm.verbs.documents import DocumentTarget
+
+WEB = "primitive web ocf:site:Web params port=80\n"
+START = f"node n1\n# ask first\nprimitive db ocf:site:Db params size=1 password=old\n{WEB}"
+
+
+def cluster(text: str) -> _Element:
+    configuration = Configuration(xml.empty())
+    configuration.apply(parse(text), Mode.CREATE)
+    return configuration.root
+
+
+def edited() -> Draft:
+    shown = Configuration(cluster(START)).text(hide_secrets=True)
+    return Draft(shown.replace("size=1", "size=2"), whole=True, seen=seen_in(shown))
+
+
+def result(present: str, draft: Draft) -> str:
+    cib = cluster(present)
+    return changed(DocumentTarget(cib), cib, draft).text()
+
+
+@pytest.mark.parametrize(
+    "theirs",
+    [
+        START + "primitive billing ocf:site:Web",
+        START + "group both db web",
+        START.replace(WEB, ""),
+        START.replace("port=80", "port=81"),
+        START.replace("password=old", "password=new"),
+        START.replace("node n1", "node n1 attributes standby=on"),
+    ],
+)
+def test_changes_of_others_stay(theirs: str) -> None:
+    assert result(theirs, edited()) == Configuration(cluster(theirs.replace("size=1", "size=2"))).text()
+
+
+def test_a_conflict_shows_both_sides_and_can_then_be_decided() -> None:
+    theirs = START.replace("size=1", "size=3")
+    with pytest.raises(EditConflictError) as raised:
+        result(theirs, edited())
+    (conflict,) = raised.value.conflicts
+    assert "size=2" in conflict.mine and "size=3" in conflict.theirs
+    assert "size=2" in result(theirs, replace(edited(), seen=raised.value.seen))
+
+
+def test_a_new_resource_replaces_none() -> None:
+    with pytest.raises(ConfigurationError, match="primitive db exists already"):
+        result(START, draft_of({"id": "db", "agent": "ocf:site:Web"}, "session"))
