@@ -12,10 +12,10 @@ from pathlib import Path
 from typing import Final
 
 from agents.paths import AgentPaths, first_existing
-from agents.types import AgentId, Operation, OperationResult, Standard
+from agents.types import AgentId, ExecStatus, Operation, OperationResult, Standard
 
 TIMEOUT_MS: Final = 3_000
-"""Time for an agent to describe itself. The report of a failure may wait for this, once for each agent."""
+"""Time for an agent to describe itself. The report of a failure may wait for this."""
 _DESCRIBES_ITSELF: Final = re.compile(rb"<parameter |show_docs\(")
 """Sign of meta-data in a file. The library of the fence agents prints them with `show_docs`, and marks nothing."""
 _MAY_MARK: Final = re.compile(rb"\bprivate\s*=")
@@ -39,7 +39,7 @@ class PrivateParameters:
             changed_ns = 0 if file is None else file.stat().st_mtime_ns
             if agent not in self._known or self._known[agent][0] != changed_ns:
                 self._known[agent] = changed_ns, await self._ask(agent)
-        except OSError:  # The file has just vanished.
+        except OSError:  # The file has just vanished, or the agent was too slow. The next call asks again.
             return frozenset()
         return self._known[agent][1]
 
@@ -47,6 +47,8 @@ class PrivateParameters:
         if not may_mark(self._paths, agent):
             return frozenset()
         answer = await self._run(Operation(agent, "meta-data", agent.type, timeout_ms=TIMEOUT_MS))
+        if answer.status is ExecStatus.TIMEOUT:
+            raise TimeoutError(answer.exit_reason)
         tags = (tag for tag in _PARAMETER.findall(answer.stdout) if _PRIVATE.search(tag))
         return frozenset(name for tag in tags for name in _NAME.findall(tag))
 

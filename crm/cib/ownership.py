@@ -20,8 +20,6 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Final
 
-from lxml import etree
-
 from crm.cib import certificates, windows, xml
 
 if TYPE_CHECKING:
@@ -100,7 +98,9 @@ def put_back(root: _Element, taken: Sequence[Part]) -> None:
             continue
         holder = next((each for each in owner.iterchildren(tag) if each.get("id") == part.holder.get("id")), None)
         if holder is None:
-            holder = deepcopy(part.holder) if part.pair is None else etree.Element(tag, dict(part.holder.items()))
+            holder = deepcopy(part.holder)
+            if part.pair is not None:
+                del holder[:]
             last = xml.place_for(tag, [str(child.tag) for child in owner])
             owner.insert(min(part.holder_position, last), holder)
         if part.pair is not None:
