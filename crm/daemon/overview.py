@@ -6,6 +6,7 @@ from typing import Any
 
 from lxml import etree
 
+from agents import measurement
 from crm.cib import without_fencing, xml
 from crm.controller import remote, status
 from crm.daemon.access import Visitor
@@ -24,7 +25,17 @@ def overview(node: Node, dc: dict[str, Any] | None, visitor: Visitor | None) -> 
     if visitor is not None and not visitor.reads_everything:
         hidden = {"controller": {"state": controller.state}, "transition": None, "cib": {}, "restricted": True}
         return {**_overview(node, dc, view, document), **hidden}
-    return _overview(node, dc, view, document)
+    return {**_overview(node, dc, view, document), "measurements": _measurements(node)}
+
+
+def _measurements(node: Node) -> dict[str, dict[str, str]]:
+    """Return the last records of `ocf:vigil:Replication`, by database and node. They are private attributes."""
+    found: dict[str, dict[str, str]] = {}
+    for identity, uname in _names(node).items():
+        for name, value in node.controller.attributes.unwritten(identity).items():
+            if name.startswith(measurement.PREFIX) and value is not None:
+                found.setdefault(name.removeprefix(measurement.PREFIX), {})[uname] = value
+    return found
 
 
 def _overview(node: Node, dc: dict[str, Any] | None, view: View | None, document: etree._Element) -> dict[str, Any]:
