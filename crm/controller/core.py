@@ -65,6 +65,7 @@ from crm.controller.node_attributes import NodeAttributes
 from crm.controller.orders import LocalOrders, about_targets
 from crm.controller.outbox import Outbox
 from crm.controller.promises import Promises
+from crm.controller.remotes_in_use import RemotesInUse
 from crm.controller.shutdown import Shutdown
 from crm.controller.silence import Silence
 from crm.controller.status import (
@@ -105,6 +106,7 @@ class Controller:
         self._attributes = NodeAttributes(me, cib, self.settings)
         self._shutdown = Shutdown(self._needs_watchdog)
         self._last_member = LastMember(self.settings.off)
+        self._remotes_in_use = RemotesInUse(cib, self.settings.remotes_in_use)
         self._unrecorded = UnrecordedMembers(me.node_id)
         self._renewed: set[int] = set()
         """Ids of nodes that have left the group since the last synchronised view, even if they are back."""
@@ -212,6 +214,10 @@ class Controller:
         """Return the facts that each member of this view has sent about itself, by node id."""
         return {} if self._joining.join is None else self._joining.join.facts
 
+    def crashing(self, now_ms: int) -> frozenset[int]:
+        """Return the ids of the other nodes whose crm keeps crashing."""
+        return self._memory.crashes.looping(now_ms)
+
     def without_cib(self) -> tuple[str, ...]:
         """Return the names of members that have lost their CIB, if no other member can give them one."""
         return self._joining.without_cib(self.view)
@@ -261,7 +267,8 @@ class Controller:
         }
         effects: list[Effect] = [Record("view", fields, causal.of_view(view.view_id)), ChangesAllowed(False)]
         effects += cancelled
-        if known := self._last_member.on_view(view) + self._unrecorded.on_view(self._cib.document, view):
+        stored = self._last_member.on_view(view) + self._remotes_in_use.on_view()
+        if known := stored + self._unrecorded.on_view(self._cib.document, view):
             self._cib.apply_status(known)
         effects += self._last_member.keep(self._cib.document, view)
         if self.me.node_id not in view.group:
@@ -401,6 +408,7 @@ class Controller:
         if agreement is None or join is None or view is None:
             return []
         self._memory.on_synchronised(join.facts.values())
+        self._memory.crashes.on_synchronised(join.facts.values(), now_ms)
         self._memory.newcomers.on_synchronised(self._cib.inventory.remote_machines)
         self._memory.had_quorum |= view.quorate and not self.shutting_down
         self._guard.on_synchronised(join.facts, agreement.source, self._cib.inventory.histories)
@@ -424,7 +432,7 @@ class Controller:
                 deadtime_ms=self.settings.deadtime_ms,
             )
             effects += self.coordinator.begin(now_ms)
-        effects += [KeepAttributes(), *self._keep_places()]
+        effects += [KeepAttributes(), *self._keep_places(), *self._remotes_in_use.keep()]
         is_dc = self.coordinator is not None
         for changes in self._attributes.set_while_away(join.facts.values(), is_dc):
             effects += self.publish(changes)
@@ -485,6 +493,7 @@ class Controller:
         effects += self._attributes.keep() if message.words else []
         if remotes := remote.connected_or_gone(message):
             self._memory.forget_orders(remotes)
+            effects += self._remotes_in_use.keep() if self.synced else []
         for result in message.results:
             self._orders.forget(result.transition_key)
             self._memory.forget(result.transition_key)  # This node may have ordered it as an earlier DC.
@@ -740,9 +749,10 @@ class Controller:
         """Ask for a new decision, because a client has changed the configuration."""
         machines = self._cib.inventory.remote_machines
         never_met = self._memory.newcomers.on_configuration_changed(self._cib.document, machines)
-        if self.coordinator is None:
-            return []
-        return self.coordinator.on_configuration_changed(reason, now_ms, cause, never_met)
+        effects: list[Effect] = [*self._remotes_in_use.keep()] if self.synced else []
+        if self.coordinator is not None:
+            effects += self.coordinator.on_configuration_changed(reason, now_ms, cause, never_met)
+        return effects
 
     def request_shutdown(self, epoch_s: int, now_ms: int) -> list[Effect]:
         """Ask the cluster to move everything off this node; `Leave` follows, at the latest

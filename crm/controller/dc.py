@@ -171,11 +171,16 @@ class Coordinator:
         if self._expected:
             waiting = sorted(self._expected.restarting_names(document) or awaited)
             effects.append(Record("waiting_for", {"nodes": waiting}, self._cause))
+        if crashing := self.memory.crashes.looping(now_ms) & (self.view.member_ids - self.view.group):
+            names = [status.node_name(document, str(node)) for node in sorted(crashing)]
+            effects.append(Record("crm_keeps_crashing", {"nodes": names}, self._cause))
         effects += self._write_membership("membership of the view")
         effects += self._leave_time_to_stop(now_ms)
         features = common_features(self.facts.values())
         if self.view.quorate and xml.feature_key(features) > xml.feature_key(document.get(xml.FEATURES, "")):
             effects.append(UseFeatures(features))
+        if lost := membership.lost_strangers(document, self.view, self.expected_nodes):
+            effects.append(AddNodes(lost))
         return effects + self._add_strangers()
 
     def _leave_time_to_stop(self, now_ms: int) -> list[Effect]:
@@ -594,7 +599,9 @@ class Coordinator:
                 self._rounds = Rounds()
             panics = self.memory.had_quorum and not self.view.quorate
             newcomers = membership.never_quorate(self.cib.document, self.view, self.facts.values())
-            effects.append(Decide(self._deciding, self._need, self._need_causes, panics, newcomers))
+            # Their entries may come too late: the configuration can stay closed until these nodes are fenced.
+            lost = membership.lost_strangers(self.cib.document, self.view, self.expected_nodes)
+            effects.append(Decide(self._deciding, self._need, self._need_causes, panics, newcomers, lost))
             self._deciding_causes, self._need_causes = self._need_causes, ()
             self._need = None
         return effects

@@ -67,6 +67,8 @@ class Decide:
     """
     never_quorate: tuple[str, ...] = ()
     """The members to which no service may move, because a part with quorum may take them for off."""
+    lost_strangers: tuple[tuple[str, str], ...] = ()
+    """Id and name of the lost members that have no `<node>` yet. The policy engine would not fence them without one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,6 +135,13 @@ class KeepOff:
     """Store which absent nodes are off, for a restarted crm (`crm.controller.last_member`). `data` has JSON values."""
 
     data: Mapping[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class KeepRemotes:
+    """Store which remote machines may run resources (`crm.controller.remotes_in_use`). This survives a reboot."""
+
+    names: frozenset[str]
 
 
 @dataclass(frozen=True, slots=True)
@@ -220,6 +229,7 @@ Effect = (
     | KeepAttributes
     | KeepTable
     | KeepOff
+    | KeepRemotes
     | KeepPlaces
     | Acknowledge
     | Answer

@@ -3,7 +3,8 @@
 Theory of operation. While the crm of a member restarts, the member keeps its state for a grace time. It gets no orders,
 and its resources do not start elsewhere. Everything else continues. If that state may be outdated, the member counts as
 lost during its grace time (`crm.controller.election.may_be_outdated`). After a cold start the DC waits for all nodes,
-and decides nothing until they are there or their time is over.
+and decides nothing until they are there or their time is over. A crm that keeps crashing gets no grace time
+(`crm.controller.crashes`).
 """
 
 from __future__ import annotations
@@ -50,9 +51,11 @@ class ExpectedMembers:
         # A node that boots is busy, so its crm takes longer than one that is only restarted.
         boot_ms = properties.node_pending_ms(document) or max(expected.grace_ms, properties.dc_deadtime_ms(document))
         booting = membership.returning(document, view)
+        # Without fencing, the services of a crashing member would start elsewhere while they still run there.
+        crashing = memory.crashes.looping(now_ms) - booting if properties.fencing_enabled(document) else frozenset()
         for node, since_ms in memory.absent_since.items():
             until_ms = since_ms + (boot_ms if node in booting else expected.grace_ms)
-            if until_ms > now_ms:
+            if until_ms > now_ms and node not in crashing:
                 expected.restarting[node] = until_ms
         if awaited and memory.startup_until_ms is not None and memory.startup_until_ms > now_ms:
             expected.cold_start_until_ms = memory.startup_until_ms

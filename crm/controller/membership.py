@@ -238,14 +238,26 @@ def still_missed(
 
 def unknown_to_configuration(document: etree._Element, view: View) -> tuple[tuple[str, str], ...]:
     """Return id and name of the group's members that have no `<node>` yet."""
+    group = ((str(member.node_id), member.name) for member in view.members if member.node_id in view.group)
+    return _without_entry(document, group)
+
+
+def lost_strangers(document: etree._Element, view: View, expected: Collection[str]) -> tuple[tuple[str, str], ...]:
+    """Return id and name of the lost members that have no `<node>`. `expected`: the names in vigil.toml.
+
+    Such a node was lost during its first join. Another part of the cluster may have added it, and given it resources.
+    """
+    absent = set(expected).difference(_group(view))
+    states = xml.elements(xml.section(document, xml.STATUS), "node_state")
+    lost = (each for each in states if each.get("uname") in absent and each.get("expected") == "member")
+    return _without_entry(document, ((each.get("id", ""), each.get("uname", "")) for each in lost))
+
+
+def _without_entry(document: etree._Element, nodes: Iterable[tuple[str, str]]) -> tuple[tuple[str, str], ...]:
     known = list(xml.elements(xml.section(document, "nodes"), "node"))
     ids = {node.get("id") for node in known}
     names = {node.get("uname") for node in known}
-    return tuple(
-        (str(member.node_id), member.name)
-        for member in view.members
-        if member.node_id in view.group and str(member.node_id) not in ids and member.name not in names
-    )
+    return tuple((identity, name) for identity, name in nodes if identity not in ids and name not in names)
 
 
 def configured_nodes(document: etree._Element) -> frozenset[str]:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from crm.controller import remote
+from crm.controller.crashes import Crashes
 from crm.controller.election import Facts
 from crm.controller.pace import Pace
 from messaging.types import View
@@ -53,6 +54,7 @@ class Memory:
     had_quorum: bool = False
     """Whether this node has been part of a quorate view since its crm started. False again when it shuts down."""
     pace: Pace = field(default_factory=Pace)
+    crashes: Crashes = field(default_factory=Crashes)
     newcomers: remote.Newcomers = field(default_factory=remote.Newcomers)
     refused: dict[str, int] = field(default_factory=dict)
     """By resource: how often interlocks have refused to start it since the last successful transition."""

@@ -47,6 +47,8 @@ class Settings:
     off: Mapping[str, Any] = field(default_factory=dict)
     resumes: bool = False
     feature_set: str = xml.FEATURE_SET
+    remotes_in_use: frozenset[str] = frozenset()
+    """The stored data of `KeepRemotes`."""
 
 
 @dataclass(frozen=True, slots=True)

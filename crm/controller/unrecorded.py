@@ -48,7 +48,6 @@ class UnrecordedMembers:
 
 
 def _seems_off(document: etree._Element, member: Member) -> bool:
-    """Return whether the status section has a configured node as off, or has never seen it."""
+    """Return whether the status section has a node as off, or has never seen it."""
     state = node_state(document, str(member.node_id))
-    unseen = state is None or not state.get("expected")
-    return member.name in membership.configured_nodes(document) if unseen else membership.is_off(document, member.name)
+    return state is None or not state.get("expected") or membership.is_off(document, member.name)

@@ -44,7 +44,13 @@ LEAST_ACTIONS: Final = 4
 _log = logging.getLogger("vigil")
 
 
-def controller_settings(settings: DaemonSettings, saved: SavedState, cores: int, cib_lost: bool) -> Settings:
+def controller_settings(
+    settings: DaemonSettings,
+    saved: SavedState,
+    cores: int,
+    cib_lost: bool,
+    remotes_in_use: frozenset[str] = frozenset(),
+) -> Settings:
     """Return the controller's settings, from the configuration, this machine and the state of an earlier crm."""
     return Settings(
         expected_nodes=frozenset(name for _, name in settings.nodes),
@@ -59,6 +65,7 @@ def controller_settings(settings: DaemonSettings, saved: SavedState, cores: int,
         expected_votes=settings.expected_votes,
         weights=settings.weights,
         cib_lost=cib_lost,
+        remotes_in_use=remotes_in_use,
         feature_set=settings.feature_set,
     )
 

@@ -10,6 +10,7 @@ from typing import Final
 
 from lxml import etree
 
+from crm.cib import xml
 from crm.cib.saved_copy import OF_A_DECISION
 from crm.controller import properties
 from crm.controller.effects import Decide, Effect, Record
@@ -61,6 +62,8 @@ class Deciding:
     def ask(self, wanted: Decide, text: bytes, spared: Iterable[str], *, unstated_watchdog: bool) -> None:
         """Send the CIB to the policy worker. `spared`: the nodes that the fencing budget protects."""
         text = _without_earlier_decisions(text)
+        if wanted.lost_strangers:
+            text = _with_nodes(text, wanted.lost_strangers)
         if wanted.panics:
             text = _with_attribute(text, PANIC, "1")
         if wanted.never_quorate:
@@ -94,6 +97,15 @@ def _without_earlier_decisions(document: bytes) -> bytes:
     end = document.index(b">", document.index(b"<cib"))
     head, found = _OF_A_DECISION.subn(b"", document[:end])
     return head + document[end:] if found else document
+
+
+def _with_nodes(document: bytes, nodes: Iterable[tuple[str, str]]) -> bytes:
+    root = xml.parse(document)
+    section = xml.ensure_section(root, "nodes")
+    for identity, name in nodes:
+        if all(each.get("id") != identity for each in section):  # A large CIB is read a moment later.
+            etree.SubElement(section, "node", id=identity, uname=name)
+    return xml.to_bytes(root)
 
 
 def _with_attribute(document: bytes, name: str, value: str) -> bytes:

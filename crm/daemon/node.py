@@ -37,6 +37,7 @@ from crm.controller.effects import (
     Fence,
     Forget,
     Joined,
+    KeepRemotes,
     Leave,
     LookAgain,
     Record,
@@ -60,6 +61,7 @@ from crm.daemon.remotes import Remotes
 from crm.daemon.replication import Replication, ReplicationHost
 from crm.daemon.saved_state import SavedState
 from crm.daemon.settings import DaemonSettings
+from crm.daemon.stored_remotes import StoredRemotes
 from crm.daemon.surroundings import Surroundings
 from crm.daemon.tasks import Tasks
 from crm.daemon.tiebreak_facts import TiebreakFacts, weight
@@ -82,6 +84,7 @@ class Node:
         self.journal = Journal(settings.node_name, now_ms)
         self._tasks = Tasks(self.broken)
         self._saved = SavedState(settings.run_dir)
+        self._in_use = StoredRemotes(settings.state_dir, self._tasks)
         self._tiebreak = TiebreakFacts()
         self._restored = asyncio.Event()
         """Set when the executor knows what the previous crm has left running."""
@@ -94,7 +97,7 @@ class Node:
             Identity(settings.node_id, settings.node_name, self.crm_id),
             self.cib,
             self.executing.core,
-            controller_settings(settings, self._saved, self.surroundings.cores(), self.cib.lost),
+            controller_settings(settings, self._saved, self.surroundings.cores(), self.cib.lost, self._in_use.names),
         )
         self.controlling = Controlling(self.controller, self.group, self._saved, self._tasks, self._hand_over)
         self.changed = self.controlling.changed
@@ -186,6 +189,7 @@ class Node:
             self._saved.leave()
         await self.fencing.close()
         await self.cib.close()
+        await self._in_use.flush()
         await self.policy.close()
 
     def broken(self, error: BaseException) -> None:
@@ -360,6 +364,8 @@ class Node:
                 self._tasks.start(automatic_changes.use_features(self.cib, feature_set))
             case Disable(resource):
                 self._tasks.start(automatic_changes.disable(self.cib, resource))
+            case KeepRemotes(names):
+                self._in_use.save(names)
             case Joined():
                 self.fencing.on_joined()
             case ChangesAllowed(True, quorate):

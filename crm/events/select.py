@@ -28,6 +28,7 @@ GROUPS: Final[Mapping[str, frozenset[str]]] = {
                 "peer_lost",
                 "remote_lost",
                 "crm_absent",
+                "crm_keeps_crashing",
                 "crm_started",
                 "leaving",
                 "withdrawn",

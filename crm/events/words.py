@@ -39,6 +39,7 @@ _WARNINGS: Final = frozenset(
     (
         *(
             "crm_absent",
+            "crm_keeps_crashing",
             "peer_late",
             "peer_deaf",
             "peer_lost",
@@ -235,6 +236,7 @@ SENTENCES: Final[dict[str, Callable[[Record], str]]] = {
     "cut_off_grace": lambda r: (
         f"no fencing: leaving {_names(r, 'nodes')} {r['grace_ms']} ms to stop what it runs if it is merely cut off"
     ),
+    "crm_keeps_crashing": lambda r: f"the crm of {_names(r, 'nodes')} keeps crashing; its log says why",
     "crm_absent": lambda r: f"the crm of node {_names(r, 'nodes')} did not come back in {r['grace_ms']} ms",
     "cib_changed": lambda r: f"configuration {r['version']}: {_names(r, 'sections')} changed by {r['by']} on {r['on']}",
     "cib_taken": lambda r: f"took the configuration of {r['from']} instead of its own ({r['instead_of']})",
