@@ -16,7 +16,7 @@ from typing import Any, Final
 from lxml import etree
 
 from crm.cib import xml
-from crm.cib.operation_types import MAX_STEPS
+from crm.cib.operation_types import MAX_STEPS, Kind, Operation
 
 MANY: Final = 200
 """Maximum number of added and deleted children of an element. If there are more, the whole element is replaced."""
@@ -31,6 +31,14 @@ def steps(base: etree._Element, new: etree._Element) -> list[Step]:
     """Return the steps that turn the configuration of one `<cib>` into that of another. Ignore status and versions."""
     fine = _steps(base, new, whole=False)
     return fine if len(fine) <= MAX_STEPS - SPARE_STEPS else _steps(base, new, whole=True)
+
+
+def operations(base: etree._Element, new: etree._Element) -> list[Operation]:
+    """Return `steps` as operations."""
+    return [
+        Operation(Kind(step["operation"]), xml=step.get("xml", ""), xpath=step.get("xpath", ""))
+        for step in steps(base, new)
+    ]
 
 
 def _steps(base: etree._Element, new: etree._Element, *, whole: bool) -> list[Step]:

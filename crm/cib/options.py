@@ -432,3 +432,20 @@ def known(table: dict[str, Option], name: str) -> Option | None:
         return found
     dashed = name.replace("_", "-")
     return table.get(dashed) or next((option for option in table.values() if dashed in option.aliases), None)
+
+
+_RENAMED: Final = {
+    name: (tag, (option.name, *option.aliases))
+    for tag, table in (("cluster_property_set", CLUSTER_PROPERTIES), ("meta_attributes", CLONE_META))
+    for option in table.values()
+    for name in (option.name, *option.aliases)
+}
+
+
+def spellings(name: str, set_tag: str = "") -> tuple[str, ...]:
+    """Return the names under which the cluster reads a setting, in order of precedence.
+
+    `set_tag`: the kind of set that it is in. A parameter has one name, even if an option has the same.
+    """
+    tag, names = _RENAMED.get(name, ("", (name,)))
+    return names if set_tag in ("", tag) else (name,)

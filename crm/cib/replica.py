@@ -151,6 +151,11 @@ class CibReplica:
     # State
 
     @property
+    def ids(self) -> IdIndex:
+        """The elements of the configuration by their ids. Callers only read it."""
+        return self._ids
+
+    @property
     def document(self) -> etree._Element:
         """The document itself, not a copy. Only this class may change it."""
         return self._document

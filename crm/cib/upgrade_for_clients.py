@@ -37,12 +37,8 @@ def resolved(document: _Element, operation: Operation) -> tuple[Operation, tuple
     configuration = after.find(xml.CONFIGURATION)
     if configuration is not None:
         after.replace(configuration, upgraded.configuration)
-    steps = [_step(step) for step in difference.steps(document, after)]
+    steps = difference.operations(document, after)
     if document.get("validate-with") != wanted:
         steps.append(Operation(Kind.MODIFY, xml=f'<cib validate-with="{wanted}"/>'))
     plain = replace(operation, kind=Kind.TRANSACTION, steps=tuple(steps), if_version=xml.version(document))
     return plain, upgraded.notes
-
-
-def _step(step: difference.Step) -> Operation:
-    return Operation(Kind(step["operation"]), xml=step.get("xml", ""), xpath=step.get("xpath", ""))

@@ -4,8 +4,8 @@ Theory of operation. A window is a set of name-value pairs with a rule: `mainten
 policy engine evaluates the rule, so the maintenance also ends if another node has become the DC. Alerts, and the check
 before the end of a window, use this module, too.
 
-A set is a window if its id begins with `maintenance-window`. An expired window stays in the CIB until the next
-`crm maintenance on` or `off` for the same cluster, node or resource.
+A set is a window if its id begins with `maintenance-window`. The DC removes a window that has expired. A value for
+maintenance that is written in another way ends the window (`crm.cib.settling`).
 """
 
 from __future__ import annotations
@@ -24,6 +24,13 @@ if TYPE_CHECKING:
     from lxml.etree import _Element
 
 ID: Final = "maintenance-window"
+SWITCHES: Final = {
+    "cluster_property_set": "maintenance-mode",
+    "instance_attributes": "maintenance",
+    "meta_attributes": "maintenance",
+}
+"""The name that switches maintenance on, by the kind of set."""
+_OFF: Final = frozenset(("false", "no", "off", "n", "0"))
 _RESOURCES: Final = frozenset(("primitive", "group", "clone", "master", "bundle"))
 
 
@@ -62,8 +69,22 @@ class Window:
 
 
 def windows(document: _Element) -> tuple[Window, ...]:
-    """Return all maintenance windows of a CIB, including expired ones."""
-    return tuple(window for holder in _holders(document) if (window := _read(holder)) is not None)
+    """Return the maintenance windows of a CIB, including expired ones, but not those that were switched off."""
+    found = (each for each in holders(document) if any(map(is_switch, each)) and not _is_off(each.getparent(), each))
+    return tuple(window for holder in found if (window := _read(holder)) is not None)
+
+
+def endings(document: _Element) -> dict[str, int]:
+    """Return the end of each window in seconds since 1970, by an XPath that no longer fits once it is extended.
+
+    A window that a person has put other values into is left out.
+    """
+    return {
+        f"{xml.path_of(holder)}[rule/date_expression/@end='{date.get('end')}']": window.end_s
+        for holder in holders(document)
+        if (window := _read(holder)) is not None and all(map(is_switch, holder.iterchildren("nvpair")))
+        for date in holder.findall("rule/date_expression")[:1]
+    }
 
 
 def open_window(owner: _Element, scope: Scope, end: str) -> None:
@@ -74,28 +95,41 @@ def open_window(owner: _Element, scope: Scope, end: str) -> None:
     owner.insert(xml.place_for(tag, [str(child.tag) for child in owner]), holder)
     rule = etree.SubElement(holder, "rule", {"id": f"{identity}-rule", "boolean-op": "and", "score": "INFINITY"})
     etree.SubElement(rule, "date_expression", id=f"{identity}-end", operation="lt", end=end)
-    name = "maintenance-mode" if scope is Scope.CLUSTER else "maintenance"
+    name = SWITCHES[tag]
     etree.SubElement(holder, "nvpair", id=f"{identity}-{name}", name=name, value="true")
 
 
 def close_window(owner: _Element) -> Window | None:
     """Remove the maintenance window of a section, node or resource. Return it, or None if there was none."""
     found = None
-    for holder in [child for child in owner if _is_window(child)]:
+    for holder in [child for child in owner if is_window(child)]:
         found = _read(holder)
         owner.remove(holder)
     return found
 
 
-def _is_window(holder: _Element) -> bool:
+def is_window(holder: _Element) -> bool:
+    """Return whether an element is the set of a maintenance window."""
     return holder.tag in _TAGS and str(holder.get("id", "")).startswith(ID)
 
 
-def _holders(document: _Element) -> Iterator[_Element]:
+def is_switch(pair: _Element) -> bool:
+    """Return whether an element of a window is the pair that `open_window` has written."""
+    return pair.get("name") in SWITCHES.values() and pair.get("value") == "true"
+
+
+def _is_off(owner: _Element | None, window: _Element) -> bool:
+    """Return whether an object has a value of its own that contradicts a window."""
+    pairs = () if owner is None else owner.iterfind(f"{window.tag}/nvpair[@name='{SWITCHES[str(window.tag)]}']")
+    return any(pair.get("value", "").lower() in _OFF for pair in pairs)
+
+
+def holders(document: _Element) -> Iterator[_Element]:
+    """Yield the sets of all maintenance windows."""
     for name in ("crm_config", "nodes", "resources"):
         section = xml.section(document, name)
         if section is not None:
-            yield from (holder for holder in section.iter(*_TAGS) if _is_window(holder))
+            yield from (holder for holder in section.iter(*_TAGS) if is_window(holder))
 
 
 def _read(holder: _Element) -> Window | None:
@@ -110,5 +144,6 @@ def _read(holder: _Element) -> Window | None:
         return Window(Scope.CLUSTER, "", end_s)
     if scope is Scope.NODE:
         return Window(scope, str(owner.get("uname")), end_s)
-    members = frozenset(str(each.get("id")) for each in owner.iter(*_RESOURCES))
+    excepted = {part for each in owner.iter(*_RESOURCES) if _is_off(each, holder) for part in each.iter(*_RESOURCES)}
+    members = frozenset(str(each.get("id")) for each in owner.iter(*_RESOURCES) if each not in excepted)
     return Window(scope, str(owner.get("id")), end_s, members)

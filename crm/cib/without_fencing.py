@@ -12,8 +12,10 @@ from typing import Final
 from lxml import etree
 
 from crm.cib.operations import Operation
+from crm.cib.options import spellings
+from crm.cib.plain_options import option
 
-_NAMES: Final = ("fencing-enabled", "stonith-enabled")
+_NAMES: Final = spellings("fencing-enabled")
 _FALSE: Final = ("false", "no", "off", "0", "n")
 
 
@@ -28,9 +30,7 @@ def danger(tie_breaker: str) -> str:
 
 def is_disabled(document: etree._Element) -> bool:
     """Return whether a CIB disables fencing."""
-    path = "configuration/crm_config/cluster_property_set/nvpair"
-    values = {pair.get("name"): (pair.get("value") or "").lower() for pair in document.iterfind(path)}
-    return next((values[name] for name in _NAMES if name in values), "true") in _FALSE
+    return (option(document, "fencing-enabled") or "true").lower() in _FALSE
 
 
 def is_disabled_by(operation: Operation) -> bool:

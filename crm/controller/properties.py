@@ -6,12 +6,15 @@ as the policy engine, but ignores sets with a rule.
 
 from __future__ import annotations
 
-import re
 from typing import Final
 
 from lxml import etree
 
 from crm.cib import xml
+from crm.cib.nvpairs import FIRST_OPTIONS
+from crm.cib.plain_options import INFINITY as INFINITY
+from crm.cib.plain_options import number as number
+from crm.cib.plain_options import option as option
 from crm.controller.durations import duration_ms
 
 DC_DEADTIME_MS: Final = 20_000
@@ -29,52 +32,8 @@ STOP_ALLOWANCE_MS: Final = 1_000
 CRM_RESTART_GRACE_MS: Final = 20_000
 """Default of `crm-restart-grace`: how long the crm of a member may be absent because it is restarting. After that, the
 node counts as a node without a crm."""
-INFINITY: Final = 1_000_000
-FIRST_SET: Final = "cib-bootstrap-options"
-_NUMBER: Final = re.compile(r"[+-]?[0-9]{1,18}")
+FIRST_SET: Final = FIRST_OPTIONS
 FALSE: Final = frozenset(("false", "off", "no", "n", "0"))
-
-
-def option(document: etree._Element, name: str) -> str | None:
-    """Return the value of a cluster option; None when it is not set."""
-    sets = list(xml.elements(xml.section(document, "crm_config"), "cluster_property_set"))
-    plain = len(sets) == 1 and sets[0].get("id-ref") is None and sets[0].find("rule") is None
-    for properties in sets if plain else _by_precedence(document, sets):
-        for nvpair in properties.iter("nvpair"):
-            pair = _target(document, nvpair)
-            if pair is not None and name == (nvpair.get("name") or pair.get("name")):
-                return pair.get("value")
-    return None
-
-
-def _by_precedence(document: etree._Element, sets: list[etree._Element]) -> list[etree._Element]:
-    """Return the property sets that apply at all times, highest precedence first.
-
-    The order is `cib-bootstrap-options`, then the highest score, then the last in the document.
-    """
-    found = [each for each in (_target(document, each) for each in reversed(sets)) if each is not None]
-    plain = [each for each in found if each.find("rule") is None]
-    return sorted(plain, key=lambda each: (each.get("id") != FIRST_SET, -number(each.get("score"), 0)))
-
-
-def _target(document: etree._Element, element: etree._Element) -> etree._Element | None:
-    """Return the element that an `id-ref` refers to, or the element itself; None when the target does not exist."""
-    reference = element.get("id-ref")
-    if reference is None:
-        return element
-    return next((each for each in document.iter(str(element.tag)) if each.get("id") == reference), None)
-
-
-def number(text: str | None, default: int) -> int:
-    """Return a number, or a million for INFINITY; `default` for anything else.
-
-    The text comes from users. `int` raises an exception for many texts for which `str.isdigit` is true, such as "²" or
-    a number with thousands of digits. An exception here would end the crm of every node.
-    """
-    word = (text or "").strip()
-    if word.lstrip("+-").upper() == "INFINITY":
-        return -INFINITY if word.startswith("-") else INFINITY
-    return int(word) if _NUMBER.fullmatch(word) else default
 
 
 def dc_deadtime_ms(document: etree._Element) -> int:
@@ -86,7 +45,7 @@ def recheck_interval_ms(document: etree._Element) -> int:
 
 
 def transition_delay_ms(document: etree._Element) -> int:
-    return duration_ms(option(document, "transition-delay") or option(document, "crmd-transition-delay"), 0)
+    return duration_ms(option(document, "transition-delay"), 0)
 
 
 def shutdown_escalation_ms(document: etree._Element) -> int:
@@ -99,14 +58,14 @@ def crm_restart_grace_ms(document: etree._Element) -> int:
 
 def watchdog_timeout_ms(document: etree._Element) -> int:
     """Return `fencing-watchdog-timeout`. 0 means never; negative means that the cluster derives the time."""
-    text = option(document, "fencing-watchdog-timeout") or option(document, "stonith-watchdog-timeout") or "0"
+    text = option(document, "fencing-watchdog-timeout") or "0"
     if text.startswith("-"):
         return -1
     return duration_ms(text, 0)
 
 
 def fencing_enabled(document: etree._Element) -> bool:
-    text = option(document, "fencing-enabled") or option(document, "stonith-enabled") or "true"
+    text = option(document, "fencing-enabled") or "true"
     return text.lower() not in FALSE
 
 
@@ -169,6 +128,6 @@ def load_threshold_percent(document: etree._Element) -> int:
 
 
 def fencing_max_attempts(document: etree._Element) -> int:
-    text = option(document, "fencing-max-attempts") or option(document, "stonith-max-attempts") or ""
+    text = option(document, "fencing-max-attempts") or ""
     found = number(text, FENCING_MAX_ATTEMPTS)
     return found if found > 0 else FENCING_MAX_ATTEMPTS

@@ -62,6 +62,15 @@ async def use_features(cib: Replication, feature_set: str) -> None:
         _log.warning("the cluster does not work with feature set %s yet: %s", feature_set, error)
 
 
+async def remove_window(cib: Replication, path: str) -> None:
+    """Remove a maintenance window that has expired. Programs such as pcs would still read and write its value."""
+    try:
+        await cib.request(Operation(Kind.DELETE, xpath=path), automatic=True)
+    except ApiError as error:
+        if error.code != errors.NOT_FOUND:  # Somebody has ended or extended it meanwhile.
+            _log.warning("an expired maintenance window is still in the configuration: %s", error)
+
+
 async def disable(cib: Replication, resource: str) -> None:
     """Set `target-role=Stopped` on a primitive, as `crm resource stop` does."""
     primitives = cib.document.iterfind("configuration/resources//primitive")

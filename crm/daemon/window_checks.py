@@ -1,4 +1,4 @@
-"""Checks the resources before maintenance ends.
+"""Checks the resources before maintenance ends, and removes a window afterwards.
 
 Theory of operation. Every member reads the windows from its CIB and checks its own resources, so it does not matter
 which node is the DC or whether the DC dies. The check is `crm maintenance check`, run as a process of its own: it reads
@@ -14,7 +14,7 @@ import asyncio
 import json
 import logging
 import sys
-from collections.abc import Mapping
+from collections.abc import Coroutine, Mapping
 from pathlib import Path
 from typing import Any, Final
 
@@ -22,8 +22,8 @@ from agents.environment import base_environment
 from agents.process import run_process
 from crm.api.errors import ApiError
 from crm.api.server import Call
-from crm.cib.windows import Scope, Window, windows
-from crm.daemon import clock
+from crm.cib.windows import Scope, Window, endings, windows
+from crm.daemon import automatic_changes, clock
 from crm.daemon.node import Node
 
 LEAD_S: Final = 300
@@ -44,6 +44,7 @@ class WindowChecks:
     def __init__(self, node: Node) -> None:
         self._node = node
         self._timers: dict[Window, asyncio.TimerHandle] = {}
+        self._removal: asyncio.TimerHandle | None = None
         self._tasks: set[asyncio.Task[None]] = set()
         node.api.method("maintenance.check", self.everywhere)
         node.peers.handler("maintenance.check", self._here)
@@ -60,6 +61,22 @@ class WindowChecks:
             left_s = window.end_s - now_s
             delay_s = max(left_s - LEAD_S, left_s / 2)
             self._timers[window] = asyncio.get_running_loop().call_later(delay_s, self._due, window)
+        self._remove_expired()
+
+    def _remove_expired(self) -> None:
+        """On the DC, remove the windows that have expired, and come back at the end of the next one."""
+        if self._removal is not None:
+            self._removal.cancel()
+        node, now_s = self._node, clock.wall()
+        view = node.controller.view
+        if node.controller.dc != node.settings.node_id or view is None or not view.quorate:
+            return
+        ends = endings(node.cib.document)
+        # One at a time: each removal is a change of the configuration, which leads here again.
+        if expired := next((path for path, end_s in ends.items() if end_s <= now_s), None):
+            self._start(automatic_changes.remove_window(node.cib, expired))
+        elif ends:
+            self._removal = asyncio.get_running_loop().call_later(min(ends.values()) - now_s, self._remove_expired)
 
     async def everywhere(self, call: Call) -> dict[str, Any]:
         """Check the resources on all members. Return those that are not in the state in which the cluster left them.
@@ -98,7 +115,7 @@ class WindowChecks:
 
     async def close(self) -> None:
         """End the checks that are planned or under way."""
-        for timer in self._timers.values():
+        for timer in filter(None, (*self._timers.values(), self._removal)):
             timer.cancel()
         for task in self._tasks:
             task.cancel()
@@ -109,7 +126,10 @@ class WindowChecks:
 
     def _due(self, window: Window) -> None:
         # The timer stays in the table, so that the next change of the configuration does not plan it again.
-        task = asyncio.create_task(self._check(window))
+        self._start(self._check(window))
+
+    def _start(self, work: Coroutine[Any, Any, None]) -> None:
+        task = asyncio.create_task(work)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
 

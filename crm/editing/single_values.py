@@ -9,9 +9,11 @@ from lxml import etree
 
 from agents.durations import milliseconds
 from crm.cib import nvpairs, options
+from crm.cib.settling import settle
 from crm.editing.catalogue import Catalogue, UnknownAgentError, agent_of
 from crm.editing.configuration import Configuration, ConfigurationError
 from crm.editing.grammar.attributes import OPERATION_ATTRIBUTES
+from crm.policy.settings import Settings
 from crm.verbs import lifecycle
 
 _SETS: Final = ("instance_attributes", "meta_attributes", "utilization")
@@ -34,11 +36,12 @@ def set_value(configuration: Configuration, path: str, value: str) -> str:
             [f"{path!r} names no attribute; expected ID.NAME, such as vip.ip or web.monitor.timeout"]
         )
     name = path[len(owner) + 1 :]
-    found = [pair for pair in _pairs(item.element) if pair.get("name") == name]
+    found = [pair for pair in _pairs(item.element) if pair.get("name") in options.spellings(name, _kind(pair))]
     if found:
         before = found[0].get("value", "")
         for pair in found:
             pair.set("value", value)
+        settle(configuration.root, found)
         return before
     operation, _, rest = name.partition(".")
     interval, _, attribute = rest.rpartition(".")
@@ -82,6 +85,10 @@ def _operations(element: etree._Element, name: str, interval: str) -> list[etree
     return found or [op for op in named if op.get("id") == f"{element.get('id')}-{name}-{interval}"]
 
 
+def _kind(pair: etree._Element) -> str:
+    return str(next(pair.iterancestors()).tag)
+
+
 def _pairs(element: etree._Element) -> list[etree._Element]:
     holders = [element, *element.iterchildren(*_SETS)]
     return [pair for holder in holders for pair in holder.iterchildren("nvpair")]
@@ -93,11 +100,7 @@ def property_value(configuration: Configuration, name: str) -> str:
     Raise ConfigurationError if there is no such option.
     """
     option = options.known(options.CLUSTER_PROPERTIES, name)
-    names = (name,) if option is None else (option.name, *option.aliases)
-    found: str | None = None
-    for pair in configuration.root.iterfind("configuration/crm_config/cluster_property_set/nvpair"):
-        if pair.get("name") in names:
-            found = pair.get("value", "")
+    found = Settings(configuration.root).option(name if option is None else option.name)
     if found is not None:
         return found
     if option is None:

@@ -11,6 +11,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from crm.cib.options import spellings
 from crm.policy.dates import parse_interval_ms
 from crm.policy.model import INFINITY, ClusterOptions
 from crm.policy.nvpairs import apply_sets
@@ -19,13 +20,6 @@ from crm.policy.values import parse_boolean, parse_integer, truthy
 if TYPE_CHECKING:
     from crm.policy.configuration import Configuration
 
-_ALIASES: Final = {
-    "fencing-enabled": "stonith-enabled",
-    "fencing-action": "stonith-action",
-    "fencing-timeout": "stonith-timeout",
-    "stop-removed-resources": "stop-orphan-resources",
-    "cancel-removed-actions": "stop-orphan-actions",
-}
 _QUORUM_POLICIES: Final = frozenset(("stop", "freeze", "ignore", "demote", "fence", "suicide"))
 _PLACEMENT: Final = frozenset(("default", "utilization", "minimal", "balanced"))
 _HEALTH: Final = frozenset(("none", "migrate-on-red", "only-green", "progressive", "custom"))
@@ -43,10 +37,7 @@ class _Properties:
             apply_sets(sets, config.context(), self.table)
 
     def text(self, name: str) -> str | None:
-        value = self.table.get(name)
-        if value is None and name in _ALIASES:
-            value = self.table.get(_ALIASES[name])
-        return value
+        return next((self.table[each] for each in spellings(name) if each in self.table), None)
 
     def invalid(self, name: str, value: str, expected: str) -> None:
         message = f"cluster option {name}: '{value}' is not {expected}; the default is used"

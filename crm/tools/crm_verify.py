@@ -86,11 +86,13 @@ def _text(given: Given) -> tuple[str | bytes, str]:
 def _cluster_problems(document: _Element) -> list[tuple[str, str]]:
     """Return problems of a well-formed configuration that the policy engine or the fencer would find."""
     from crm.policy.schedule import schedule
+    from crm.policy.settings import Settings
     from crm.verbs import fence_devices
 
     state = schedule(document, int(time.time())).state
     found = [(item.severity, f"{item.element} {item.id}: {item.message}") for item in state.problems]
     found += [(str(item.severity), f"{item.element}: {item.message}") for item in fence_devices.mistakes(document)]
+    found += [(str(item.severity), item.message) for _, item in Settings(document).overridden()]
     if state.options.fencing_enabled and not state.has_fence_device and state.resources:
         text = "fencing is enabled (stonith-enabled) and there is no fence device: resources will not be started"
         found.append(("error", text))

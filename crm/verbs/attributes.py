@@ -12,7 +12,8 @@ from __future__ import annotations
 
 from crm.api import errors
 from crm.api.errors import ApiError
-from crm.verbs.problems import SEVERAL, VerbError
+from crm.verbs.pairs import Pairs, plain_set
+from crm.verbs.problems import VerbError
 from crm.verbs.target import query
 from crm.verbs.xmltext import counted, element, elements, id_part, quoted
 
@@ -58,11 +59,11 @@ class Place:
 
     def pairs(self) -> str:
         """Return the XPath of the name-value pairs (`nvpair`) at this place."""
-        set_is = f"[@id={quoted(self.set_id)}]" if self.set_id else ""
-        conditions = f"[@name={quoted(self.name)}]" if self.name else ""
-        if self.pair_id:
-            conditions += f"[@id={quoted(self.pair_id)}]"
-        return f"{self.holder()}/{self.set_tag}{set_is}/nvpair{conditions}"
+        return self.selection().path
+
+    def selection(self) -> Pairs:
+        """Return the name-value pairs at this place."""
+        return Pairs(self.holder(), self.set_tag, self.name, self.set_id, self.pair_id)
 
 
 def option(name: str) -> Place:
@@ -98,8 +99,7 @@ def every(target: Target, place: Place) -> list[tuple[str, str]]:
     if place.scope == "status":
         answer = target.call("attribute.query", node=place.node, name=place.name or None, lifetime="reboot")
         return [pair for found in answer["values"].values() for pair in found.items()]
-    text = query(target, xpath=place.pairs())
-    return [(pair.get("name", ""), pair.get("value", "")) for pair in elements(text, "nvpair")]
+    return place.selection().values(target)
 
 
 def node_id(target: Target, node: str) -> str:
@@ -139,13 +139,8 @@ def put(target: Target, place: Place, value: str) -> None:
 
         command = f"crm --force configure property {place.name}={value}"
         refuse_harm(target, lambda copy: put(copy, place, value), command)
-    found = elements(query(target, xpath=place.pairs()), "nvpair")
-    if len(found) > 1:
-        ids = ", ".join(pair.get("id", "") for pair in found)
-        text = f"{place.name} is set {len(found)} times ({ids}): choose one by its id or its set's"
-        raise VerbError(SEVERAL, text, subject="attribute")
-    if found:
-        text = element("nvpair", {"id": found[0].get("id", ""), "value": counted(value)})
+    if found := place.selection().to_change(target, place.name):
+        text = element("nvpair", {**found[0], "value": counted(value)})
         scope = "status" if place.scope == "tickets" else place.scope
         target.call("cib.apply", operation="modify", xml=text, scope=scope, client=CLIENT)
     else:
@@ -157,12 +152,10 @@ def _create(target: Target, place: Place, value: str) -> None:
     holder_id = node_id(target, place.node) if place.node else ""
     set_id = place.set_id
     if not set_id:
-        path = f"{place.holder()}/{place.set_tag}[not(rule) and not(@id-ref)]"
-        own = elements(query(target, xpath=path), place.set_tag)
         default = f"nodes-{holder_id}" if place.node else SET_IDS[place.scope]
         if place.set_tag == "utilization":
             default += "-utilization"
-        set_id = own[0].get("id", default) if own else default
+        set_id = plain_set(target, place.holder(), place.set_tag, default)
     pair = {"id": place.pair_id or f"{set_id}-{id_part(place.name)}", "name": place.name, "value": value}
     text = element(place.set_tag, {"id": set_id}, element("nvpair", pair))
     if place.node:
@@ -189,7 +182,7 @@ def delete(target: Target, place: Place) -> list[dict[str, str]]:
         there = every(target, place)
         target.call("attribute.update", node=place.node, name=place.name, lifetime="reboot")
         return [{"name": name} for name, _ in there]
-    found = elements(query(target, xpath=place.pairs()), "nvpair")
+    found = place.selection().stored(target)
     for pair in found:
         try:
             path = f"{place.holder()}/{place.set_tag}/nvpair[@id={quoted(pair.get('id', ''))}]"

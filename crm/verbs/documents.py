@@ -19,8 +19,12 @@ from crm.api import errors
 from crm.api.errors import ApiError, ErrorItem
 from crm.api.users import groups_of
 from crm.cib import acl, compressed, operations, verify, xml
+from crm.cib.editor import IdIndex
+from crm.cib.settling import settled
 from crm.cib.upgrade_for_clients import resolved
+from crm.policy.settings import Settings
 from crm.verbs.problems import NO_CIB, UNREADABLE, UNWRITABLE, VerbError, no_node
+from crm.verbs.target import print_warning
 from crm.verbs.xmltext import counted, element, id_part, quoted
 
 if TYPE_CHECKING:
@@ -85,13 +89,19 @@ class DocumentTarget:
     ) -> dict[str, str]:
         document = self.load()
         asked, _ = resolved(document, _operation(operation, steps, fields))
-        wanted = replace(asked, user=user, groups=groups_of(user))
-        result = operations.apply(document, wanted, check=self._check)
+        ids = IdIndex(document)
+        change = settled(document, ids, asked)
+        wanted = replace(change.operation, user=user, groups=groups_of(user))
+        result = operations.apply(document, wanted, ids=ids, check=self._check)
         if isinstance(result, operations.Refusal):
             raise _error(result)
         if result.sections or operation == "bump":
             self.store(document)
+        self.report(document, ids, change.written)
         return {"version": str(result.version)}
+
+    def report(self, document: _Element, ids: IdIndex, written: tuple[str, ...]) -> None:
+        """Report nothing: a document in memory is a trial, or is committed later."""
 
     def _node(self, name: str) -> tuple[str, str]:
         """Return the id and the name of a node that is given by either."""
@@ -147,6 +157,11 @@ class FileTarget(DocumentTarget):
             raise VerbError(UNREADABLE, f"cannot read the CIB file {self.path}: {error.strerror}") from None
         except xml.CibSyntaxError as error:
             raise VerbError(NO_CIB, f"{self.path} is not a CIB: {error}") from None
+
+    def report(self, document: _Element, ids: IdIndex, written: tuple[str, ...]) -> None:
+        """Warn about the values of a change that have no effect, as a daemon does."""
+        for item in Settings(document).after_change(ids, written):
+            print_warning({"message": item.message})
 
     def store(self, document: _Element) -> None:
         before = self.path.read_bytes()[: compressed.MAGIC_BYTES] if self.path.exists() else b""

@@ -9,6 +9,7 @@ from crm.api import errors
 from crm.cib import windows, xml
 from crm.cib.windows import Scope
 from crm.policy.dates import show_utc
+from crm.policy.settings import Settings
 from crm.verbs import attributes, lifecycle, nodes
 from crm.verbs.problems import NOT_SO, VerbError, bad_request
 from crm.verbs.resources import state_of
@@ -45,7 +46,7 @@ def on(target: Target, name: str | None = None, until: str = "") -> None:
             raise bad_request(f"maintenance would end at once: {until} is past, it is {now}")
         edit(target, lambda cib: _open(cib, name, until))
         return
-    edit(target, lambda cib: windows.close_window(_owner(cib, name)[0]))
+    # The new value ends a window in the same step, so the cluster does not act in between.
     if name is None:
         attributes.put(target, attributes.option(OPTION), "true")
     elif kind_of(read(target), name) == "node":
@@ -108,7 +109,7 @@ def is_on(target: Target, name: str | None = None) -> bool:
     cib = read(target)
     if kind_of(cib, name) == "resource":
         found = lifecycle.resource_in(cib, name)
-        return any(_says(pair.get("value")) for pair in lifecycle.held(found, "maintenance"))
+        return any(_says(pair.get("value")) for pair in Settings(cib).ranked(lifecycle.held(found, "maintenance")))
     places = (attributes.permanent(name, "maintenance"), attributes.transient(name, "maintenance"))
     return any(_says(attributes.get(target, place)) for place in places)
 

@@ -16,6 +16,7 @@ from crm.api import errors
 from crm.api.errors import ApiError
 from crm.cib import xml
 from crm.cib.connections import remote_nodes
+from crm.policy.values import truthy
 from crm.verbs import attributes
 from crm.verbs.problems import UNSAFE, VerbError, bad_request, no_node
 from crm.verbs.target import local_node, query, read
@@ -88,6 +89,8 @@ def _set(target: Target, node: str | None, name: str, value: str, lifetime: str)
         raise bad_request(f"{lifetime!r} is no lifetime of an attribute; expected {' or '.join(LIFETIMES)}")
     known = name_of(target, node)
     place = attributes.permanent if lifetime == "forever" else attributes.transient
+    if lifetime == "forever" and not truthy(attributes.get(target, attributes.transient(known, name)) or value):
+        attributes.delete(target, attributes.transient(known, name))  # It would take precedence.
     attributes.put(target, place(known, name), value)
     return known
 

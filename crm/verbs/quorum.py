@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from crm.api import errors
+from crm.policy.settings import Settings
 from crm.verbs.problems import VerbError
 from messaging import forecast
 
@@ -100,8 +101,7 @@ def standing(answer: Mapping[str, Any]) -> tuple[Standing, dict[int, str]]:
 
 def policy_of(cib: _Element) -> str:
     """Return the `no-quorum-policy` of a CIB, or its default."""
-    pairs = cib.iterfind("configuration/crm_config/cluster_property_set/nvpair[@name='no-quorum-policy']")
-    return next(filter(None, (pair.get("value") for pair in pairs)), "stop")
+    return Settings(cib).option("no-quorum-policy") or "stop"
 
 
 def without_quorum(policy: str) -> str:

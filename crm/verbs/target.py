@@ -46,7 +46,7 @@ ATTEMPTS: Final = 20
 
 
 class Cluster(Client):
-    """Connection to this node's cluster. It reports if a change may be lost, because this side has no quorum.
+    """Connection to this node's cluster. It reports if a value has no effect, or may be lost without quorum.
 
     `warn` gets each such warning once, as an item of the API's answer. By default, it is printed. `goes_on`: also
     continue with a warning if a change took effect, but a node could not write it to its disk. A command of several
@@ -62,7 +62,7 @@ class Cluster(Client):
         goes_on: bool = False,
     ) -> None:
         super().__init__(run_dir, timeout_s=timeout_s)
-        self._warn = warn or _print
+        self._warn = warn or print_warning
         self._goes_on = goes_on
         self._warned: set[str] = set()
 
@@ -77,7 +77,7 @@ class Cluster(Client):
             )
             return {"version": super().call("status")["version"], "items": []}
         for item in answer.get("items", ()) if method == "cib.apply" else ():
-            if item["code"] == errors.NO_QUORUM:
+            if item["code"] in (errors.NO_QUORUM, errors.NO_EFFECT):
                 self._tell(item)
         return answer
 
@@ -87,7 +87,8 @@ class Cluster(Client):
             self._warn(item)
 
 
-def _print(item: dict[str, str]) -> None:
+def print_warning(item: dict[str, str]) -> None:
+    """Print an item of the answer to a change."""
     sys.stderr.write(f"WARNING: {item['message']}\n")
 
 

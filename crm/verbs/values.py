@@ -1,8 +1,11 @@
 """Read, set and delete parameters, meta-attributes and utilization of one resource.
 
 Theory of operation. An existing value is changed in place. A new one goes into the resource's first set without a rule.
-If there is none, it is created with the ids that Pacemaker's commands would give. Meta-attributes of a cloned resource
-are set on the clone, unless `exactly`. If a name is set several times, the caller must say which value is meant.
+If there is none, it is created with the ids that Pacemaker's commands would give. If a name is set several times, the
+caller must say which value is meant.
+
+A clone and its resource share their meta-attributes: a value changes wherever one of them has it, and a new one goes to
+the clone. The `SWITCHES` also change in the members of a group that have their own. `exactly` turns both off.
 
 Agents read and set their own utilization in monitors, so this module does not load lxml.
 """
@@ -11,7 +14,8 @@ from __future__ import annotations
 
 from collections import namedtuple
 
-from crm.verbs.problems import SEVERAL, VerbError, no_resource
+from crm.verbs.pairs import Pairs, plain_set
+from crm.verbs.problems import VerbError, no_resource
 from crm.verbs.target import query
 from crm.verbs.xmltext import counted, element, elements, id_part, quoted
 
@@ -25,6 +29,8 @@ TAGS: Final = ("primitive", "group", "clone", "master", "bundle", "template")
 CLONES: Final = ("clone", "master")
 SETS: Final = {"param": "instance_attributes", "meta": "meta_attributes", "utilization": "utilization"}
 """Kinds of values, and the element that holds each."""
+SWITCHES: Final = ("target-role", "is-managed", "maintenance")
+"""Meta-attributes that are an order for a whole service. Of all others, a member may keep a value of its own."""
 CLIENT: Final = "crm_resource"
 
 
@@ -54,7 +60,7 @@ else:
     Value.__doc__ = (
         "A pair as it is now, or was: of which resource, its id, the set's id when it was made anew (else empty), "
         "name and value; "
-        "`instead_of`: the cloned resource that was named, when its clone was changed."
+        "`instead_of`: the resource that was named, when its clone or a member was changed."
     )
 
 
@@ -87,7 +93,7 @@ def get(
     target: Target, resource: str, name: str, kind: str = "param", *, set_id: str = "", pair_id: str = ""
 ) -> str | None:
     """Return the value in the resource's own sets, or None. `resources.effective` includes inherited values."""
-    found = _pairs(target, find(target, resource), kind, name, set_id, pair_id)
+    found = Pairs(find(target, resource).path(), SETS[kind], name, set_id, pair_id).current(target)
     return found[0].get("value") if found else None
 
 
@@ -95,8 +101,7 @@ def every(target: Target, resource: str, kind: str = "param") -> list[tuple[str,
     """Return the values of a resource as (name, value). For meta-attributes, those of its clone come first."""
     own = find(target, resource)
     owners = (own.clone, own) if own.clone is not None and kind == "meta" else (own,)
-    texts = [query(target, xpath=f"{owner.path()}/{SETS[kind]}/nvpair") for owner in owners]
-    return [(pair.get("name", ""), pair.get("value", "")) for text in texts for pair in elements(text, "nvpair")]
+    return [pair for owner in owners for pair in Pairs(owner.path(), SETS[kind]).values(target)]
 
 
 def put(
@@ -111,28 +116,59 @@ def put(
     exactly: bool = False,
     everywhere: bool = False,
 ) -> Value:
-    """Set a value, and return what was set. `exactly`: on this resource, not on its clone.
+    """Set a value as `put_all` does, and return what was set on the outermost resource."""
+    wanted = Value(resource, pair_id, set_id, name, value, "")
+    return put_all(target, wanted, kind, exactly=exactly, everywhere=everywhere)[-1]
+
+
+def put_all(
+    target: Target, wanted: Value, kind: str, *, exactly: bool = False, everywhere: bool = False
+) -> list[Value]:
+    """Set a value, and return what was set, members first. `exactly`: on this resource alone.
 
     If the name is set more than once, rules may decide between the values. `everywhere` changes all of them. Otherwise
     raise VerbError (several).
     """
-    owner, instead_of = _meant(find(target, resource), kind, exactly)
-    found = _pairs(target, owner, kind, name, set_id, pair_id)
-    if len(found) > 1 and not everywhere:
-        ids = ", ".join(pair.get("id", "") for pair in found)
-        text = f"{name} of {owner.id} is set {len(found)} times ({ids}): choose one by its id or its set's"
-        raise VerbError(SEVERAL, text, subject="attribute")
-    for pair in found:
-        text = element("nvpair", {"id": pair.get("id", ""), "value": counted(value)})
-        target.call("cib.apply", operation="modify", xml=text, scope="resources", client=CLIENT)
-    if found:
-        return Value(owner.id, found[0].get("id", ""), "", name, value, instead_of)
-    return _create(target, owner, Value(owner.id, pair_id, set_id, name, value, instead_of), SETS[kind])
+    own, name = find(target, wanted.owner), wanted.name
+    sharing, members = _concerned(target, own, name) if kind == "meta" and not exactly else ([own], [])
+    found = {
+        owner: Pairs(owner.path(), SETS[kind], name, wanted.set_id, wanted.id).to_change(
+            target, f"{name} of {owner.id}", everywhere=everywhere
+        )
+        for owner in (*members, *sharing)
+    }
+    texts = [
+        element("nvpair", {"id": pair.get("id", ""), "value": counted(wanted.value)})
+        for pairs in found.values()
+        for pair in pairs
+    ]
+    steps = [{"operation": "modify", "xml": text, "scope": "resources"} for text in texts]
+    if steps:
+        target.call(
+            "cib.apply",
+            client=CLIENT,
+            **(steps[0] if len(steps) == 1 else {"operation": "transaction", "steps": steps}),
+        )
+    done = []
+    for owner, pairs in found.items():
+        made = wanted._replace(owner=owner.id, instead_of="" if owner.id == own.id else own.id)
+        if pairs:
+            done.append(made._replace(id=pairs[0].get("id", ""), set_id=""))
+        elif owner is sharing[-1] and (not any(found[each] for each in sharing) or _is_for_clones(name)):
+            done.append(_create(target, owner, made, SETS[kind]))
+    return done
+
+
+def _is_for_clones(name: str) -> bool:
+    """Return whether the cluster reads a meta-attribute from the clone, and not from the resource in it."""
+    from crm.cib.options import CLONE_META, known
+
+    return known(CLONE_META, name) is not None
 
 
 def _create(target: Target, owner: Owner, wanted: Value, tag: str) -> Value:
-    own = elements(query(target, xpath=f"{owner.path()}/{tag}[not(rule) and not(@id-ref)]"), tag)
-    set_id = wanted.set_id or (own[0].get("id", "") if own else f"{owner.id}-{tag}")
+    own = elements(query(target, xpath=f"{owner.path()}/{tag}"), tag)
+    set_id = wanted.set_id or plain_set(target, owner.path(), tag, f"{owner.id}-{tag}")
     identity = wanted.id or f"{set_id}-{id_part(wanted.name)}"
     pair = element("nvpair", {"id": identity, "name": wanted.name, "value": counted(wanted.value)})
     if any(known.get("id") == set_id for known in own):
@@ -154,36 +190,27 @@ def delete(
     pair_id: str = "",
     exactly: bool = False,
 ) -> list[Value]:
-    """Delete a value of a resource, and return the deleted values. Missing ones are no error.
-
-    For a cloned resource, delete its own value. If it has none, delete the value of its clone.
-    """
+    """Delete a value of a resource, and return the deleted values. Missing ones are no error."""
     own = find(target, resource)
-    owner, instead_of = own, ""
-    found = _pairs(target, own, kind, name, set_id, pair_id)
-    if not found:
-        owner, instead_of = _meant(own, kind, exactly)
-        found = _pairs(target, owner, kind, name, set_id, pair_id) if instead_of else []
+    sharing, members = _concerned(target, own, name) if kind == "meta" and not exactly else ([own], [])
     gone = []
-    for pair in found:
-        path = f"{owner.path()}/{SETS[kind]}/nvpair[@id={quoted(pair.get('id', ''))}]"
-        target.call("cib.apply", operation="delete", xpath=path, client=CLIENT)
-        gone.append(Value(owner.id, pair.get("id", ""), "", name, pair.get("value", ""), instead_of))
+    for owner in (*members, *sharing):
+        instead_of = "" if owner.id == own.id else own.id
+        for pair in Pairs(owner.path(), SETS[kind], name, set_id, pair_id).stored(target):
+            path = f"{owner.path()}/{SETS[kind]}/nvpair[@id={quoted(pair.get('id', ''))}]"
+            target.call("cib.apply", operation="delete", xpath=path, client=CLIENT)
+            gone.append(Value(owner.id, pair.get("id", ""), "", name, pair.get("value", ""), instead_of))
     return gone
 
 
-def _meant(owner: Owner, kind: str, exactly: bool) -> tuple[Owner, str]:
-    if exactly or owner.clone is None or kind != "meta":
-        return owner, ""
-    return owner.clone, owner.id
-
-
-def _pairs(
-    target: Target, owner: Owner, kind: str, name: str, set_id: str = "", pair_id: str = ""
-) -> list[dict[str, str]]:
-    condition = f"[@id={quoted(set_id)}]" if set_id else ""
-    path = f"{owner.path()}/{SETS[kind]}{condition}/nvpair[@name={quoted(name)}]"
-    return [pair for pair in elements(query(target, xpath=path), "nvpair") if pair_id in ("", pair.get("id"))]
+def _concerned(target: Target, own: Owner, name: str) -> tuple[list[Owner], list[Owner]]:
+    """Return the resources that share a meta-attribute, the outermost last, and the members that must follow them."""
+    top = own.clone or own
+    text = query(target, xpath=top.path())
+    inside = [Owner(tag, each.get("id", "")) for tag in ("group", "primitive") for each in elements(text, tag)]
+    inside = [each for each in inside if each.id != top.id]
+    cloned = inside[:1] if top.tag in CLONES else []
+    return [*cloned, top], inside[len(cloned) :][::-1] if name in SWITCHES else []
 
 
 # --- attributes of the element itself --------------------------------------------------------------------------------

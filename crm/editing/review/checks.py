@@ -30,6 +30,7 @@ from crm.editing.catalogue import Catalogue, UnknownAgentError, agent_of
 from crm.editing.configuration import Configuration
 from crm.editing.review import self_starting
 from crm.editing.review.ineffective_settings import overlooked
+from crm.policy.settings import Settings
 from crm.verbs import fence_devices, lifecycle
 
 _DURATION_ATTRIBUTE: Final = "timeout"
@@ -42,6 +43,7 @@ DEFAULT_MS: Final = 20_000
 def check(configuration: Configuration, catalogue: Catalogue | None = None) -> list[ReportItem]:
     """Return every problem of the current configuration."""
     items = [*verify.verify(configuration.root), *relations(configuration.root)]
+    items += [item for _, item in Settings(configuration.root).overridden()]
     if catalogue is not None:
         items.extend(check_agents(configuration.root, catalogue))
     return items

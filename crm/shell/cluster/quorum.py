@@ -51,11 +51,9 @@ class Question:
 
 def consequences(cib: etree._Element) -> Consequences:
     """Return `no-quorum-policy` and whether fencing is enabled, from the CIB or by default."""
-    values = {
-        pair.get("name"): pair.get("value")
-        for pair in cib.iterfind("configuration/crm_config/cluster_property_set/nvpair")
-    }
-    fencing = values.get("fencing-enabled") or values.get("stonith-enabled") or "true"
+    from crm.policy.settings import Settings
+
+    fencing = Settings(cib).option("fencing-enabled") or "true"
     return Consequences(policy_of(cib), fencing.lower() in ("true", "yes", "on", "1", "y"))
 
 

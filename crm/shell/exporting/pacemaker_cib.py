@@ -11,6 +11,7 @@ from typing import Final
 from lxml import etree
 
 from crm.cib import options
+from crm.policy.settings import Settings
 
 SCHEMA: Final = "pacemaker-3.9"
 """Newest schema that both Pacemaker 2.1 and 3.0 know."""
@@ -50,7 +51,20 @@ def _drop(element: etree._Element) -> None:
     parent.remove(element)
 
 
+def _keep_effective(cib: etree._Element) -> None:
+    """Leave one value of each option. Pacemaker knows one name only, and could choose another value than Vigil."""
+    pairs = cib.findall("configuration/crm_config//nvpair[@name]")
+    for pair in [pair for pair, _ in Settings(cib).overridden() if pair in pairs]:
+        _drop(pair)
+    for holder in cib.iterfind("configuration/crm_config/cluster_property_set"):
+        named = {pair.get("name", ""): pair for pair in holder.iterchildren("nvpair")}
+        for name, pair in named.items():
+            if name != (current := options.spellings(name)[0]) and current in named:
+                _drop(pair)
+
+
 def _properties(cib: etree._Element) -> Iterator[str]:
+    _keep_effective(cib)
     for pair in list(cib.iterfind("configuration/crm_config//nvpair")):
         name = pair.get("name", "")
         option = options.CLUSTER_PROPERTIES.get(name)

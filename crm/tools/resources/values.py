@@ -50,18 +50,10 @@ def change(cluster: Cluster, given: Given) -> int:
     resource, name, value = given.text("resource"), given.text("set-parameter"), given.text("parameter-value")
     if given.has("element"):
         return _change_element(cluster, given, name, value)
-    made = values.put(
-        cluster,
-        resource,
-        name,
-        value,
-        kind(given),
-        set_id=given.text("set-name"),
-        pair_id=given.text("nvpair"),
-        exactly=given.has("force"),
-    )
-    if not given.has("quiet"):
-        _say_parent(made, "update")
+    wanted = values.Value(resource, given.text("nvpair"), given.text("set-name"), name, value, "")
+    done = values.put_all(cluster, wanted, kind(given), exactly=given.has("force"))
+    for made in done if not given.has("quiet") else ():
+        _say_relative(cluster, made, "update")
         where = f" set={made.set_id}" if made.set_id else ""
         print(f"Set '{made.owner}' option: id={made.id}{where} name={name} value={value}")
     return exits.OK
@@ -82,14 +74,22 @@ def remove(cluster: Cluster, given: Given) -> int:
         exactly=given.has("force"),
     )
     for each in gone if not given.has("quiet") else ():
-        _say_parent(each, "delete")
+        _say_relative(cluster, each, "delete")
         print(f"Deleted '{each.owner}' option: id={each.id} name={name}")
     return exits.OK
 
 
-def _say_parent(value: Value, what: str) -> None:
-    if value.instead_of:
+def _say_relative(cluster: Cluster, value: Value, what: str) -> None:
+    """Say that the value is that of another resource than the named one, in Pacemaker's words."""
+    if not value.instead_of:
+        return
+    if values.find(cluster, value.owner).tag in values.CLONES:
         print(f"Performing {what} of '{value.name}' on '{value.owner}', the parent of '{value.instead_of}'")
+    else:
+        print(
+            f"A value for '{value.name}' already exists in child '{value.owner}', "
+            f"performing {what} on that instead of '{value.instead_of}'"
+        )
 
 
 # --- attributes of the element itself --------------------------------------------------------------------------------

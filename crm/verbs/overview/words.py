@@ -11,6 +11,7 @@ from agents.types import OcfCode
 from crm.cib import xml
 from crm.policy.constraints.read import read_constraints
 from crm.policy.model import ClusterState, HistoryEntry, LrmResource, Node, Primitive, Role
+from crm.policy.settings import Settings
 
 _NOT_SHOWN: Final = ("#", "fail-count-", "last-failure-", "shutdown", "terminate", "standby")
 _DAY_MS: Final = 86_400_000
@@ -48,11 +49,7 @@ def duration(milliseconds: int) -> str:
 
 def option(state: ClusterState, name: str) -> str:
     """Return a cluster option, such as `dc-version`; "" if it is not set."""
-    section = xml.section(state.cib, "crm_config")
-    for pair in section.iter("nvpair") if section is not None else ():
-        if pair.get("name") == name:
-            return pair.get("value", "")
-    return ""
+    return Settings(state.cib, state.now).option(name) or ""
 
 
 def shown_entries(history: LrmResource) -> list[HistoryEntry]:
