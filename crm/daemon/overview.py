@@ -9,6 +9,7 @@ from lxml import etree
 from agents import measurement
 from crm.cib import without_fencing, xml
 from crm.controller import remote, status
+from crm.daemon import clock
 from crm.daemon.access import Visitor
 from crm.daemon.node import Node
 from messaging.types import View
@@ -58,6 +59,7 @@ def _overview(node: Node, dc: dict[str, Any] | None, view: View | None, document
             "quorate": view is not None and view.quorate,
             "reason": view.reason if view is not None else _why_no_view(node),
         },
+        "crashing": [node.name_of(each) for each in controller.crashing(clock.now_ms())],
         "stays_out": node.stays_out,
         "nodes": [_node(document, identity, name, view) for identity, name in _names(node).items()],
         "fencing": {"pending": controller.describe()["fencing"], "history": node.fencing.history()},
