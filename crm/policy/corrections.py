@@ -1,31 +1,94 @@
 """Finds the mistakes that only a finished plan shows, so that the next plan avoids them.
 
 Theory of operation. The actions of a plan are created before their orderings have had any effect. So a finished plan
-can show that an earlier choice was wrong. The plan is then made again, with one kind of correction at a time.
+can show that an earlier choice was wrong. `schedule` then repeats the stage that made it and all later stages, with one
+kind of correction at a time. The corrections of these later stages are forgotten, because their input has changed.
 
 This ends, because each kind is limited. Live migrations only become fewer, and known restarts only more. A guest loses
 and regains its probes once at most. Pointless restarts are left out in `POINTLESS_ROUNDS` rounds at most. One
-that proves to be needed is never left out again.
+that proves to be needed is never left out again. Bans of clones only become more, until they are given up for good.
+Remote nodes are given up once.
 """
 
 from __future__ import annotations
 
+from enum import IntEnum, auto
 from typing import Final
 
 from crm.policy.actions.model import Action
 from crm.policy.actions.plan import Plan
 from crm.policy.actions.probes import restarting_guests, spared_guests
 from crm.policy.graph import GraphWriter
-from crm.policy.model import Resource
+from crm.policy.history.fencing import container_of
+from crm.policy.model import Node, Resource
 from crm.policy.ordering.migrations import delay_migrations
 from crm.policy.ordering.pointless import pointless_restarts
 from crm.policy.ordering.promoted import left_unpromoted
 from crm.policy.ordering.unexpected import kept_despite_restart
+from crm.policy.ordering.unpaired import has_needless_ban
 
 POINTLESS_ROUNDS: Final = 2
+MAX_ROUNDS: Final = 1000
+"""Limit of the plans for one decision. Most decisions need one plan. Only a fault of the engine reaches the limit."""
+
+
+class Stage(IntEnum):
+    """The stage with which the next round begins."""
+
+    READ = auto()
+    ASSIGN = auto()
+    PLAN = auto()
+    DONE = auto()
 
 
 class Corrections:
+    """What the earlier rounds of one decision have shown, for each stage."""
+
+    def __init__(self) -> None:
+        self.given_up: frozenset[str] = frozenset()
+        """The remote nodes whose connection cannot be restored or kept."""
+        self.bans: dict[tuple[Resource, Node], Resource] = {}
+        """See `ordering.unpaired`."""
+        self.of_plan = PlanCorrections()
+        self._may_ban = True
+
+    def learn(self, plan: Plan, writer: GraphWriter) -> Stage:
+        """Note the first kind of mistake in a finished plan. Return the stage that has made it."""
+        if self.of_plan.learn(plan, writer):
+            return Stage.PLAN
+        self.of_plan = PlanCorrections()
+        if self._may_ban and (self._find_unpaired_instances(plan) or self._find_needless_ban(plan)):
+            return Stage.ASSIGN
+        self.bans, self._may_ban = {}, True
+        return Stage.READ if self._find_unreachable_remotes(plan, writer) else Stage.DONE
+
+    def _find_unpaired_instances(self, plan: Plan) -> bool:
+        """Find the nodes on which an instance of an interleaved clone lacks its partner."""
+        found = {where: first for where, first in plan.unpaired.items() if where not in self.bans}
+        self.bans |= found
+        return bool(found)
+
+    def _find_needless_ban(self, plan: Plan) -> bool:
+        """Give up all bans if one of them stops an instance that has a partner after all."""
+        if has_needless_ban(plan, self.bans):
+            self.bans, self._may_ban = {}, False
+        return not self._may_ban
+
+    def _find_unreachable_remotes(self, plan: Plan, writer: GraphWriter) -> bool:
+        """Find the spared remote nodes whose connection gets no node, or whose container stops or moves first."""
+        spared = [node for node in plan.state.spared_remotes if node.name not in self.given_up]
+        actions = writer.synapses if spared else []
+        stopping = {action.rsc for action in actions if action.task == "stop" and not action.cleans_up}
+        found = {
+            node.name
+            for node in spared
+            if container_of(node) in stopping or node.connection is None or not plan.node[node.connection.index]
+        }
+        self.given_up |= found
+        return bool(found)
+
+
+class PlanCorrections:
     """What the earlier plans for one assignment have shown."""
 
     def __init__(self) -> None:

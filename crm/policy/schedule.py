@@ -36,15 +36,14 @@ from crm.policy.assign.newcomers import with_newcomers_banned
 from crm.policy.constraints.model import Colocation, Locations
 from crm.policy.constraints.order import declare_constraints
 from crm.policy.constraints.read import Constraints, read_constraints
-from crm.policy.corrections import Corrections
+from crm.policy.corrections import MAX_ROUNDS, Corrections, Stage
 from crm.policy.graph import GraphWriter
-from crm.policy.history.fencing import container_of
-from crm.policy.model import Assignment, ClusterState, Node, Primitive, ReportItem, Resource
+from crm.policy.model import Assignment, ClusterState, Primitive, ReportItem
 from crm.policy.ordering.apply import apply_orderings, order_probes
 from crm.policy.ordering.internal import declare_internal
 from crm.policy.ordering.migrations import finish_despite_aborts
 from crm.policy.ordering.propagate import Propagation
-from crm.policy.ordering.unpaired import Unpaired, has_needless_ban, with_unpaired_banned
+from crm.policy.ordering.unpaired import with_unpaired_banned
 from crm.policy.ordering.unprobed import await_colocated_probes
 from crm.policy.ordering.validate import drop_invalid
 from crm.policy.reasons.causes import Reason, reasons_of
@@ -159,49 +158,54 @@ def schedule(
     them alone then does not count. The cluster's own CIB hides no values. Its histories come from our own executor,
     whose digests leave out tracing. `for_dc` has no effect: every caller gets the graph that the DC carries out.
     """
+
+    def read(given_up: frozenset[str]) -> tuple[ClusterState, Constraints]:
+        state = unpack(cib, now, masked, given_up)
+        constraints = read_constraints(state)
+        safe = with_newcomers_banned(state, with_namesakes_banned(state, constraints.locations))
+        return state, replace(constraints, locations=safe)
+
     place = partial(assign, explain=explain, show_scores=show_scores, show_utilization=show_utilization)
     with without_collection():
-        lost: frozenset[str] = frozenset()
-        while True:  # Each round gives up another remote node. So the loop ends.
-            transition = _with_partners(unpack(cib, now, masked, lost), place)
-            if not (more := _unreachable_remotes(transition)):
-                return transition
-            lost |= more
+        return _corrected(read, place)
 
 
-def _with_partners(
-    state: ClusterState, place: Callable[[ClusterState, Locations, list[Colocation]], Assignment]
+def plan_transition(state: ClusterState, constraints: Constraints, assignment: Assignment) -> Transition:
+    """Return the transition that leads to an assignment of the caller."""
+    return _corrected(lambda _: (state, constraints), lambda *_: assignment)
+
+
+def _corrected(
+    read: Callable[[frozenset[str]], tuple[ClusterState, Constraints]],
+    place: Callable[[ClusterState, Locations, list[Colocation]], Assignment],
 ) -> Transition:
-    """Return a DC's transition in which no instance of a clone is assigned to a node that lacks its partner."""
-    constraints = read_constraints(state)
-    safe = with_newcomers_banned(state, with_namesakes_banned(state, constraints.locations))
-    constraints = replace(constraints, locations=safe)
-    problems = list(state.problems)
-
-    def planned(unpaired: Unpaired) -> Transition:
-        state.problems[:] = problems
-        locations = with_unpaired_banned(constraints.locations, unpaired) if unpaired else constraints.locations
-        assignment = place(state, locations, constraints.colocations)
-        return plan_transition(state, replace(constraints, locations=locations), assignment)
-
-    banned: dict[tuple[Resource, Node], Resource] = {}
-    transition = planned(banned)
-    while new := {where: first for where, first in transition.plan.unpaired.items() if where not in banned}:
-        banned |= new  # Each round bans a clone from another node. So the loop ends.
-        transition = planned(banned)
-    return planned({}) if has_needless_ban(transition.plan, banned) else transition
-
-
-def _unreachable_remotes(transition: Transition) -> set[str]:
-    """Return the spared remote nodes whose connection gets no node, or whose container stops or moves first."""
-    awaited = transition.state.spared_remotes
-    actions = transition.synapses if awaited else []
-    stopping = {action.rsc for action in actions if action.task == "stop" and not action.cleans_up}
-    return {
-        node.name
-        for node in awaited
-        if container_of(node) in stopping or node.connection is None or not transition.plan.node[node.connection.index]
-    }
+    """Run the stages until their plan shows no mistake. Each round begins at the stage that has made the last one."""
+    corrections, stage = Corrections(), Stage.READ
+    for _ in range(MAX_ROUNDS):
+        if stage <= Stage.READ:
+            state, configured = read(corrections.given_up)
+            read_problems = len(state.problems)
+        if stage <= Stage.ASSIGN:
+            del state.problems[read_problems:]
+            constraints = replace(configured, locations=with_unpaired_banned(configured.locations, corrections.bans))
+            assignment = place(state, constraints.locations, constraints.colocations)
+            keep_running_instances(state, assignment, alike_unique_clones(state, constraints))
+        problems = list(state.problems)
+        plan = Plan(state, assignment)
+        corrections.of_plan.apply(plan)
+        propagation = _plan(plan, constraints, assignment, corrections.of_plan.pointless, problems)
+        summary = summarize(plan)
+        writer = GraphWriter(plan, propagation)
+        writer.collect()
+        stage = corrections.learn(plan, writer)
+        if stage is Stage.DONE:
+            break
+    else:  # A plan with a known mistake must not run.
+        raise RuntimeError(f"the plan still needs corrections after {MAX_ROUNDS} rounds")
+    finish_despite_aborts(writer.synapses, writer.inputs)
+    await_colocated_probes(plan, constraints.colocations, writer.synapses, writer.inputs)
+    state.problems[:] = problems
+    return Transition(constraints, assignment, plan, writer, summarize(plan) if plan.unreachable else summary)
 
 
 @contextmanager
@@ -219,28 +223,6 @@ def without_collection() -> Iterator[None]:
         yield
     finally:
         gc.enable()
-
-
-def plan_transition(state: ClusterState, constraints: Constraints, assignment: Assignment) -> Transition:
-    """Return the transition that leads to an assignment."""
-    keep_running_instances(state, assignment, alike_unique_clones(state, constraints))
-    corrections = Corrections()
-    while True:
-        problems = list(state.problems)
-        plan = Plan(state, assignment)
-        corrections.apply(plan)
-        propagation = _plan(plan, constraints, assignment, corrections.pointless, problems)
-        summary = summarize(plan)
-        writer = GraphWriter(plan, propagation)
-        writer.collect()
-        if not corrections.learn(plan, writer):
-            break
-    finish_despite_aborts(writer.synapses, writer.inputs)
-    await_colocated_probes(plan, constraints.colocations, writer.synapses, writer.inputs)
-    state.problems[:] = problems
-    if plan.unreachable:
-        summary = summarize(plan)
-    return Transition(constraints, assignment, plan, writer, summary)
 
 
 def _plan(
