@@ -163,6 +163,9 @@ def _decide_part(document: bytes, epoch_s: int, standing: SmallChanges) -> bytes
         part = standing.decide(document, epoch_s)
         return None if part is None else with_series(standing.graph(part), series_of(part, fences=False)).encode()
     except Exception:
+        import logging
+
+        logging.getLogger(__name__).exception("the decision about a small change failed, so the whole CIB is scheduled")
         standing.forget()
         return None
 

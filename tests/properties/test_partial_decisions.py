@@ -24,6 +24,7 @@ from crm.daemon.worker import OK, decide
 from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
 from crm.policy.state import effective_now
+from crm.simulator.cluster.partial_decisions import actions_of
 
 RECORDED = Path(__file__).resolve().parents[3] / "shared" / "conformance"
 EVENTS = 8
@@ -33,26 +34,6 @@ STEPS = 8
 def seeds() -> range:
     first, _, last = os.environ.get("VIGIL_POLICY_SEEDS", "0-25").partition("-")
     return range(int(first), int(last or first) + 1)
-
-
-def graph(text: str) -> dict[str, tuple[object, ...]]:
-    """Return each action with its attributes and inputs. The numbers of actions are left out, because they only have to
-    be unique.
-    """
-    root = etree.fromstring(text.encode())
-
-    def name(action: _Element) -> str:
-        return f"{action.tag} {action.get('operation_key')} {action.get('on_node')}"
-
-    return {
-        name(action): (
-            synapse.get("priority"),
-            sorted(name(needed) for trigger in synapse.iter("trigger") for needed in trigger),
-            sorted((each.tag, sorted(each.attrib.items())) for each in action.iter() if each is not action),
-        )
-        for synapse in root.iter("synapse")
-        for action in synapse.iterfind("action_set/*")
-    }
 
 
 def live(cib: _Element, events: Events, now: int, where: str) -> Counter[str]:
@@ -68,7 +49,7 @@ def live(cib: _Element, events: Events, now: int, where: str) -> Counter[str]:
             whole = schedule(xml.parse(document, comments=False), now, masked=False)
             if part is not None:
                 counted["part" if part.synapses else "idle"] += 1
-                assert graph(part.to_xml()) == graph(whole.to_xml()), f"{where}, {event}"
+                assert actions_of(part.to_xml()) == actions_of(whole.to_xml()), f"{where}, {event}"
                 assert (standing.recheck_by(part) or now) <= (whole.recheck_by or now * 2), f"{where}, {event}"
             standing.remember(document, now, whole)
             counted["whole"] += 1
@@ -130,7 +111,7 @@ def test_a_part_is_decided_as_in_the_whole_in_random_histories() -> None:
     assert counted["part"] >= len(seeds()) // 4, f"parts were hardly ever decided: {counted}"
 
 
-@pytest.mark.skipif(not RECORDED.exists(), reason="the recorded situations are not beside this checkout")
+@pytest.mark.needs("../shared/conformance")
 def test_a_part_is_decided_as_in_the_whole_after_recorded_situations() -> None:
     paths = sorted(RECORDED.glob("*/*.xml"))
     for seed in seeds():
@@ -157,7 +138,7 @@ def test_the_worker_answers_for_a_part_what_it_answers_for_the_whole() -> None:
             answer, whole = decide(document, now, documents, standing), decide(document, now, Documents())
             standing.settle()
             assert answer[0] == whole[0] == OK
-            assert graph(answer[1].decode()) == graph(whole[1].decode()), f"seed {seed}"
+            assert actions_of(answer[1].decode()) == actions_of(whole[1].decode()), f"seed {seed}"
             roots = [dict(etree.fromstring(text).attrib) for _, text in (answer, whole)]
             looks_again = [int(root.pop("recheck-by", 2 * now)) for root in roots]
             assert roots[0] == roots[1], f"seed {seed}"
@@ -170,7 +151,9 @@ def test_the_worker_answers_for_a_part_what_it_answers_for_the_whole() -> None:
     assert parts, "no part was ever decided"
 
 
-def test_an_error_in_the_partial_decision_falls_back_to_the_whole(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_error_in_the_partial_decision_falls_back_to_the_whole(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
     document = xml.to_bytes(simple(1))
 
     def fails(*_: object) -> None:
@@ -178,3 +161,4 @@ def test_an_error_in_the_partial_decision_falls_back_to_the_whole(monkeypatch: p
 
     monkeypatch.setattr(SmallChanges, "decide", fails)
     assert decide(document, 1_700_000_000, Documents(), SmallChanges()) == decide(document, 1_700_000_000, Documents())
+    assert "a fault of our own" in caplog.text

@@ -30,6 +30,7 @@ from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.link import Link
 from crm.simulator.cluster.loop import CURRENT, Process
 from crm.simulator.cluster.moment import Moment
+from crm.simulator.cluster.partial_decisions import ComparedChanges
 from messaging.client import AttachRefused, MessagingClient
 
 if TYPE_CHECKING:
@@ -108,6 +109,7 @@ class SimulatedPolicy(PolicyClient):
         self._box = box
         self._asked = 0
         self._documents = Documents()
+        self._standing = ComparedChanges(world.fail)
 
     @property
     def pid(self) -> int:
@@ -120,6 +122,7 @@ class SimulatedPolicy(PolicyClient):
 
     def lose(self) -> None:
         """Kill the policy worker, so that an open question gets no answer."""
+        self._standing.forget()
         if self._asked and self.node is not None:
             number, self._asked = self._asked, 0
             self._tell(number, None, "the policy worker is gone")
@@ -128,7 +131,8 @@ class SimulatedPolicy(PolicyClient):
         if self._asked != number:
             return
         self._asked = 0
-        verdict, text = decide(document, epoch_s, self._documents)
+        verdict, text = decide(document, epoch_s, self._documents, self._standing)
+        self._standing.settle()
         if verdict != OK:
             self._world.fail(f"the policy engine of {self._box.name} failed: {text.decode(errors='replace')}")
         self._tell(number, parse(text) if verdict == OK else None, "" if verdict == OK else text.decode())
