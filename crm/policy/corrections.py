@@ -99,14 +99,15 @@ class PlanCorrections:
         self._needed: set[tuple[str, str]] = set()
         self._rounds_left = POINTLESS_ROUNDS
         self._not_live: dict[Resource, Action] = {}
-        self._restarts: frozenset[Resource] = frozenset()
+        self._restarts: dict[Resource, Action | None] = {}
+        """Each with its start in the plan that showed the restart. That action has the reason."""
         self._guests: dict[Resource, bool] = {}
         """By container: whether its restart replaces the probes in its guest."""
 
     def apply(self, plan: Plan) -> None:
         """Tell a new plan what the earlier ones have shown."""
         plan.not_live = dict(self._not_live)
-        plan.known_restarts = self._restarts
+        plan.known_restarts = dict(self._restarts)
         plan.restarting_guests = frozenset(container for container, replaces in self._guests.items() if replaces)
 
     def learn(self, plan: Plan, writer: GraphWriter) -> bool:
@@ -153,7 +154,7 @@ class PlanCorrections:
     def _find_overlooked_restarts(self, plan: Plan) -> bool:
         """Find the resources whose restart showed only after their other actions were created."""
         found = left_unpromoted(plan) | kept_despite_restart(plan)
-        self._restarts |= found
+        self._restarts |= {rsc: plan.newest(rsc, "start") for rsc in found}
         return bool(found)
 
     def _find_missing_probes(self, plan: Plan) -> bool:

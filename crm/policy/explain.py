@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
+from crm.cib.history import DONE, read_entry
 from crm.policy.model import (
     INFINITY,
     Assignment,
@@ -521,8 +522,7 @@ def _words_of_agents(exit_reasons: Sequence[tuple[str, _Element]], rsc: Resource
         history, words = entry.getparent(), facts.without_stamps(entry.get("exit-reason", "").strip())
         if history is None or not words or (history.get("id") or "").partition(":")[0] not in names:
             continue
-        expected = (entry.get("transition-key") or "::").split(":")[2]
-        if entry.get("op-status") not in (None, "0") or entry.get("rc-code") != expected:
+        if (read := read_entry(entry)).status != DONE or read.rc != read.expected_rc:
             places = said.setdefault((str(entry.get("operation")), words), [])
             places += [node] if node not in places else []
     return [f"{what} failed on {listed(places)}: {words}" for (what, words), places in said.items()]

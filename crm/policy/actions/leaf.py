@@ -203,6 +203,8 @@ def start(plan: Plan, rsc: Primitive, node: Node | None, optional: bool) -> Acti
     # The start of an unmanaged resource never happens. If it were required, its dependents would restart without end.
     if action.flags & RUNNABLE and not optional and plan.managed[rsc.index]:
         action.flags &= ~OPTIONAL
+    if (earlier := plan.known_restarts.get(rsc)) is not None and earlier.reason is not None:
+        plan.give_reason(action, earlier.reason, earlier.cause)
     if _is_expected(plan, rsc, node):
         action.flags |= PSEUDO
     return action

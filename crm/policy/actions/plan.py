@@ -12,9 +12,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import TYPE_CHECKING
 
+from crm.cib.history import PENDING
 from crm.policy.actions.model import OPTIONAL, PSEUDO, RUNNABLE, Action
 from crm.policy.actions.store import ActionStore
-from crm.policy.history.entries import PENDING
 from crm.policy.model import (
     INFINITY,
     Assignment,
@@ -75,7 +75,7 @@ class Plan(ActionStore):
         self.redefined: set[Resource] = set()  # resources that must restart because their definition has changed
         self.reloads_first: set[Resource] = set()  # resources that reload before they migrate live
         self.restarting_guests: frozenset[Resource] = frozenset()  # their containers; see `actions.probes`
-        self.known_restarts: frozenset[Resource] = frozenset()  # see `ordering.promoted`, `ordering.unexpected`
+        self.known_restarts: Mapping[Resource, Action | None] = {}  # see `ordering.promoted`, `ordering.unexpected`
         self.not_live: Mapping[Resource, Action] = {}  # see `ordering.migrations`
         self.reload: set[Resource] = set()
         self.notify_sets: dict[tuple[Resource, str], NotifySet] = {}

@@ -162,9 +162,9 @@ def _probe_leaf(plan: Plan, rsc: Primitive, node: Node) -> bool:
     if rsc.launcher is not None and rsc.launcher is not rsc and not rsc.is_connection:
         return False
     # A surplus instance of a cloned group may be the only one that can look for its unseen members.
-    if node in rsc.known_on or (rsc.removed and (rsc.is_deleted or not _is_unseen(plan, rsc, node))):
+    if node in rsc.known_on or (rsc.removed and (rsc.is_deleted or not is_unseen(plan, rsc, node))):
         return False
-    if not _is_unseen(plan, rsc, node) and not _is_discovered(plan, rsc, node):
+    if not is_unseen(plan, rsc, node) and not _is_discovered(plan, rsc, node):
         return False
     if node.is_guest and not is_probed_first(plan, rsc, node) and _guest_not_ready(plan, rsc, node, top):
         return False
@@ -181,7 +181,7 @@ def _probe_leaf(plan: Plan, rsc: Primitive, node: Node) -> bool:
     waiting: list[Resource] = [clone or rsc]
     if is_off(node):
         waiting = [leaf for leaf in (clone or rsc).leaves() if plan.node[leaf.index] is node]
-    elif clone is not None and _is_unseen(plan, rsc, node):
+    elif clone is not None and is_unseen(plan, rsc, node):
         waiting += [leaf for leaf in clone.leaves() if not leaf.active_nodes]
     for target in waiting:
         bits = ORD
@@ -193,7 +193,8 @@ def _probe_leaf(plan: Plan, rsc: Primitive, node: Node) -> bool:
     return True
 
 
-def _is_unseen(plan: Plan, rsc: Resource | None, node: Node | None) -> bool:
+def is_unseen(plan: Plan, rsc: Resource | None, node: Node | None) -> bool:
+    """Return whether a primitive may run on a node although no result says so."""
     return isinstance(rsc, Primitive) and node is not None and rsc.config_id in plan.state.unseen.get(node, ())
 
 
@@ -202,7 +203,7 @@ def _is_needed(plan: Plan, probe: Action) -> bool:
 
     An ordinary probe does not if only an ordering makes it impossible, as when its connection cannot start.
     """
-    return not probe.flags & RUNNABLE or _is_unseen(plan, probe.rsc, probe.node) or _is_being_reached(plan, probe.node)
+    return not probe.flags & RUNNABLE or is_unseen(plan, probe.rsc, probe.node) or _is_being_reached(plan, probe.node)
 
 
 def _is_being_reached(plan: Plan, node: Node | None) -> bool:
@@ -247,11 +248,13 @@ def hold_promotions(plan: Plan) -> None:
             continue
         leaves = clone.leaves()
         promoted = any(plan.role[leaf.index] is Role.PROMOTED for leaf in leaves)
+        # The start of a clone waits for its probes already, but not for those of the containers around it.
+        starts_first = clone.parent is None and not any(leaf.active_nodes for leaf in leaves)
         if isinstance(clone.parent, Bundle):
             leaves += [replica.container for replica in clone.parent.replicas]
         for action in (each for leaf in leaves for each in plan.find(leaf, "monitor")):
             node = action.node
-            if node is not None and not is_off(node):
+            if node is not None and not is_off(node) and (not starts_first or _is_needed(plan, action)):
                 blocks = not promoted and _is_needed(plan, action)
                 for then in (clone, *clone.leaves()) if blocks else (clone,):
                     plan.declare_after_probe(action, then, "promote", ORD | BLOCK if blocks else ORD)
@@ -297,7 +300,7 @@ def _guest_not_ready(plan: Plan, rsc: Primitive, node: Node, top: Resource) -> b
     c = container.index
     if plan.role_of(container) is Role.STOPPED:
         host = plan.node[c]
-        if _is_unseen(plan, rsc, node):
+        if is_unseen(plan, rsc, node):
             # The guest ran when the history was deleted. Its container may be found on any node, assigned or not.
             for task in ("start", "promote"):
                 plan.declare(container, "monitor", top, task, ORD)
@@ -314,7 +317,7 @@ def _guest_not_ready(plan: Plan, rsc: Primitive, node: Node, top: Resource) -> b
         or (current is not None and assigned is not None and current is not assigned)
     ):
         return False
-    if not _is_unseen(plan, rsc, node):
+    if not is_unseen(plan, rsc, node):
         plan.declare(container, "stop", top, "start", ORD)
         return True
     # Only a probe or the end of the guest shows that the resource does not run there.

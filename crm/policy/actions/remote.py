@@ -92,7 +92,7 @@ def _precedes_a_stop(plan: Plan, action: Action) -> bool:
 def is_probed_first(plan: Plan, rsc: Resource | None, node: Node) -> bool:
     """Return whether a resource may run unseen behind a working connection.
 
-    A running DC probes it before that connection stops or moves. Otherwise the resource would get no stop when its
+    The engine probes it before that connection stops or moves. Otherwise the resource would get no stop when its
     guest ends, and its machine could be let go.
     """
     if not isinstance(rsc, Primitive) or rsc.config_id not in plan.state.unseen.get(node, ()):

@@ -1,6 +1,6 @@
 """Orders unfencing before the resources that require it (spec: Unfencing).
 
-Unfencing gives a node access to shared storage again. That undoes a fencing by a storage device. So a running DC
+Unfencing gives a node access to shared storage again. That undoes a fencing by a storage device. So the engine
 without quorum unfences no node: the part with quorum may have cut it off, and may run its services.
 """
 
@@ -71,7 +71,7 @@ def note_unfenceable(plan: Plan, rsc: Primitive, node: Node) -> None:
 def device_changed(plan: Plan, rsc: Primitive, node: Node, reason: str) -> None:
     """Require unfencing of nodes with a fence device whose definition has changed.
 
-    An unfencing restarts the services of its node. So a running DC leaves it out if only other devices unfence.
+    An unfencing restarts the services of its node. So the engine leaves it out if only other devices unfence.
     It also leaves it out for an unmanaged device. That one does not restart, so every decision would unfence again.
     """
     if not plan.state.unfencing_in_use or rsc.standard.lower() != "stonith":

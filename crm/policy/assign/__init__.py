@@ -11,7 +11,7 @@ dependents; `choice`: the choice of a node; `instances`, `promotion`: the nodes 
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from itertools import groupby
@@ -48,7 +48,11 @@ def assign(
     show_scores: bool = False,
     show_utilization: bool = False,
 ) -> Assignment:
-    """Assign every resource to a node. Explanations, score lines and utilization lines are created only on request."""
+    """Assign every resource to a node. Explanations, score lines and utilization lines are created only on request.
+
+    A resource that has just arrived by live migration stays until its source is cleaned up. If it is to move on then,
+    the others are placed as if it had. Otherwise they would move twice to balance the load.
+    """
     begin = partial(
         Run,
         state,
@@ -60,11 +64,20 @@ def assign(
         show_utilization=show_utilization,
     )
     with _deep_recursion(len(state.all_resources)):
-        run = _completed(begin(), reserving=False)
-        if run.crowded and (stopped := incumbents.stopped(run)):
-            again = _completed(begin(), reserving=True)
-            return again.result if incumbents.stopped(again) < stopped else run.result
+        run = _sparing_incumbents(begin)
+        leaves = (rsc for rsc in state.all_resources if isinstance(rsc, Primitive))
+        if any(run.arrived_on(rsc) not in (None, run.node[rsc.index]) for rsc in leaves):
+            run = _sparing_incumbents(partial(begin, final_nodes=run.node))
     return run.result
+
+
+def _sparing_incumbents(begin: Callable[[], Run]) -> Run:
+    """Return a complete assignment. It has reservations for running services if these save some of them."""
+    run = _completed(begin(), reserving=False)
+    if run.crowded and (stopped := incumbents.stopped(run)):
+        again = _completed(begin(), reserving=True)
+        return again if incumbents.stopped(again) < stopped else run
+    return run
 
 
 def _completed(run: Run, *, reserving: bool) -> Run:

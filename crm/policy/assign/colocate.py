@@ -194,12 +194,10 @@ def _with_each(run: Run, colocation: Colocation, dependent: Resource, instances:
     """Apply a colocation with each instance or container, and return the change of the dependent's priority.
 
     A finite negative score spares the last node that the dependent has left. Pacemaker goes by the numbers of the
-    instances, which change between decisions. A running DC goes by their nodes, and spares the dependent's own one.
+    instances, which change between decisions. So the dependent's own node comes last here.
     """
     if -INFINITY < colocation.score < 0:
-        places = {each: run.location(each) for each in instances}
-        ranks = {each: (node in dependent.active_nodes, node.index) for each, node in places.items() if node}
-        instances = sorted(instances, key=lambda each: ranks.get(each, (False, -1)))
+        instances = sorted(instances, key=lambda each: run.location(each) in dependent.active_nodes)
     return sum(apply(run, colocation, dependent, instance) for instance in instances)
 
 

@@ -3,10 +3,11 @@ services).
 
 Theory of operation. Resources that run are assigned before stopped ones, so that they keep their capacity. A clone or a
 group counts as running if any part of it does. Its stopped parts can therefore take the capacity of a running service,
-which takes it back in the next decision. If an assignment stops a service for lack of capacity, a running DC assigns
+which takes it back in the next decision. If an assignment stops a service for lack of capacity, the engine assigns
 once more. This time the capacity of each running service is reserved for it until its turn comes.
 
-The capacity of unmanaged services is reserved in each assignment of a running DC.
+The capacity of unmanaged services is reserved in each assignment. That prevents an overload, but it stops no service
+to end an overload that exists already.
 """
 
 from __future__ import annotations
@@ -23,9 +24,15 @@ if TYPE_CHECKING:
 
 
 def reserve_unmanaged(run: Run) -> None:
-    """Take the capacity of the services that the cluster may not stop. No priority can make it free."""
+    """Take the capacity of the services that the cluster may not stop. No priority can make it free.
+
+    Also note by how much the running services exceed the capacity of these nodes already.
+    """
     for rsc in run.state.all_resources:
         if isinstance(rsc, Primitive) and not run.managed[rsc.index] and (node := run.current_node(rsc)) is not None:
+            if node not in run.overload:
+                used = sum((Counter(each.utilization) for each in node.running), Counter[str]())
+                run.overload[node] = used - Counter(run.capacity[node.index])
             utilization.reserve(run, rsc, node)
 
 

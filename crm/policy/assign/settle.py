@@ -40,7 +40,7 @@ def assign_to(run: Run, rsc: Primitive, node: Node | None, final: bool, *, force
     run.assigned_score[index] = (
         node.base_score if forced else table[node]
     )  # forced: the node, not an entry (spec: Table of nodes)
-    run.assigned_count[node.index] += 1
+    run.count(rsc, node, 1)
     utilization.take(run, rsc, node)
     if run.show_utilization:
         run.result.utilization_lines.append(utilization_line(rsc, node, rsc.utilization))
@@ -57,5 +57,5 @@ def unassign(run: Run, rsc: Resource) -> None:
     node = run.node[rsc.index]
     if node is not None:
         run.node[rsc.index] = None
-        run.assigned_count[node.index] -= 1
+        run.count(rsc, node, -1)
         utilization.take(run, rsc, node, -1)

@@ -11,7 +11,7 @@ Changes of scores are explained afterwards: a rule takes `before = run.before(rs
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from crm.policy.assign.effective import EffectiveColocations
 from crm.policy.assign.quiet import Quiet
@@ -81,6 +81,7 @@ class Run:
         colocations: Iterable[Colocation],
         procedures: Mapping[Kind, Procedure],
         *,
+        final_nodes: Sequence[Node | None] = (),
         explain: bool = False,
         show_scores: bool = False,
         show_utilization: bool = False,
@@ -90,6 +91,7 @@ class Run:
         self.strategy = state.options.placement_strategy
         self.nodes = state.nodes
         self.procedures = procedures
+        self.final_nodes = final_nodes  # by resource: its node once no live migration holds anything; see `assign`
         self.explaining = explain
         self.show_scores = show_scores
         self.show_utilization = show_utilization
@@ -116,6 +118,7 @@ class Run:
         self.counts: dict[Resource, dict[Node, int]] = {}  # instances of a collective on a node
         self.over_threshold: dict[Resource, list[Node]] = {}  # where failures ban a leaf (spec: Failure threshold)
         self.unpaired: dict[Resource, Colocation] = {}  # instances for which an interleaved primary has no partner
+        self.overload: dict[Node, dict[str, int]] = {}  # see `incumbents.reserve_unmanaged`
         self.assigned_count = [0] * len(state.nodes)  # leaves put on a node so far
         self.capacity: list[dict[str, int]] = [dict(node.utilization) for node in state.nodes]
         self.reserved: dict[Primitive, Node] = {}  # already taken from `capacity`; see `incumbents`
@@ -168,8 +171,19 @@ class Run:
         """
         if rsc.failed:
             return None
-        awaits_stop = any(node.online and not node.maintenance for node in rsc.dangling_sources)
-        return rsc.partial_migration_target or rsc.sent_to or (self.current_node(rsc) if awaits_stop else None)
+        return rsc.partial_migration_target or rsc.sent_to or (self.arrived_on(rsc) if self.final_nodes else None)
+
+    def arrived_on(self, rsc: Primitive) -> Node | None:
+        """Return the target of a live migration that only lacks the stop on its source."""
+        awaits_stop = rsc.dangling_sources and any(
+            node.online and not node.maintenance for node in rsc.dangling_sources
+        )
+        return self.current_node(rsc) if awaits_stop and not rsc.failed else None
+
+    def count(self, rsc: Resource, node: Node, change: int) -> None:
+        """Change the number of resources on a node. One that only waits there counts on its final node."""
+        final = self.final_nodes[rsc.index] if self.final_nodes else None
+        self.assigned_count[(final or node).index] += change
 
     def current_node(self, rsc: Resource) -> Node | None:
         """Return the node on which a resource is now (spec: Current and assigned node). For a bundle, this is the node

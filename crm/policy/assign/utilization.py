@@ -59,8 +59,23 @@ def release(run: Run, rsc: Resource) -> None:
             take(run, leaf, node, -1)
 
 
-def fits(run: Run, node: Node, needs: Needs) -> bool:
-    capacity = run.capacity[node.index]
+def _free_for(run: Run, rsc: Primitive, node: Node) -> Needs:
+    """Return the capacity that a resource may use on a node.
+
+    If it runs there in an overload, the reservations of unmanaged services do not count up to that amount.
+    """
+    capacity, overload = run.capacity[node.index], run.overload.get(node)
+    if not overload or node not in rsc.active_nodes:
+        return capacity
+    unmanaged = [each for each, place in run.reserved.items() if place is node and not run.managed[each.index]]
+    return capacity | {
+        name: capacity.get(name, 0) + min(amount, sum(each.utilization.get(name, 0) for each in unmanaged))
+        for name, amount in overload.items()
+    }
+
+
+def fits(run: Run, rsc: Primitive, node: Node, needs: Needs) -> bool:
+    capacity = _free_for(run, rsc, node) if run.overload else run.capacity[node.index]
     return all(amount <= capacity.get(name, 0) for name, amount in needs.items())
 
 
@@ -74,14 +89,14 @@ def limit(run: Run, rsc: Primitive, prefer: Node | None) -> Node | None:
     usable = [node for node in run.in_table_order(table) if table[node] >= 0 and run.available[node.index]]
     release(run, rsc)
     together = _needs_together(run, rsc)
-    if any(fits(run, node, together) for node in usable):
-        too_small = [node for node in usable if not fits(run, node, together)]
+    if any(fits(run, rsc, node, together) for node in usable):
+        too_small = [node for node in usable if not fits(run, rsc, node, together)]
     else:
         most: Node | None = None
         for node in usable:
             if most is None or compare_capacity(run, node, most) < 0:
                 most = node
-        too_small = [node for node in usable if not fits(run, node, rsc.utilization)]
+        too_small = [node for node in usable if not fits(run, rsc, node, rsc.utilization)]
         prefer = prefer or most
     run.crowded = run.crowded or bool(too_small and rsc.active_nodes)
     for node in too_small:
@@ -92,9 +107,11 @@ def limit(run: Run, rsc: Primitive, prefer: Node | None) -> Node | None:
 
 def _lacking(run: Run, node: Node, rsc: Primitive, together: Needs) -> str:
     """Return what the node has too little of, such as `cpu: 4 needed, 2 left`."""
-    capacity = run.capacity[node.index]
+    capacity = _free_for(run, rsc, node)
     needs, whose = (
-        (rsc.utilization, "") if not fits(run, node, rsc.utilization) else (together, " with what must be there, too")
+        (rsc.utilization, "")
+        if not fits(run, rsc, node, rsc.utilization)
+        else (together, " with what must be there, too")
     )
     short = {name: amount for name, amount in needs.items() if amount > capacity.get(name, 0)}
     return ", ".join(f"{name}: {amount} needed{whose}, {capacity.get(name, 0)} left" for name, amount in short.items())

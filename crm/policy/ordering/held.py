@@ -2,7 +2,7 @@
 
 Theory of operation. A blocked resource may still run, because its stop has failed. The propagation blocks only the stop
 that follows its own directly. It misses the rest of a chain, and orderings with a group or clone. So the storage below
-the resource could stop and move. A running DC follows the mandatory orderings to their end, and blocks each stop and
+the resource could stop and move. The engine follows the mandatory orderings to their end, and blocks each stop and
 demotion on the way. The same holds for an unmanaged member of a group, if the members before it have to stop.
 
 Without quorum or without a ticket nothing is added, because the other side or site may start what still runs here.

@@ -1,8 +1,8 @@
 """Finds promoted instances whose restart was only decided by orderings (spec: Restart of a promoted instance).
 
 The actions of a clone are created before the orderings are propagated. If these then restart a promoted instance, it is
-demoted, but its promotion stays optional. Services that need the role run on without it, and its monitor fails. A
-running DC plans again, and knows of the restart from the beginning.
+demoted, but its promotion stays optional. Services that need the role run on without it, and its monitor fails. The
+engine plans again, and knows of the restart from the beginning.
 """
 
 from __future__ import annotations

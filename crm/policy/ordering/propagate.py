@@ -100,7 +100,7 @@ class Propagation:
         self._finish()
 
     def run(self) -> None:
-        """Evaluate all actions. A running DC repeats that until nothing changes.
+        """Evaluate all actions. The engine repeats that until nothing changes.
 
         An instance can make the action of its clone required after the actions that follow the clone were evaluated.
         Pacemaker misses that, so a service runs on while the clone below it restarts.

@@ -2,7 +2,7 @@
 
 Theory of operation. With `multiple-active=stop_unexpected` a resource gets no stop on its own node, and its start there
 is a pseudo-action. That is decided before the orderings are propagated. If a resource below it then starts anew, the
-service would run on without it. A running DC plans again, and knows of the restart from the beginning.
+service would run on without it. The engine plans again, and knows of the restart from the beginning.
 
 Spec: Primitive: stop, start, promote, demote.
 """
@@ -17,7 +17,7 @@ from crm.policy.model import Resource
 
 def kept_despite_restart(plan: Plan) -> set[Resource]:
     """Return the resources that keep running on their node, but must start after a real action of another one."""
-    return {rsc for rsc in plan.stop_unexpected if _is_restarted(plan, rsc)} - plan.known_restarts
+    return {rsc for rsc in plan.stop_unexpected if _is_restarted(plan, rsc)} - plan.known_restarts.keys()
 
 
 def _is_restarted(plan: Plan, rsc: Resource) -> bool:

@@ -1,7 +1,7 @@
 """Bans a clone from the nodes on which an interleaved ordering finds no partner for it (spec: Interleaving).
 
 Orderings are applied after the assignment. By then, a service may have been colocated with the instance that now loses
-its node, or this instance may have been chosen for promotion. A running DC assigns again, and knows of the ban.
+its node, or this instance may have been chosen for promotion. The engine assigns again, and knows of the ban.
 
 A ban can move the partners, too. If a running instance is then banned from a node that has a partner after all, the DC
 gives up the bans. Otherwise it would stop the instance, and start it again with its next decision.

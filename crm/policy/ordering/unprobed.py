@@ -2,22 +2,26 @@
 
 After a refresh, a resource counts as stopped until a probe finds it. A decision between two probes would stop or move
 the services that are colocated with it. A probe that finds the resource ends the transition, so these stops never run.
+
+A probe counts only if something suggests that it will find its resource. So the probes of a new resource or on a new
+node usually delay nothing. A stop that no result could prevent does not wait either.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from crm.policy.actions.model import Action
 from crm.policy.actions.plan import Plan
+from crm.policy.actions.probes import is_unseen
 from crm.policy.constraints.model import Colocation
-from crm.policy.model import INFINITY, Resource
+from crm.policy.model import INFINITY, Node, Resource, Role
 
 _INTERRUPTING = ("stop", "demote", "migrate_to")
 
 
 def await_colocated_probes(
-    plan: Plan, colocations: Iterable[Colocation], synapses: list[Action], inputs: list[list[Action]]
+    plan: Plan, colocations: Sequence[Colocation], synapses: list[Action], inputs: list[list[Action]]
 ) -> None:
     """Let the interruptions of healthy services in a finished graph wait for the probes of inactive, colocated ones.
 
@@ -28,7 +32,8 @@ def await_colocated_probes(
     if not stops:
         return
     leaders = _leaders(colocations)
-    probes_of = _by_leader(probes, leaders)
+    beside = _beside_partners(colocations)
+    probes_of = _by_leader([each for each in probes if _is_promising(plan, each, beside)], leaders)
     for leader, waiting in _by_leader(stops, leaders).items():
         if leader in probes_of:
             # One pseudo-action between them keeps the number of inputs linear.
@@ -55,12 +60,31 @@ def _may_find(action: Action) -> bool:
     return action.is_probe and not action.pseudo and action.rsc is not None and not action.rsc.active_nodes
 
 
+def _beside_partners(colocations: Iterable[Colocation]) -> set[tuple[Resource, Node]]:
+    """Return each top-level resource with the nodes on which a resource runs that it must share a node with."""
+    return {
+        (one.top, node)
+        for each in colocations
+        if each.score >= INFINITY
+        for one, other in ((each.dependent, each.primary), (each.primary, each.dependent))
+        for leaf in other.leaves()
+        for node in leaf.active_nodes
+    }
+
+
+def _is_promising(plan: Plan, probe: Action, beside: set[tuple[Resource, Node]]) -> bool:
+    """Return whether the resource ran on this node before a refresh, or a partner of it runs there."""
+    return probe.rsc is not None and (is_unseen(plan, probe.rsc, probe.node) or (probe.rsc.top, probe.node) in beside)
+
+
 def _interrupts(plan: Plan, action: Action) -> bool:
     """Return whether an action interrupts a resource that has not failed, on a node where it could stay."""
     rsc, node = action.rsc, action.node
     if action.task not in _INTERRUPTING or action.pseudo or rsc is None or node is None:
         return False
     if action.priority >= INFINITY:  # the last step of a live migration
+        return False
+    if rsc.next_role is Role.STOPPED or (rsc in plan.redefined and plan.node[rsc.index] is node):
         return False
     return not (plan.failed[rsc.index] or node.standby or plan.shutdown[node.index])
 

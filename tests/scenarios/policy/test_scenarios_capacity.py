@@ -93,3 +93,10 @@ def random_cluster(seed: int) -> str:
 def test_random_clusters_without_spare_capacity_come_to_rest() -> None:
     seeds = (*range(40), *ONCE_RESTLESS)
     assert [seed for seed in seeds if rest(parsed(random_cluster(seed)), NOW, frozenset()).restless] == []
+
+
+@pytest.mark.parametrize("strategy", STRATEGIES)
+def test_an_overload_beside_an_unmanaged_service_stops_nothing_and_does_not_grow(strategy: str) -> None:
+    resources = [primitive(name, {"priority": rank}, utilization=ONE) for name, rank in (("new", "9"), ("db", "5"))]
+    resources.append(primitive("web", {"is-managed": "false"}, utilization=ONE))
+    assert changes(crowded(strategy, *resources, nodes=1, n1=("db", "web"))) == []

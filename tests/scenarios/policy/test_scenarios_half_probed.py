@@ -64,3 +64,23 @@ def test_a_member_stops_after_the_probe_of_a_later_one_that_may_run(gap: int, cl
     (probe,) = (name for name in plan.real if name.startswith("monitor web"))
     (stop,) = (name for name in plan.real if name.startswith("stop disk"))
     assert plan.before(probe, stop)
+
+
+@pytest.mark.parametrize("score", ["-INFINITY", "-100"])
+@pytest.mark.parametrize("refreshed", [False, True])
+def test_a_service_makes_way_at_once_unless_the_other_one_may_run_already(score: str, refreshed: bool) -> None:
+    states = [state(history("web", entry("start"))), state(history("web", ABSENT), history("db") * refreshed)]
+    constraints = colocation("web", "db", score) + location("db", "n1", "1000")
+    plan = Planned(text([dummy("db"), dummy("web")], states, constraints=constraints))
+    assert plan.before("monitor db on n2", "stop web on n1") == refreshed
+
+
+@pytest.mark.parametrize(
+    ("meta", "started"),
+    [({"target-role": "Stopped"}, entry("start")), ({}, entry("start", op_digest="other"))],
+    ids=["disabled", "new parameters"],
+)
+def test_a_stop_that_no_probe_can_prevent_does_not_wait(meta: dict[str, str], started: str) -> None:
+    resources, node = [dummy("db"), dummy("web", meta=meta)], state(history("web", started), history("db"))
+    plan = Planned(text(resources, [node], constraints=colocation("web", "db", "INFINITY")))
+    assert not plan.before("monitor db on n1", "stop web on n1")

@@ -76,3 +76,11 @@ def test_the_explanation_speaks_of_a_live_migration_and_not_of_a_stop(step: str)
     said = explain_text(plan.cib, "vm", None, plan.now)
     assert said.startswith("vm stays on n2" if step in ("received", "stopping") else "vm will run on n2"), said
     assert "by live migration" in said and "at once" not in said and "stops on" not in said, said
+
+
+@pytest.mark.parametrize("step", ["received", "stopping"])
+def test_no_bystander_makes_room_for_a_resource_that_will_move_on(step: str) -> None:
+    source, target = STEPS[step]
+    states = [state(source), state(target, history("web", entry("start")))]
+    plan = Planned(text([VM, dummy("web")], states, constraints=location("vm", "n1", 100)))
+    assert [name for name in plan.real if name.startswith(("start", "stop"))] == ["stop vm on n1"]

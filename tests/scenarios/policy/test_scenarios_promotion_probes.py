@@ -78,3 +78,10 @@ def test_failed_instances_that_exchange_their_nodes_keep_the_scores_of_these_nod
     cib = text([clone("C", DB, PROMOTABLE)], states, constraints=location("C", "n2", "INFINITY"))
     assert {"stop db:0 on n1", "start db:0 on n2"} <= set(Planned(cib).real)
     assert "promote db:0 on n2" in Planned(cib).real
+
+
+@pytest.mark.parametrize("child", [DB, group("G", DB)], ids=["primitive", "group"])
+def test_the_first_promotion_waits_for_all_probes_through_its_start(child: str) -> None:
+    states = [state(transient={"master-db": "10"}), state()]
+    cib = text([clone("C", child, PROMOTABLE)], states, constraints=location("C", "n2", "-INFINITY"))
+    assert probes_before_promotion(cib) == ["n1", "n2"]

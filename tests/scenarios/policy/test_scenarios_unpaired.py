@@ -91,3 +91,10 @@ def test_a_service_that_dislikes_every_node_stays_where_it_is(service: str, home
     states = [state(dlm, web if number == home else "") for number in range(3)]
     apart = colocation("G" if "<group" in service else "web", "locks", -100)
     assert Planned(text([BELOW, service], states, options=NO_PROBES, constraints=apart)).real == []
+
+
+@pytest.mark.parametrize("mounted", [True, False], ids=["first decision", "decision after the unmount"])
+def test_a_service_does_not_run_on_when_its_file_system_can_run_nowhere(mounted: bool) -> None:
+    """It would write into the empty mount point."""
+    below = [history(name, entry("start" if mounted else "stop")) for name in ("dlm", "fs")]
+    assert "stop web on n1" in Planned(with_service(dummy("fs"), state(*below, history("web", entry("start"))))).real

@@ -95,10 +95,9 @@ def _ended(action: Action) -> Operation:
     return Operation(action.node_id or "", action.node or "", action.resource, {**entry, "op-status": "0"})
 
 
+@pytest.mark.needs("../shared/conformance")
 @pytest.mark.parametrize("folder", ["cases", "random", "reduced"])
 def test_nothing_that_pacemaker_decides_is_refused(folder: str) -> None:
-    if not CASES.exists():
-        pytest.skip(f"the scheduler cases are not beside this checkout ({CASES} is missing)")
     refused = {
         graph.stem: refusals
         for graph in sorted((CASES / folder).glob("*.exp"))
