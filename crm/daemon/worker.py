@@ -173,9 +173,11 @@ def _decide_part(document: bytes, epoch_s: int, standing: SmallChanges) -> bytes
 def describe(document: bytes, epoch_s: int, documents: Documents) -> tuple[int, bytes]:
     """Return the metrics of the cluster in this state, as text. Every exception becomes an answer, as in `decide`."""
     try:
-        from crm.metrics import exposition, pacemaker
+        from crm.metrics import exposition, health
 
-        return OK, exposition.render(pacemaker.families(documents.read(document), epoch_s)).encode()
+        cib, _, overview = document.partition(b"\0")  # The daemon's status may follow, as JSON.
+        families = health.with_cluster(documents.read(cib), json.loads(overview) if overview else None, epoch_s)
+        return OK, exposition.render(families).encode()
     except Exception as error:
         return _failed(error)
 

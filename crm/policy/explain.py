@@ -393,10 +393,12 @@ class Explanation:
     def obstacles(self, leaf: Primitive) -> list[str]:
         """Return the reasons that keep a resource off the online nodes, each once.
 
-        Empty if the resource has a node, or its target-role is Stopped.
+        If the resource has a node, return what its start waits for. Empty if its target-role is Stopped.
         """
-        if self.placement.node_of(leaf) is not None or is_to_be_stopped(leaf):
+        if is_to_be_stopped(leaf):
             return []
+        if self.placement.node_of(leaf) is not None:
+            return list(filter(None, [self._planned.why_not_started(leaf)]))
         members = [
             view for view in self.placement.views(leaf) if view.node.online and view.node.kind is NodeKind.CLUSTER
         ]
