@@ -9,6 +9,7 @@ pseudo-action takes the place of the fencing.
 from __future__ import annotations
 
 from crm.cib.connections import HOLDER
+from crm.cib.states import State, state_of
 from crm.policy.actions import notify
 from crm.policy.actions.model import BLOCK, GUESTOK, OPTIONAL, ORD, PSEUDO, RUNNABLE, THENREQ, Action
 from crm.policy.actions.plan import Plan
@@ -35,6 +36,7 @@ def create_fencing(plan: Plan) -> None:
             fence = plan.fence_op(node, None, optional=False, reason="node is unclean")
             order_against_resources(plan, fence, leaves)
             _await_connection_probes(plan, fence, node)
+            _await_arrivals(plan, fence, node, leaves)
             if node.is_dc:
                 dc_down, dc_is_fenced = fence, True
             elif not plan.options.concurrent_fencing and fencings:
@@ -68,6 +70,24 @@ def _await_connection_probes(plan: Plan, fence: Action, node: Node) -> None:
     for probe in plan.by_task(connection, "monitor"):
         if probe.is_probe and probe.node is not None and connection.config_id in plan.state.unseen.get(probe.node, ()):
             plan.relate(probe, fence, ORD)
+
+
+def _await_arrivals(plan: Plan, fence: Action, lost: Node, leaves: list[Primitive]) -> None:
+    """Probe for a resource that a lost member may be sending only when that member is off.
+
+    The history of a live migration is gone after all other members have restarted. A member remembers that it is the
+    target. A remote node does not, so each of them may be one.
+    """
+    if lost.is_remote or lost.online:
+        return
+    for leaf in leaves:
+        if not leaf.allow_migrate or leaf.is_connection or leaf.active_nodes or lost in leaf.history:
+            continue
+        for probe in plan.by_task(leaf, "monitor"):
+            if probe.is_probe and probe.node is not None:
+                known = leaf.history.get(probe.node)
+                if probe.node.is_remote or (known is not None and state_of(known.xml) is State.ARRIVING):
+                    plan.relate(fence, probe, ORD)
 
 
 def _leaves(plan: Plan, rsc: Resource) -> list[Primitive]:
