@@ -30,6 +30,7 @@ from crm.policy.actions.remote import mark_reconnects, order_remote
 from crm.policy.actions.requested import create_lock_deletions, create_requested
 from crm.policy.actions.successors import await_removed, mark_unseen_stops, with_namesakes_banned
 from crm.policy.actions.unfinished import show_running_starts, unfinished_operations
+from crm.policy.actions.unreached import await_unreached
 from crm.policy.assign import assign
 from crm.policy.assign.identity import alike_unique_clones, keep_running_instances
 from crm.policy.assign.newcomers import with_newcomers_banned
@@ -245,6 +246,7 @@ def _plan(
     definitions.run_deferred()
     create_probes(plan)
     hold_promotions(plan)
+    await_unreached(plan, constraints.colocations)
     clear_removed(plan)
     for rsc in plan.resource_order:
         create_actions(plan, rsc)

@@ -1,0 +1,106 @@
+"""Keeps services from starting twice while an ordering delays the first connection to a remote machine (spec:
+Orderings before a first connection).
+
+Theory of operation. Remote machines run on when all members restart. The cluster spares such a machine its fencing if
+the connection has a node, because probes will follow. But an ordering can keep the connection from starting. Inactive
+resources then wait for their probes on the machine. Only those that the connections need may start.
+
+The wait would not end if a needed resource is disabled or has failed. So the machine is fenced then, like one whose
+connection itself is disabled or has failed. Other obstacles, such as a missing promotion score, usually pass soon.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from typing import TypeAlias
+
+from crm.policy.actions.model import ASYM, BLOCK, MIN, Action
+from crm.policy.actions.plan import Plan
+from crm.policy.constraints.model import Colocation
+from crm.policy.model import INFINITY, Clone, Group, NodeKind, Primitive, Resource, Role
+
+Step: TypeAlias = Resource | Action | None
+"""One side of an ordering: a resource, or a pseudo-action that counts resources."""
+Needs: TypeAlias = Mapping[Step, list[Step]]
+
+
+def await_unreached(plan: Plan, colocations: Iterable[Colocation]) -> None:
+    """Block starts, or request fencing, for each unseen machine whose connection is ordered after other resources."""
+    unseen = {
+        node: node.connection
+        for node in plan.state.nodes
+        if node.kind is NodeKind.REMOTE and node.unclean and not node.seen and plan.clean(node)
+        if node.connection is not None and not node.connection.active_nodes
+    }
+    if not unseen or not plan.options.fencing_enabled:
+        return
+    certain, possible = _needs(plan, colocations)
+    needed = {node: found for node, rsc in unseen.items() if (found := _reachable(possible, rsc))}
+    spared = {rsc for found in needed.values() for rsc in found}  # Otherwise two machines could block each other.
+    for probe in [each for each in plan.actions if each.node in needed and each.is_probe]:
+        if probe.rsc is not None and probe.rsc not in spared:
+            _block(plan, probe, probe.rsc)
+    for node, found in needed.items():
+        cannot_start = any(_stays_down(plan, rsc) for rsc in _reachable(certain, unseen[node]))
+        if cannot_start and any(_stays_down(plan, rsc) and _needs_operator(rsc) for rsc in found):
+            plan.fence_node(node, "it may run resources, and an ordering keeps its connection from starting")
+
+
+def _needs(plan: Plan, colocations: Iterable[Colocation]) -> tuple[Needs, Needs]:
+    """Return for each resource what its start certainly needs, and what it may need."""
+    certain: dict[Step, list[Step]] = defaultdict(list)
+    possible: dict[Step, list[Step]] = defaultdict(list)
+    for each in plan.orderings:
+        counts = each.bits & MIN or (each.first is not None and each.first.minimum)
+        mandatory = each.from_user and each.bits & (BLOCK | ASYM) and each.then_task in ("start", "promote")
+        if mandatory or counts:
+            possible[each.then_rsc or each.then].append(each.first_rsc or each.first)
+        if mandatory and each.then_task == "start" and each.first_task in ("start", "promote"):
+            certain[each.then_rsc].append(each.first_rsc)
+    for colocation in colocations:
+        if colocation.score >= INFINITY:
+            possible[colocation.dependent].append(colocation.primary)
+    for rsc in plan.state.all_resources:
+        node = plan.node[rsc.index]
+        possible[rsc] += [rsc.parent, *rsc.children, None if node is None else plan.container_of(node)]
+    return certain, possible
+
+
+def _reachable(needs: Needs, connection: Resource) -> list[Resource]:
+    """Return the resources that a connection needs, directly or through others."""
+    found: set[Step] = {connection}
+    waiting = list(found)
+    while waiting:
+        new = set(needs.get(waiting.pop(), ())) - found
+        found |= new
+        waiting += new
+    return [each for each in found if isinstance(each, Resource) and each is not connection]
+
+
+def _block(plan: Plan, probe: Action, rsc: Resource) -> None:
+    """Let a resource start, or get its first promoted instance, only after a probe.
+
+    The probe is ordered first already. A second relation with `ORD` would count as a duplicate.
+    """
+    top = rsc.top
+    clone = top if isinstance(top, Clone) else None
+    first = rsc if clone is None or clone.unique else clone
+    if not first.active_nodes:
+        plan.declare_after_probe(probe, first, "start", BLOCK)
+    if clone is not None and clone.promotable and plan.role_of(clone) is not Role.PROMOTED:
+        for then in (clone, *clone.leaves()):
+            plan.declare_after_probe(probe, then, "promote", BLOCK)
+
+
+def _stays_down(plan: Plan, rsc: Resource) -> bool:
+    unplaced = (plan.node[leaf.index] is None for leaf in rsc.leaves())
+    return any(unplaced) if isinstance(rsc, Group) else all(unplaced)
+
+
+def _needs_operator(rsc: Resource) -> bool:
+    """Return whether a primitive is disabled, or has failed."""
+    if not isinstance(rsc, Primitive):
+        return False
+    failed = any(entry.failed for history in rsc.history.values() for entry in history.entries)
+    return failed or (rsc.meta.get("target-role") or "").lower() == "stopped"
