@@ -45,7 +45,7 @@ from crm.policy.ordering.internal import declare_internal
 from crm.policy.ordering.migrations import finish_despite_aborts
 from crm.policy.ordering.propagate import Propagation
 from crm.policy.ordering.unpaired import with_unpaired_banned
-from crm.policy.ordering.unprobed import await_colocated_probes
+from crm.policy.ordering.unprobed import await_probes
 from crm.policy.ordering.validate import drop_invalid
 from crm.policy.reasons.causes import Reason, reasons_of
 from crm.policy.render.summary import Summary, summarize
@@ -204,7 +204,7 @@ def _corrected(
     else:  # A plan with a known mistake must not run.
         raise RuntimeError(f"the plan still needs corrections after {MAX_ROUNDS} rounds")
     finish_despite_aborts(writer.synapses, writer.inputs)
-    await_colocated_probes(plan, constraints.colocations, writer.synapses, writer.inputs)
+    await_probes(plan, constraints.colocations, writer.synapses, writer.inputs)
     state.problems[:] = problems
     return Transition(constraints, assignment, plan, writer, summarize(plan) if plan.unreachable else summary)
 

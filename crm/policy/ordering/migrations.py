@@ -24,7 +24,7 @@ def delay_migrations(plan: Plan, synapses: list[Action], inputs: list[list[Actio
     """
     migrations = [action for action in synapses if action.task == "migrate_to"]
     orderings_of: dict[Resource | None, list[Ordering]] = {}
-    for ordering in _constraints(plan) if migrations else ():
+    for ordering in constraint_orderings(plan) if migrations else ():
         if ordering.then_task in ("stop", "start"):
             orderings_of.setdefault(ordering.then_rsc, []).append(ordering)
     impossible = _obstructing(plan) | _abandoned(plan) | _half_migrations(plan, synapses, migrations)
@@ -125,7 +125,7 @@ def _into_ending_guests(plan: Plan, synapses: list[Action]) -> dict[Resource, Ac
     return found
 
 
-def _constraints(plan: Plan) -> Iterator[Ordering]:
+def constraint_orderings(plan: Plan) -> Iterator[Ordering]:
     """Yield the orderings that come from constraints.
 
     `clone-min` and `require-all=false` order a resource after a counter. This becomes one ordering for each counted

@@ -1,7 +1,8 @@
-"""Keeps services running until the resources that they are colocated with have been probed (spec: Stops and probes).
+"""Keeps services running until the resources that affect them have been probed (spec: Stops and probes).
 
 After a refresh, a resource counts as stopped until a probe finds it. A decision between two probes would stop or move
-the services that are colocated with it. A probe that finds the resource ends the transition, so these stops never run.
+the services that are colocated with it or ordered after it, and others to balance the load. A probe that finds the
+resource ends the transition, so these stops never run.
 
 A probe counts only if something suggests that it will find its resource. So the probes of a new resource or on a new
 node usually delay nothing. A stop that no result could prevent does not wait either.
@@ -9,21 +10,22 @@ node usually delay nothing. A stop that no result could prevent does not wait ei
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
-from crm.policy.actions.model import Action
+from crm.policy.actions.model import BLOCK, THENREQ, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.actions.probes import is_unseen
 from crm.policy.constraints.model import Colocation
 from crm.policy.model import INFINITY, Node, Resource, Role
+from crm.policy.ordering.migrations import constraint_orderings
 
 _INTERRUPTING = ("stop", "demote", "migrate_to")
 
 
-def await_colocated_probes(
+def await_probes(
     plan: Plan, colocations: Sequence[Colocation], synapses: list[Action], inputs: list[list[Action]]
 ) -> None:
-    """Let the interruptions of healthy services in a finished graph wait for the probes of inactive, colocated ones.
+    """Let the interruptions of healthy services in a finished graph wait for the probes that may make them needless.
 
     Only probes without inputs count, so no cycle can arise.
     """
@@ -31,18 +33,48 @@ def await_colocated_probes(
     stops = [action for action in synapses if _interrupts(plan, action)] if probes else []
     if not stops:
         return
-    leaders = _leaders(colocations)
-    beside = _beside_partners(colocations)
-    probes_of = _by_leader([each for each in probes if _is_promising(plan, each, beside)], leaders)
-    for leader, waiting in _by_leader(stops, leaders).items():
-        if leader in probes_of:
+    for name, awaited, waiting in _waits(plan, colocations, probes, stops):
+        if awaited and waiting:
             # One pseudo-action between them keeps the number of inputs linear.
-            probed = plan.loose_pseudo(f"colocated_probed_{leader.id}", optional=False)
+            probed = plan.loose_pseudo(name, optional=False)
             probed.synapse = len(synapses)
             synapses.append(probed)
-            inputs.append(probes_of[leader])
+            inputs.append(awaited)
             for stop in _with_earlier_stops(plan, waiting, inputs):
                 inputs[stop.synapse].append(probed)
+
+
+def _waits(
+    plan: Plan, colocations: Sequence[Colocation], probes: list[Action], stops: list[Action]
+) -> Iterator[tuple[str, list[Action], list[Action]]]:
+    """Yield the name of a pseudo-action, the probes before it, and the stops after it."""
+    unseen = [each for each in probes if is_unseen(plan, each.rsc, each.node)]
+    beside = _beside_partners(colocations)
+    suspected = [each for each in probes if each.rsc is not None and (each.rsc.top, each.node) in beside]
+    links = [(each.dependent, each.primary) for each in colocations]
+    leaders = _leaders([*links, *_ordered_pairs(plan)] if unseen else links)
+    probes_of = _by_leader(dict.fromkeys(unseen + suspected), leaders)
+    balancing: list[Action] = []
+    for leader, waiting in _by_leader(stops, leaders).items():
+        if leader in leaders:
+            yield f"related_probed_{leader.id}", probes_of.get(leader, []), waiting
+        if any(_balances_load(plan, stop) for stop in waiting):
+            balancing += waiting
+    yield "unseen_probed", unseen, balancing
+
+
+def _ordered_pairs(plan: Plan) -> Iterator[tuple[Resource, Resource]]:
+    """Yield the two resources of each mandatory ordering constraint."""
+    for each in constraint_orderings(plan):
+        if each.bits & (THENREQ | BLOCK) and each.first_rsc is not None and each.then_rsc is not None:
+            yield each.first_rsc, each.then_rsc
+
+
+def _balances_load(plan: Plan, stop: Action) -> bool:
+    """Return whether a resource leaves its node for one with the same score."""
+    assert stop.rsc is not None and stop.node is not None
+    target, scores = plan.node[stop.rsc.index], plan.tables[stop.rsc.index]
+    return target is not None and target is not stop.node and scores.get(target) == scores.get(stop.node)
 
 
 def _with_earlier_stops(plan: Plan, stops: list[Action], inputs: list[list[Action]]) -> list[Action]:
@@ -72,11 +104,6 @@ def _beside_partners(colocations: Iterable[Colocation]) -> set[tuple[Resource, N
     }
 
 
-def _is_promising(plan: Plan, probe: Action, beside: set[tuple[Resource, Node]]) -> bool:
-    """Return whether the resource ran on this node before a refresh, or a partner of it runs there."""
-    return probe.rsc is not None and (is_unseen(plan, probe.rsc, probe.node) or (probe.rsc.top, probe.node) in beside)
-
-
 def _interrupts(plan: Plan, action: Action) -> bool:
     """Return whether an action interrupts a resource that has not failed, on a node where it could stay."""
     rsc, node = action.rsc, action.node
@@ -89,11 +116,11 @@ def _interrupts(plan: Plan, action: Action) -> bool:
     return not (plan.failed[rsc.index] or node.standby or plan.shutdown[node.index])
 
 
-def _leaders(colocations: Iterable[Colocation]) -> dict[Resource, Resource]:
-    """Map all top-level resources that are linked by a chain of colocations to one of them."""
+def _leaders(links: Iterable[tuple[Resource, Resource]]) -> dict[Resource, Resource]:
+    """Map all top-level resources that are linked by a chain of constraints to one of them."""
     partners: dict[Resource, list[Resource]] = {}
-    for each in colocations:
-        one, other = each.dependent.top, each.primary.top
+    for left, right in links:
+        one, other = left.top, right.top
         if one is not other:
             partners.setdefault(one, []).append(other)
             partners.setdefault(other, []).append(one)
@@ -107,9 +134,9 @@ def _leaders(colocations: Iterable[Colocation]) -> dict[Resource, Resource]:
     return leaders
 
 
-def _by_leader(actions: list[Action], leaders: dict[Resource, Resource]) -> dict[Resource, list[Action]]:
+def _by_leader(actions: Iterable[Action], leaders: dict[Resource, Resource]) -> dict[Resource, list[Action]]:
     found: dict[Resource, list[Action]] = {}
     for action in actions:
-        if action.rsc is not None and action.rsc.top in leaders:
-            found.setdefault(leaders[action.rsc.top], []).append(action)
+        if action.rsc is not None:
+            found.setdefault(leaders.get(action.rsc.top, action.rsc.top), []).append(action)
     return found

@@ -84,3 +84,24 @@ def test_a_stop_that_no_probe_can_prevent_does_not_wait(meta: dict[str, str], st
     resources, node = [dummy("db"), dummy("web", meta=meta)], state(history("web", started), history("db"))
     plan = Planned(text(resources, [node], constraints=colocation("web", "db", "INFINITY")))
     assert not plan.before("monitor db on n1", "stop web on n1")
+
+
+@pytest.mark.parametrize(
+    "first",
+    [group("first", dummy("db")), clone("first", dummy("db")), clone("first", group("g", dummy("db")))],
+    ids=["group", "clone", "cloned group"],
+)
+@pytest.mark.parametrize("stop", ["stop web on n1", "stop proxy on n1"])
+def test_a_refresh_restarts_nothing_that_is_ordered_after_the_resource(first: str, stop: str) -> None:
+    node = state(history("db"), history("web", entry("start")), history("proxy", entry("start")))
+    constraints = order("first", "web") + order("web", "proxy")
+    plan = Planned(text([first, dummy("web"), dummy("proxy")], [node], constraints=constraints))
+    (probe,) = (name for name in plan.real if name.startswith("monitor db"))
+    assert plan.before(probe, stop)
+
+
+@pytest.mark.parametrize("asked", [False, True])
+def test_a_refresh_delays_only_those_unrelated_moves_that_balance_the_load(asked: bool) -> None:
+    states = [state(history("web", entry("start"))), state(history("db"), history("web", ABSENT))]
+    plan = Planned(text([dummy("db"), dummy("web")], states, constraints=location("web", "n2", "100") * asked))
+    assert plan.before("monitor db on n2", "stop web on n1") != asked
