@@ -30,6 +30,7 @@ from lxml import etree
 from agents.secrecy import HIDDEN
 from crm.cib import ownership, xml
 from crm.cib.ownership import Kind
+from crm.cib.settling import settle_edit
 from crm.editing import elements, references
 from crm.editing.grammar import canonical, document, secrets, show
 from crm.editing.grammar.ids import Ids
@@ -148,6 +149,7 @@ class Configuration:
         """
         # The statements are copied, because a commit may apply them again to a configuration that others have changed.
         statements = [replace(statement, element=deepcopy(statement.element)) for statement in parsed]
+        stated = [pair.get("name", "") for each in statements if each.keyword == "property" for pair in each.element]
         saved = deepcopy(self.root)
         taken: list[ownership.Part] = []
         if mode is not Mode.CREATE:
@@ -157,6 +159,7 @@ class Configuration:
             self.root = saved
             raise ConfigurationError(problems)
         ownership.put_back(self.root, taken)
+        settle_edit(saved, self.root, stated)
 
     def _apply(self, statements: list[Parsed], mode: Mode, *, take_along: bool) -> list[str]:
         """Apply the statements, and return the problems. If there are any, the copy is of no use."""

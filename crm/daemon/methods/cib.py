@@ -14,18 +14,22 @@ from crm.api.errors import ApiError, ErrorItem
 from crm.api.server import Call
 from crm.cib import member_names, operations, prepared, unsupported, without_fencing, xml
 from crm.cib.acl import too_costly
+from crm.cib.editor import IdIndex
 from crm.cib.operation_types import MAX_STEPS
 from crm.cib.operations import Kind, Operation, Refusal
 from crm.cib.replica import durable_bytes
 from crm.cib.report import ReportItem
 from crm.cib.saved_copy import with_present_certificates, without_status
+from crm.cib.settling import Settled, settled
 from crm.cib.store import StoreError
 from crm.cib.upgrade_for_clients import resolved
 from crm.cib.xml import Version
 from crm.daemon.access import name_of, user_of
+from crm.daemon.clock import epoch_s
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.own_thread import in_own_thread
 from crm.daemon.settings import DaemonSettings
+from crm.policy.settings import Settings
 
 _KINDS: Final = tuple(str(kind) for kind in Kind)
 
@@ -53,7 +57,7 @@ class CibMethods(NodeMethods):
             ("update-client", call.text("client", "") or str(call.peer)),
             ("update-user", name_of(call.peer)),
         )
-        operation, notes = await self._admitted(_operation(dict(call.params), stamp))
+        change, notes = await self._admitted(_operation(dict(call.params), stamp))
         user, groups = user_of(call)
         if lost := self.node.controller.without_cib():
             text = (
@@ -61,17 +65,25 @@ class CibMethods(NodeMethods):
                 f"and no member has one (crm status says what to do)"
             )
             raise ApiError(errors.UNAVAILABLE, text)
-        done = await self.node.cib.request(replace(operation, user=user, groups=groups))
+        done = await self.node.cib.request(replace(change.operation, user=user, groups=groups))
+        notes += self._without_effect(change, call)
         return {
             "version": str(done.version),
             "items": [item._asdict() for item in (*map(_told, notes), *done.warnings)],
         }
 
-    async def _admitted(self, operation: Operation) -> tuple[Operation, tuple[ReportItem, ...]]:
+    def _without_effect(self, change: Settled, call: Call) -> tuple[ReportItem, ...]:
+        """Return warnings about the values of a change that are overridden. Their reasons may name hidden objects."""
+        found = Settings(self.node.cib.document, epoch_s()).after_change(self.node.cib.replica.ids, change.written)
+        if found and not self.visitor(call).reads_everything:
+            found = [replace(each, message=f"{each.attribute} has no effect now") for each in found]
+        return tuple(found)
+
+    async def _admitted(self, operation: Operation) -> tuple[Settled, tuple[ReportItem, ...]]:
         """Check an operation before it is sent to the members. A large one is checked beside the event loop."""
         document, settings = self.node.cib.document, self.node.settings
         if _size(operation) < prepared.LARGE_BYTES:
-            return _admit(document, operation, settings)
+            return _admit(document, operation, settings, self.node.cib.replica.ids)
         text = durable_bytes(document)
         return await in_own_thread(lambda: _admit(xml.parse(text), operation, settings))
 
@@ -125,8 +137,8 @@ def _size(operation: Operation) -> int:
 
 
 def _admit(
-    document: etree._Element, given: Operation, settings: DaemonSettings
-) -> tuple[Operation, tuple[ReportItem, ...]]:
+    document: etree._Element, given: Operation, settings: DaemonSettings, ids: IdIndex | None = None
+) -> tuple[Settled, tuple[ReportItem, ...]]:
     """Return the operation that the members apply, and remarks about it. Raise ApiError if this node refuses it."""
     operation, notes = resolved(document, with_present_certificates(document, without_status(given)))
     if settings.needs_fencing and without_fencing.is_disabled_by(operation):
@@ -134,7 +146,7 @@ def _admit(
     members = {str(number): name for number, name in settings.nodes}
     if items := unsupported.brought_by(document, operation) or member_names.brought_by(document, operation, members):
         raise ApiError(errors.INVALID, f"{items[0].element}: {items[0].message}", [_told(item) for item in items])
-    return operation, notes
+    return settled(document, ids or IdIndex(document), operation), notes
 
 
 def _operation(params: dict[str, Any], stamp: tuple[tuple[str, str], ...]) -> Operation:
