@@ -292,9 +292,9 @@ class Remotes:
 
     def _on_frame(self, line: Line, stream: Stream, frame: frames.Frame | None) -> None:
         match frame:
-            case {"do": "over", "by": member} if member != self._node.settings.node_name:
+            case {"do": "over", "by": member, **rest} if member != self._node.settings.node_name:
                 _log.info("%s has taken over the connection to %s", member, line.core.name)
-                self._handle(line, events.TakenOver(frame.get("open")))
+                self._handle(line, events.TakenOver(rest.get("open")))
             case None | {"do": "over" | "left"}:
                 self._handle(line, events.Closed(stream.problem))
             case {"do": "report"}:
