@@ -31,6 +31,7 @@ DONE: Final = 0
 CANCELLED: Final = 1
 TIMED_OUT: Final = 2
 ERROR: Final = 4
+NOT_INSTALLED: Final = 7
 NOT_CONNECTED: Final = 8
 
 # Exit codes.
@@ -71,6 +72,11 @@ class HistoryEntry:
     @property
     def is_probe(self) -> bool:
         return self.operation == "monitor" and self.interval_ms == 0
+
+    @property
+    def finds_no_software(self) -> bool:
+        """Whether this is a probe that found the software or its settings missing on the node."""
+        return self.is_probe and (self.rc in UNSEEING or self.status == NOT_INSTALLED)
 
     @property
     def is_failed_probe(self) -> bool:

@@ -22,7 +22,6 @@ from crm.cib.history import (
     NO_STATUS,
     NOT_RUNNING,
     PENDING,
-    UNSEEING,
     HistoryEntry,
     is_plain_probe,
     sorted_entries,
@@ -62,23 +61,18 @@ class State(StrEnum):
     def may_be_active(self) -> bool:
         return self not in (State.NEVER_PROBED, State.STOPPED, State.DIED)
 
-    @property
-    def is_running(self) -> bool:
-        """Whether a result has shown that the resource runs, and nothing has put that in doubt."""
-        return self in (State.ACTIVE, State.PROMOTED, State.SENDING)
 
-
-_OPERATIONS: Final[dict[str, tuple[State | None, State]]] = {
+_OPERATIONS: Final[dict[str, tuple[State, State]]] = {
     "start": (State.STARTING, State.ACTIVE),
     "stop": (State.STOPPING, State.STOPPED),
     "promote": (State.PROMOTED, State.PROMOTED),
-    "demote": (None, State.ACTIVE),
-    "reload": (None, State.ACTIVE),
-    "reload-agent": (None, State.ACTIVE),
+    "demote": (State.PROMOTED, State.ACTIVE),
+    "reload": (State.STARTING, State.ACTIVE),
+    "reload-agent": (State.STARTING, State.ACTIVE),
     "migrate_to": (State.SENDING, State.SENT),
     "migrate_from": (State.ARRIVING, State.ACTIVE),
 }
-"""The state while an operation is under way (None: as before), and the state after its success."""
+"""The state while an operation is under way, and the state after its success."""
 _FOUND: Final = {0: State.ACTIVE, 190: State.ACTIVE, 8: State.PROMOTED, 191: State.PROMOTED}
 """The state by the exit code of a monitor that has found the resource. 190 and 191 mean "degraded"."""
 
@@ -115,9 +109,9 @@ def _after(entries: Iterable[HistoryEntry]) -> State:
 def _next(state: State, entry: HistoryEntry) -> State:
     if entry.operation in ("notify", "cancel"):
         return state
-    under_way, succeeded = _OPERATIONS.get(entry.operation, (None, State.FAILED))
+    under_way, succeeded = _OPERATIONS.get(entry.operation, (state, State.FAILED))
     if entry.status == PENDING:
-        return under_way or state
+        return under_way
     if entry.status == CANCELLED:  # The entry of a single operation has replaced the last result.
         return state if entry.interval_ms else State.UNSEEN
     if entry.operation == "monitor":
@@ -126,7 +120,7 @@ def _next(state: State, entry: HistoryEntry) -> State:
 
 
 def _after_monitor(state: State, entry: HistoryEntry) -> State:
-    if entry.is_probe and entry.rc in UNSEEING:
+    if entry.finds_no_software:
         return State.STOPPED
     if entry.rc == NOT_RUNNING and entry.status in (DONE, ERROR):
         is_clean = entry.is_probe or entry.expected_rc == NOT_RUNNING or state in (State.UNSEEN, State.STOPPED)

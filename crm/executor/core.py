@@ -389,7 +389,7 @@ class Executor:
         return [Run(job.call_id, operation)]
 
     def _numbered(self, job: Job, now_ms: int) -> Job:
-        """Give a job its call id. All runs of a recurring operation have the same id, like their history entry."""
+        """Give a job its call id. The entries of a recurring operation usually keep that of its first run."""
         job.sent_ms = now_ms
         self._last_call += 1
         job.call_id = self._last_call
@@ -430,6 +430,8 @@ class Executor:
             effects.append(SetTimer(_timer(order), now_ms + order.interval_ms))
             if repeat.last == (result.rc, result.status):
                 return effects
+            if repeat.last is not None and not history.is_newest(call_id, epoch_s, resource.entries.values()):
+                repeat.call_id = call_id = job.call_id
             repeat.last = (result.rc, result.status)
             repeat.postponed = False
         resource.active = results.active_after(resource.active, order, result)

@@ -123,6 +123,14 @@ def postponed_entry(order: Order, call_id: int, node: str) -> Entry:
     return {**pending_entry(order, node), **own, "crm_feature_set": FEATURE_SET, **digests(order)}
 
 
+def is_newest(call_id: int, epoch_s: int, others: Iterable[Entry]) -> bool:
+    """Return whether a result with this call id and time counts as newer than the other entries.
+
+    Otherwise an older entry would hide it: one of the same second, or one from before the clock was set back.
+    """
+    return all((int(each["call-id"]), int(each.get("last-rc-change", 0))) < (call_id, epoch_s) for each in others)
+
+
 def is_superseded(entry: Entry | None, order: Order) -> bool:
     """Return whether the entry of a recurring operation has no result of this order.
 

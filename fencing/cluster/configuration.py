@@ -22,7 +22,7 @@ from lxml import etree
 from agents.types import AgentId
 from crm.cib import xml
 from crm.cib.inventory import Inventory
-from crm.cib.states import last_known_state
+from crm.cib.states import State, last_known_state
 from crm.controller import properties
 from crm.controller.durations import duration_ms
 from fencing import topology
@@ -125,7 +125,7 @@ def where_running(document: etree._Element) -> dict[str, str]:
         if state.get("crmd") == "offline":
             continue
         for resource in cast("list[etree._Element]", _DEVICES(state)):
-            if last_known_state(resource).is_running:
+            if last_known_state(resource) is State.ACTIVE:
                 found[resource.get("id", "")] = state.get("uname", "")
     return found
 

@@ -13,12 +13,12 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from crm.cib.history import DONE, ERROR, NOT_CONNECTED, PENDING, TIMED_OUT, UNSEEING, is_admitted
+from crm.cib.history import DONE, ERROR, NOT_CONNECTED, NOT_INSTALLED, PENDING, TIMED_OUT, is_admitted
 from crm.policy.digests import Change
 from crm.policy.history import migration
 from crm.policy.history.bans import ban, ban_everywhere, ban_target, replace_by_ban
 from crm.policy.history.fencing import can_fence
-from crm.policy.history.onfail import NOT_INSTALLED, on_fail, role_after_failure
+from crm.policy.history.onfail import on_fail, role_after_failure
 from crm.policy.model import (
     Cause,
     CheckDefinition,
@@ -71,7 +71,7 @@ class Interpreter:
         if not is_admitted(entry):
             return
         rsc, rc, status = self.rsc, entry.rc, entry.status
-        maskable = entry.is_probe and (rc in UNSEEING or status == NOT_INSTALLED) and not in_bundle(rsc)
+        maskable = entry.finds_no_software and not in_bundle(rsc)
         expired = self._is_expired(entry)
         if rc in (190, 191):
             rc = 0 if rc == 190 else 8

@@ -7,14 +7,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from crm.cib.history import NOT_INSTALLED
 from crm.policy.model import HistoryEntry, NodeKind, OnFail, Role
 from crm.policy.values import parse_integer
 
 if TYPE_CHECKING:
     from crm.policy.model import ClusterState, Node, Primitive
 
-NOT_INSTALLED: Final = 7
-"""The status for a missing agent. A stop with this status was not tried."""
 _VALUES: Final = {
     "block": OnFail.BLOCK,
     "fence": OnFail.FENCE,

@@ -91,7 +91,7 @@ class World:
         call = next(call for call, run in self.running.items() if run.operation.resource == resource)
         del self.running[call]
         self.now += 10
-        return self.take(self.executor.on_result(call, result, self.now, 200))
+        return self.take(self.executor.on_result(call, result, self.now, 200 + self.now // 1000))
 
     def fire(self, name: str) -> list[Effect]:
         self.now = max(self.now, self.timers.pop(name))
