@@ -26,7 +26,7 @@ from lxml import etree
 from crm.cib import xml
 from crm.cib.connections import containers, remote_nodes
 from crm.cib.history import is_pending, sorted_entries
-from crm.cib.states import found_inactive
+from crm.cib.states import State, found_inactive, state_of
 from crm.controller import clearing, membership, properties, remote, status
 from crm.controller.election import Facts
 from crm.controller.graph import CONNECTION, Action, ActionKind
@@ -176,7 +176,7 @@ class Guard:
                 self._forgiving.add(order.transition_key)
             steps = tuple(_steps(order))
             if steps and lost is None:
-                lost = frozenset() if self._may_start_early(document) else _lost(document)
+                lost = frozenset() if self._may_start_early(document) else status.lost_members(document)
             for step in steps:
                 others = self._interlock.refusal(step, lost or ())
                 if others and self._end_with_container(others, document, lost or ()):
@@ -256,7 +256,8 @@ class Guard:
             elif isinstance(update, Operation) and update.uname in places:
                 for node, what, active in _evidence(update, update.entry.get("transition-key") in self._forgiving):
                     self._interlock.found(node, what, active, private=not message.again)
-                    self._interlock.found(node, _arrival(what), False)
+                    if self.is_taken(node, _arrival(what)) and (active or not _is_expected(update, document)):
+                        self._interlock.found(node, _arrival(what), False)
         self._forgiving -= ended
         for step in waiting:
             self._interlock.take(step)
@@ -300,6 +301,12 @@ class Guard:
         for resource in () if told.lrm is None else etree.fromstring(told.lrm).iter("lrm_resource"):
             self._interlock.found(node, resource.get("id", ""), not found_inactive(resource))
             self._interlock.found(node, _arrival(resource.get("id", "")), False)
+
+
+def _is_expected(update: Operation, document: etree._Element | None) -> bool:
+    """Return whether a resource may still arrive after this result. Its node must remember that through a restart."""
+    known = None if document is None else status.lrm_resource(document, update.node_id, update.resource.id)
+    return state_of(known) is State.ARRIVING
 
 
 def _was_stopped(history: etree._Element) -> bool:
@@ -428,20 +435,3 @@ def _starts_early(document: etree._Element) -> bool:
         if any(pair.get("name") == "requires" and pair.get("value") in STARTS_EARLY for pair in pairs):
             return True
     return False
-
-
-def _lost(document: etree._Element) -> frozenset[str]:
-    """Return the absent nodes that may run unknown resources. Some of them may be off. Without fencing, return none.
-
-    A node that has left cleanly starts nothing, even if it has left resources running in maintenance.
-    """
-    if not properties.fencing_enabled(document):
-        return frozenset()
-    members = membership.configured_nodes(document)
-    seen: dict[str, bool] = {}
-    for state in xml.elements(xml.section(document, xml.STATUS), "node_state"):
-        name = state.get("uname", "")
-        if name in members and (present := state.get("in_ccm")) is not None:
-            seen[name] = present in ("false", "0") and state.get("expected") != "down"
-    startup = properties.fences_unseen(document)
-    return frozenset(node for node in members if seen.get(node, startup))

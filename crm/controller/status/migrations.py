@@ -20,6 +20,7 @@ from crm.controller.graph import CONNECTION, Action
 from crm.controller.status.elements import ensure_histories, set_values
 from crm.controller.status.reading import (
     child_with_id,
+    lost_members,
     lrm_resource,
     node_state_by_name,
 )
@@ -139,7 +140,10 @@ def _may_still_arrive(document: etree._Element, resource: etree._Element) -> boo
     """Return whether the newest result of a target may be from before the arrival of its resource.
 
     A lost source never reports the end of its migration. So a target that has found the resource ends the wait itself.
+    An unknown source may be any member that is lost.
     """
+    if resource.get(live_migrations.SOURCE) == UNKNOWN_SOURCE:
+        return found_inactive(resource) and bool(lost_members(document))
     source = node_state_by_name(document, resource.get(live_migrations.SOURCE, ""))
     lost = source is not None and source.get("crmd") == "offline"
     return _is_on_its_way(document, resource) and (not lost or found_inactive(resource))

@@ -9,6 +9,7 @@ from lxml import etree
 
 from crm.cib import xml
 from crm.cib.history import is_pending
+from crm.controller import properties
 
 _BY_ID: Final = etree.XPath("*[@id=$identity][1]")
 
@@ -102,3 +103,29 @@ def is_under_way(document: etree._Element, node_id: str, resource_id: str) -> bo
     """Return whether an operation on the resource was ordered on this node and has not ended."""
     known = lrm_resource(document, node_id, resource_id)
     return known is not None and any(map(is_pending, known))
+
+
+def configured_nodes(document: etree._Element) -> frozenset[str]:
+    """Return the names of the cluster nodes in the configuration, without remote nodes."""
+    return frozenset(
+        node.get("uname", "")
+        for node in xml.elements(xml.section(document, "nodes"), "node")
+        if node.get("type", "member") in ("member", "normal")
+    )
+
+
+def lost_members(document: etree._Element) -> frozenset[str]:
+    """Return the absent nodes that may run unknown resources. Some of them may be off. Without fencing, return none.
+
+    A node that has left cleanly starts nothing, even if it has left resources running in maintenance.
+    """
+    if not properties.fencing_enabled(document):
+        return frozenset()
+    members = configured_nodes(document)
+    seen: dict[str, bool] = {}
+    for state in node_states(document):
+        name = state.get("uname", "")
+        if name in members and (present := state.get("in_ccm")) is not None:
+            seen[name] = present in ("false", "0") and state.get("expected") != "down"
+    startup = properties.fences_unseen(document)
+    return frozenset(node for node in members if seen.get(node, startup))
