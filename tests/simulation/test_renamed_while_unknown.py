@@ -116,3 +116,36 @@ def test_a_refresh_finds_the_instances_of_a_clone_that_was_unique(
         assert (started, [sorted(box.running) for box in world.places]) == ([], before)
 
     assert play(story, cluster("unique clone", "old")).failure == "", f"seed {seed_for(3)}"
+
+
+def test_a_refreshed_clone_with_two_instances_on_a_node_becomes_anonymous(monkeypatch: pytest.MonkeyPatch) -> None:
+    def clone(unique: bool) -> Configuration:
+        values = {"globally-unique": str(unique).lower(), "clone-max": 2, "clone-node-max": 1 + unique}
+        pairs = "".join(f'<nvpair id="{name}" name="{name}" value="{value}"/>' for name, value in values.items())
+        whole = cluster("clone", "old")
+        whole.resources[-1] = (
+            f'<clone id="c"><meta_attributes id="u">{pairs}</meta_attributes>{primitive("old")}</clone>'
+        )
+        for node in ("n1", "n3") if unique else ():
+            whole.constraints.append(f'<rsc_location id="not-{node}" rsc="c" node="{node}" score="-INFINITY"/>')
+        return whole
+
+    def story(run: Course) -> None:
+        world, begun, beside, last = run.world, run.world.watch.action_begun, [], [""]
+
+        def watched(box: Box, operation: Operation) -> None:
+            last[0] = operation.resource
+            if operation.action == "start":
+                beside.append(sum(name.startswith("old") for each in world.places for name in each.running))
+            begun(box, operation)
+
+        assert {"old:0", "old:1"} <= world.boxes[2].running.keys()
+        monkeypatch.setattr(world.watch, "action_begun", watched)
+        monkeypatch.setattr(Temper, "takes_ms", lambda *_: AGENT_MS if last[0] == "old:0" else 10)
+        refresh(run)
+        run.clients.load(world.boxes[1], editing.replacement(clone(unique=False)))
+        world.run_for(10 * AGENT_MS)
+        assert max(beside) < 2
+        assert len(running(run, "old")) == 2
+
+    assert play(story, clone(unique=True)).failure == "", f"seed {seed_for(3)}"

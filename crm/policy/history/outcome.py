@@ -8,7 +8,8 @@ A history may also say nothing about the state: a refresh has emptied it, its on
 only result is a failure that has expired. The resource may run there unseen, and `crm.policy.actions.probes` keeps it
 from starting elsewhere. An absent member cannot be probed, and may have left in maintenance. So after an expired
 failure, the resource still counts as active there. A deleted resource has no parameters for a probe. So it counts as
-active with an empty history, and is stopped.
+active with an empty history, and is stopped. So is an unseen instance of an anonymous clone beside another one, because
+such a clone gets only one probe on a node.
 
 Theory of operation. `read_resources` interprets the entries. Then it decides which recurring operations are running,
 whether the node must be fenced because the resource may be active there, what the reaction to a failure requires, and
@@ -25,6 +26,7 @@ from typing import TYPE_CHECKING
 from crm.cib import connections
 from crm.cib.history import PENDING, active_window, is_plain_probe, pending_entries, sorted_entries
 from crm.cib.live_migrations import SOURCE
+from crm.cib.states import State, last_known_state, state_of
 from crm.policy.history.activity import add_active_node
 from crm.policy.history.bans import ban
 from crm.policy.history.fencing import request_fencing
@@ -80,12 +82,16 @@ def _read_resource(reader: Reader, node: Node, element: _Element) -> None:
     if not name:
         return
     state = reader.state
+    beside = reader.states_beside(element) if node.online else []
+    if State.UNSEEN in beside and state_of(element) is State.STOPPED:
+        return  # The clone would count as known on this node, and the unseen instance would get no probe.
+    crowded = bool(beside) and any(each.may_be_active for each in beside) and _is_unseen(element)
     arrived = reader.may_have_arrived(element)
     plain = not arrived and is_plain_probe(element)
     empty = not arrived and not plain and element.find("lrm_rsc_op") is None
     if arrived or empty:  # A shutdown lock proves nothing: it is set when the stop is ordered.
         _note_unseen(state, node, name)
-    lost = empty and element.get("shutdown-lock") is None and _is_stopped_unseen(reader, node, element)
+    lost = crowded or (empty and element.get("shutdown-lock") is None and _is_stopped_unseen(reader, node, element))
     if empty and not lost and not state.options.shutdown_lock:
         return
     rsc = find_resource(reader, node, name)
@@ -106,6 +112,12 @@ def _read_resource(reader: Reader, node: Node, element: _Element) -> None:
         # Only configured resources are probed, and only on nodes that can be reached.
         unprobed = arrived and (rsc.removed if node.online else node.is_remote)
         _take_entries(reader, rsc, history, active=unprobed or (lost and rsc.managed))
+    if crowded and rsc.managed:
+        rsc.failed = rsc.stop_required = True
+
+
+def _is_unseen(history: _Element) -> bool:
+    return state_of(history) is not State.ARRIVING and last_known_state(history) is State.UNSEEN
 
 
 def _is_stopped_unseen(reader: Reader, node: Node, element: _Element) -> bool:

@@ -9,13 +9,17 @@ Spec: Status of nodes; Mapping history to resources; Migration history.
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
+
+from lxml.etree import XPath
 
 from crm.cib.history import read_entry
 from crm.cib.live_migrations import SOURCE, is_sending
+from crm.cib.states import State, state_of
 from crm.policy.history.failcounts import FailCounts
 from crm.policy.model import ForceStop, HistoryEntry, Node, Primitive, Resource
 from crm.policy.nodes import find_node
+from crm.policy.values import base_name
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -24,6 +28,8 @@ if TYPE_CHECKING:
 
     from crm.policy.model import ClusterState, LrmResource
     from crm.policy.resources.unpack import Builder
+
+_HAS_NUMBERED: Final = XPath("boolean(*/@id[contains(., ':')])")
 
 
 class Reader:
@@ -41,6 +47,7 @@ class Reader:
         self.leftovers: list[Primitive] = []  # removed connections whose container is not yet known
         self._stops: dict[Primitive, list[int]] = {}  # where in the requests
         self._named: dict[str, list[Primitive]] = {}
+        self._namesakes: dict[_Element, dict[str, list[_Element]]] = {}  # by `lrm_resources` and base name
         self._histories: dict[str, dict[str, list[HistoryEntry]]] | None = None
 
     # --- names --------------------------------------------------------------------------------------------------------
@@ -59,6 +66,21 @@ class Reader:
         rsc.history_name = name
         if name is not None:
             self._named.setdefault(name, []).append(rsc)
+
+    def states_beside(self, history: _Element) -> list[State]:
+        """Return the states of the other instances of an anonymous clone on the same node.
+
+        A node has several only if the clone was unique before.
+        """
+        name, holder = base_name(history.get("id", "")), history.getparent()
+        zeroth = self.state.by_id.get(f"{name}:0")
+        if zeroth is None or zeroth.unique or holder is None:
+            return []
+        if holder not in self._namesakes:
+            by_name = self._namesakes[holder] = {}
+            for each in holder if _HAS_NUMBERED(holder) else ():
+                by_name.setdefault(base_name(each.get("id", "")), []).append(each)
+        return [state_of(each) for each in self._namesakes[holder].get(name, ()) if each is not history]
 
     # --- stops --------------------------------------------------------------------------------------------------------
 
