@@ -92,8 +92,10 @@ def not_configured(document: etree._Element, primitives: Iterable[str]) -> set[s
 
 
 def known(document: etree._Element) -> frozenset[str]:
-    """Return the names of remote nodes that are configured or connected."""
-    return frozenset(remote_nodes(document)) | connected_now(document)
+    """Return the names of remote nodes that are configured, connected, or deleted but not released."""
+    states = xml.elements(xml.section(document, xml.STATUS), "node_state")
+    in_use = (each for each in states if each.get("remote_node") == "true" and each.get("in_ccm") != "false")
+    return frozenset(remote_nodes(document)).union(each.get("uname", "") for each in in_use)
 
 
 def connected_now(document: etree._Element) -> frozenset[str]:

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from crm.policy.history.deleted_machines import add_deleted_machines, is_deleted_machine
 from crm.policy.history.fencing import container_of
 from crm.policy.history.instances import attach_leftovers
 from crm.policy.history.nodestate import compute_remote_status, note_fenced, read_cluster_node, read_remote_node
@@ -34,6 +35,7 @@ def read_status(state: ClusterState, builder: Builder, status: _Element) -> Read
     _first_pass(state, status)
     # Nodes are looked up anew in every round: history may bring nodes of removed connections.
     waiting = [each for each in status.iterchildren("node_state") if each.get("id") and each.get("uname")]
+    waiting = [each for each in waiting if not is_deleted_machine(each)]
     done: set[Node] = set()
     progress = True
     while progress:
@@ -47,6 +49,7 @@ def read_status(state: ClusterState, builder: Builder, status: _Element) -> Read
         for rsc in state.by_id.values():
             if rsc in reader.deferred_stops and rsc.active_nodes:
                 reader.force_stop(rsc, None)
+    add_deleted_machines(state, status)
     _finish_remote_nodes(reader)
     keep_needed_connections(state)
     return reader
