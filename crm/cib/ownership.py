@@ -14,7 +14,7 @@ replaced in any way. A part ends with its node or resource.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from copy import deepcopy
 from dataclasses import dataclass
 from enum import Enum, auto
@@ -30,7 +30,6 @@ _SETS_OF_AGENTS: Final = re.compile(r".+_replication|SAPHanaSR")
 _OF_AGENTS: Final = re.compile(
     r""".+_REPL_INFO  # mysql, mariadb, redis
     |.+-data-status  # pgsql
-    |master-.+  # permanent promotion scores, such as those of pgsqlms
     |rmq-node-attr-last-known-.+|db2hadr_.+|azure-events.*_.+|hana_\w{3}_.+|lpa_\w{3}_lpt""",
     re.VERBOSE,
 )
@@ -86,6 +85,18 @@ def strip(given: _Element, taken: Sequence[Part], kinds: Collection[Kind] = tupl
     return left
 
 
+def overruled(given: Iterable[_Element], current: _Element) -> list[str]:
+    """Return the names of the agents' records that these objects would change, if a file could do that."""
+    present = _records(xml.ensure_section(current, xml.CONFIGURATION))
+    wanted = {key: value for each in given for key, value in _records(each).items()}
+    return sorted({str(key[1]) for key, value in wanted.items() if present.get(key, value) != value} - OF_THE_DAEMONS)
+
+
+def _records(top: _Element) -> dict[tuple[_Owner, str | None], str | None]:
+    found = (part for kind, part in _parts(top) if kind is Kind.RECORD)
+    return {_name(part): part.pair.get("value") for part in found if part.pair is not None}
+
+
 def put_back(root: _Element, taken: Sequence[Part]) -> None:
     """Return parts to their places, if their nodes and resources still exist."""
     if not taken:
@@ -126,16 +137,18 @@ def _parts(top: _Element) -> Iterator[tuple[Kind, Part]]:
             yield Kind.WINDOW, Part(owner, holder, position)
         elif of_cluster or owner[0]:
             for number, pair in enumerate(holder):
-                if pair.tag == "nvpair" and (kind := _kind(holder, pair.get("name", ""))):
+                if pair.tag == "nvpair" and (kind := _kind(holder, pair.get("name", ""), pair.get("value", ""))):
                     yield kind, Part(owner, holder, position, pair, number)
 
 
-def _kind(holder: _Element, name: str) -> Kind | None:
+def _kind(holder: _Element, name: str, value: str) -> Kind | None:
     if holder.tag == "cluster_property_set":
         if name.startswith(certificates.PREFIX):
             return Kind.CERTIFICATE
         if name in OF_THE_DAEMONS or _SETS_OF_AGENTS.fullmatch(holder.get("id", "")):
             return Kind.RECORD
+    elif name.startswith("master-") and re.fullmatch(r"[+-]?(\d+|INFINITY)", value):
+        return Kind.RECORD  # a permanent promotion score, as pgsqlms writes it
     return Kind.RECORD if _OF_AGENTS.fullmatch(name) and holder.find("rule") is None else None
 
 

@@ -17,7 +17,7 @@ from crm.cib import xml
 from crm.cib.ownership import OF_THE_DAEMONS
 from crm.editing.configuration import ConfigurationError
 from crm.editing.grammar import canonical
-from crm.editing.grammar.statements import Parsed, parse
+from crm.editing.grammar.statements import LanguageError, Parsed, parse
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,9 +37,15 @@ class EditConflictError(ConfigurationError):
         super().__init__([f"somebody else has changed {each.name} since you began to edit" for each in conflicts])
 
 
-def seen_in(text: str) -> dict[str, str]:
-    """Return the fingerprint of each object in a text."""
-    return {key: _fingerprint(statements) for key, statements in _objects(text).items()}
+def seen_in(text: str) -> dict[str, str] | None:
+    """Return the fingerprint of each object in a text.
+
+    None if the text has mistakes, as that of a user who may read only parts of an object. It must still be shown.
+    """
+    try:
+        return {key: _fingerprint(statements) for key, statements in _objects(text).items()}
+    except LanguageError:
+        return None
 
 
 def merged(seen: Mapping[str, str], edited: str, present: str) -> list[Parsed]:

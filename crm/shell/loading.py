@@ -9,7 +9,7 @@ from lxml import etree
 
 from agents.secrecy import covered
 from crm.cib import xml
-from crm.cib.ownership import Kind
+from crm.cib.ownership import Kind, overruled
 from crm.editing import obsolete_options
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar import show
@@ -92,6 +92,7 @@ def _apply(shell: Shell, parsed: Sequence[Parsed], mode: Mode) -> bool:
 
     def action(configuration: Configuration) -> bool:
         statements, notes[:] = obsolete_options.todays(parsed, None if mode is Mode.REPLACE else configuration.root)
+        notes.extend(() if mode is Mode.CREATE else kept_records(parsed, configuration.root))
         configuration.apply(statements, mode)
         return configuration.changed
 
@@ -99,6 +100,12 @@ def _apply(shell: Shell, parsed: Sequence[Parsed], mode: Mode) -> bool:
     for note in notes:
         shell.warn(note)
     return changed
+
+
+def kept_records(parsed: Sequence[Parsed], cib: etree._Element) -> list[str]:
+    """Return a warning for each value of a file that is not applied, because an agent owns it."""
+    names = overruled((each.element for each in parsed), cib)
+    return [f"warning: {name} keeps its value, because an agent writes it; crm_attribute changes it" for name in names]
 
 
 def parse_text(text: str, source: str, mode: Mode) -> list[Parsed]:

@@ -18,6 +18,7 @@ from crm.console.pages.action import DISTURBING, WORDS, place
 from crm.console.pages.parameters import changes, settings
 from crm.editing.configuration import Configuration
 from crm.editing.edited_text import seen_in
+from crm.policy.settings import Settings
 from crm.verbs import agents
 
 if TYPE_CHECKING:
@@ -64,7 +65,8 @@ async def show(console: Console, request: web.Request, visitor: Visitor) -> web.
 def _properties(cib: _Element) -> list[tuple[str, str, str, str]]:
     """Return name, value, default and effect of the cluster's options. Those that are set come first."""
     pairs = cib.iterfind("configuration/crm_config/cluster_property_set/nvpair")
-    given = {pair.get("name", ""): pair.get("value", "") for pair in pairs}
+    in_effect = Settings(cib)
+    given = {name: in_effect.option(name) or "" for name in (pair.get("name", "") for pair in pairs)}
     known = {name: (option.default, option.effect) for name, option in CLUSTER_PROPERTIES.items()}
     return [(name, value, *known.get(name, ("", ""))) for name, value in given.items()] + [
         (name, "", *about) for name, about in known.items() if name not in given

@@ -10,14 +10,13 @@ from aiohttp import web
 
 from crm.api import errors
 from crm.api.errors import ApiError
-from crm.console.drafts import Draft, changed
+from crm.console.drafts import Draft, changed, current
 from crm.console.hidden_secrets import Cover, sealed
 from crm.console.pages.configuration import draft_of
 from crm.rehearsal.faults import Fault
 from crm.rehearsal.outcome import ORDER, Effect
 from crm.rehearsal.question import of_cluster
 from crm.rehearsal.run import Rehearsal, Result, rehearse
-from crm.verbs.target import read
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -49,7 +48,7 @@ class Answer:
 async def show(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:
     """Show what each fault would do to the services. With POST, the draft in the form counts as committed."""
     draft = draft_of(await request.post(), visitor.session) if request.method == "POST" else None
-    found = await console.daemon.verb(visitor.session, lambda target: answer(target, read(target), draft))
+    found = await console.daemon.verb(visitor.session, lambda target: answer(target, current(target), draft))
     kept = sealed(draft, Cover(), visitor.session) if draft is not None else ""
     body = console.html.render("what_if.html", found=found, sealed=kept, csrf=visitor.csrf)
     return console.page(request, visitor, "What if?", body)
@@ -65,7 +64,7 @@ def answer(target: Target, cib: _Element, draft: Draft | None = None) -> Answer 
         try:
             wanted = changed(target, cib, draft).root
         except ValueError as error:
-            raise ApiError(errors.INVALID, str(error)) from None
+            raise ApiError(errors.INVALID, Cover(draft.secret).message(str(error))) from None
     if max(sum(1 for _ in each.iter("primitive")) for each in (cib, wanted)) > MAX_RESOURCES:
         return None
     then = _rehearse(target, wanted)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 from lxml.etree import _Element
@@ -13,6 +14,7 @@ from crm.console.pages.configuration import draft_of
 from crm.editing.configuration import Configuration, ConfigurationError, Mode
 from crm.editing.edited_text import EditConflictError, seen_in
 from crm.editing.grammar.statements import parse
+from crm.shell import main
 from crm.verbs.documents import DocumentTarget
 
 WEB = "primitive web ocf:site:Web params port=80\n"
@@ -62,3 +64,16 @@ def test_a_conflict_shows_both_sides_and_can_then_be_decided() -> None:
 def test_a_new_resource_replaces_none() -> None:
     with pytest.raises(ConfigurationError, match="primitive db exists already"):
         result(START, draft_of({"id": "db", "agent": "ocf:site:Web"}, "session"))
+
+
+@pytest.mark.parametrize("objects", [[], ["db", "web"]])
+def test_the_editor_of_the_shell_keeps_them_too(
+    objects: list[str], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    theirs, file = START.replace("port=80", "port=81") + "primitive billing ocf:site:Web", tmp_path / "cib.xml"
+    file.write_text(xml.to_text(cluster(START)))
+    (tmp_path / "theirs.xml").write_text(xml.to_text(cluster(theirs)))
+    monkeypatch.setenv("CIB_file", str(file))
+    monkeypatch.setenv("VISUAL", f"sh -c 'cp {tmp_path}/theirs.xml {file}; sed -i s/size=1/size=2/ $0'")
+    assert main.start(["--force", "configure", "edit", *objects]) == 0
+    assert Configuration(xml.load(file)).text() == Configuration(cluster(theirs.replace("size=1", "size=2"))).text()

@@ -100,3 +100,10 @@ def test_an_edited_url_keeps_its_hidden_password() -> None:
 def test_the_remaining_recipient_keeps_its_own_password() -> None:
     now = loaded(xml.empty(), 'alert a webhook to "http://u:first@one" to "http://u:second@two"')
     assert "u:second@two" in xml.to_text(loaded(now, 'alert a webhook to "http://u:******@two"'))
+
+
+def test_records_that_a_file_cannot_change_are_named() -> None:
+    now = loaded(at_work("alice", "n2"), "node n1 attributes master-db=5 master-site=east", Mode.CREATE)
+    text = "node n1 attributes master-db=6 master-site=west db-data-status=DISCONNECT\nproperty dc-version=0"
+    assert ownership.overruled((each.element for each in parse(text)), now) == ["master-db"]
+    assert "west" in xml.to_text(loaded(now, text, Mode.UPDATE))
