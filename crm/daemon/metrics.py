@@ -2,9 +2,10 @@
 
 Theory of operation. There are three sources: counters made from the event log (`crm.metrics.counts`), the state of this
 daemon and of messaging, and the state of the cluster, which the policy worker reads from the CIB
-(`crm.metrics.pacemaker`). The last one is reused while the CIB stays the same, for `FRESH_S` at most, since rules and
-failure timeouts change its meaning. The older text is also served while the worker decides or rests (`REST`). So a
-decision waits for one scrape at most, and many scrapes do not delay it for long.
+(`crm.metrics.pacemaker`, `crm.metrics.health`). The last one is reused while the CIB and the daemon's status stay the
+same, for `FRESH_S` at most, since rules and failure timeouts change its meaning. The older text is also served while
+the worker decides or rests (`REST`). So a decision waits for one scrape at most, and many scrapes do not delay it for
+long. An older text never says that the health is good.
 
 Everyone who reaches the port may connect, so everything has a limit: the number of connections, the size of a request,
 and the time to send it and to read the answer. Requests that arrive while one is being answered get the same answer.
@@ -14,6 +15,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import json
 import logging
 import os
 import time
@@ -26,6 +28,7 @@ from crm.cib import xml
 from crm.daemon.alerting import Alerting
 from crm.daemon.clock import epoch_s
 from crm.daemon.eventlog import EventLog
+from crm.daemon.methods.cluster import ClusterMethods
 from crm.daemon.node import Node
 from crm.metrics import exposition
 from crm.metrics.counts import Counts
@@ -35,7 +38,7 @@ from messaging.client import QueryFailed
 FRESH_S: Final = 60
 QUERY_LIMIT_S: Final = 2.0
 """Time for messaging to report its state."""
-DESCRIBE_LIMIT_S: Final = 8.0
+DESCRIBE_LIMIT_S: Final = 7.0
 """Time for the policy worker to answer, after which an older description is served. Prometheus waits 10 s."""
 REST: Final = 4
 """Pause of the worker after an answer, as a multiple of the time that the answer took.
@@ -52,6 +55,8 @@ MAX_REQUEST_BYTES: Final = 8 * 1024
 CLIENT_LIMIT_S: Final = 10.0
 """Time from the connection to the end of the answer, without the collection."""
 LISTEN_AGAIN_S: Final = 30.0
+_JUDGED: Final = ("dc", "view", "quorum", "fencing", "cib", "unanswered", "silent_links", "crashing")
+"""Parts of the daemon's status that can change the verdict of health while the CIB stays the same."""
 _TICKS: Final = os.sysconf("SC_CLK_TCK")
 _PAGE: Final = os.sysconf("SC_PAGE_SIZE")
 
@@ -63,8 +68,14 @@ class Description:
     during the worker's pause (`REST`).
     """
 
-    def __init__(self, node: Node, now_s: Callable[[], float] = time.monotonic) -> None:
+    def __init__(
+        self,
+        node: Node,
+        now_s: Callable[[], float] = time.monotonic,
+        overview: Callable[[], Awaitable[dict[str, Any]]] | None = None,
+    ) -> None:
         self._node = node
+        self._overview = overview or ClusterMethods(node).overview
         self._now_s = now_s
         self._version = ""
         self._text = ""
@@ -73,7 +84,12 @@ class Description:
 
     async def get(self) -> tuple[str, bool, float]:
         """Return the text, whether it is current, and how many seconds it took."""
-        version, began = str(self._node.cib.version), self._now_s()
+        try:
+            async with asyncio.timeout(QUERY_LIMIT_S):
+                about = await self._overview()
+        except TimeoutError:
+            return self._text, False, QUERY_LIMIT_S
+        version, began = f"{self._node.cib.version} {[about.get(name) for name in _JUDGED]}", self._now_s()
         if self._text and version == self._version and began - self._made_s < FRESH_S:
             return self._text, True, 0.0
         if self._text and began < self._rest_until_s:
@@ -82,7 +98,7 @@ class Description:
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(DESCRIBE_LIMIT_S):
                 document = await self._node.cib.reader.read(xml.to_bytes)
-                text = await self._node.policy.describe(document, epoch_s())
+                text = await self._node.policy.describe(document + b"\0" + json.dumps(about).encode(), epoch_s())
         if text is not None:
             self._version, self._text, self._made_s = version, text, began
         ended = self._now_s()
@@ -114,7 +130,7 @@ class Collector:
         families = [*self._corosync(quorum, links), *self._own(), *self._messaging(links), *self.counts.families()]
         families += [*self._observers(), *self._processes()]
         families += scrapes({"pacemaker": (fresh, took_s), "corosync": (messaging, max(quorum_s, links_s))})
-        page: str = cluster + exposition.render(families)
+        page: str = (cluster if fresh else outdated(cluster)) + exposition.render(families)
         return page
 
     # --- the cluster -------------------------------------------------------------------------------------------------
@@ -260,6 +276,16 @@ class Collector:
                 memory.add(usage[0], process=name)
                 cpu.add(usage[1], process=name)
         return [memory, cpu]
+
+
+def outdated(text: str) -> str:
+    """Return a description that is not current, with the health `unknown` in place of `good`."""
+    good, unknown = (f'vigil_health{{state="{state}"}}' for state in ("good", "unknown"))
+    if not text:
+        return f"# TYPE vigil_health gauge\n{good} 0\n{unknown} 1\n"
+    if f"\n{good} 1" not in text:
+        return text
+    return text.replace(f"\n{good} 1", f"\n{good} 0").replace(f"\n{unknown} 0", f"\n{unknown} 1")
 
 
 def scrapes(collectors: Mapping[str, tuple[bool, float]]) -> list[Family]:

@@ -28,7 +28,11 @@ class Cluster:
         self.cib = SimpleNamespace(version="0.1.0", reader=Reader(lambda: etree.Element("cib")))
         self._takes_s = takes_s
         node = SimpleNamespace(cib=self.cib, policy=self)
-        self._description = Description(cast(Node, node), lambda: self.now_s)
+        self._description = Description(cast(Node, node), lambda: self.now_s, self.overview)
+        self.dc = "n1"
+
+    async def overview(self) -> dict[str, str]:
+        return {"dc": self.dc}
 
     async def describe(self, cib: bytes, epoch_s: int) -> str | None:
         self.asked += 1
@@ -49,6 +53,13 @@ def test_a_description_holds_until_the_cib_changes_and_for_a_minute() -> None:
     assert cluster.scrape() == ("description 2", True)
     cluster.now_s += 1
     assert cluster.scrape() == ("description 3", True)
+
+
+def test_the_loss_of_the_dc_is_described_although_the_cib_stays() -> None:
+    cluster = Cluster()
+    cluster.scrape()
+    cluster.dc = ""
+    assert cluster.scrape() == ("description 2", True)
 
 
 def test_while_the_worker_decides_the_last_description_is_given_and_marked_as_old() -> None:
