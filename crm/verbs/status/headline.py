@@ -95,7 +95,7 @@ def stopped_service(status: ClusterStatus) -> Notice | None:
     texts, hint = [], []
     if lost:
         nodes = dict.fromkeys(node for each in lost for leaf in leaves(each) for node in leaf.nodes)
-        gone = [node.name for node in status.nodes if node.name in nodes and node.state == "UNCLEAN"]
+        gone = [node.name for node in status.nodes if node.name in nodes and (node.state == "UNCLEAN" or node.kind)]
         texts.append(f"{names_of(lost)} ran on {' and '.join(gone)}, and the connection to it is lost.")
     if down:
         worst = outage(replace(status, quorate=True, notices=()), down)  # `crm status` prints the notices itself

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import replace
 
+from crm.verbs.status.findings import Health
 from crm.verbs.status.model import ClusterStatus
-from crm.verbs.status.services import everything
+from crm.verbs.status.services import everything, health
 from crm.verbs.status.verdict import judged
 
 
@@ -41,7 +42,8 @@ def is_enough(old: ClusterStatus, new: ClusterStatus) -> bool:
     behind them must be the same.
     """
     explained = any(each.reason for status in (old, new) for each in everything(status.resources))
-    return not explained and _facts(old) == _facts(new)
+    down = any(health(each) is Health.DOWN for each in new.resources)
+    return not (explained or down) and _facts(old) == _facts(new)
 
 
 def _facts(status: ClusterStatus) -> tuple[object, ...]:

@@ -12,6 +12,7 @@ from crm.policy.model import (
     Clone,
     ClusterState,
     Group,
+    Node,
     NodeKind,
     Primitive,
     Resource,
@@ -196,7 +197,7 @@ class Resources:
             return read
         wanted = [leaf for leaf in clone.leaves() if _target(leaf) not in (Role.STOPPED, Role.UNPROMOTED)]
         promoted = [leaf for leaf in wanted if leaf.role is Role.PROMOTED and not leaf.failed]
-        if not wanted or any(node.online for leaf in promoted for node in leaf.active_nodes):
+        if not wanted or any(not _is_lost(node) for leaf in promoted for node in leaf.active_nodes):
             return read
         same = self._explained(clone)
         cause = None if same is None else self._explanation.placement.why_not_promoted(same)
@@ -258,7 +259,7 @@ class Resources:
                 flags.append(SEVERAL_NODES)
             if rsc.lock_node is not None:
                 flags.append(f"locked to {rsc.lock_node.name}")
-            if any(not node.online and node.unclean for node in rsc.active_nodes):
+            if any(map(_is_lost, rsc.active_nodes)):
                 flags.append(ON_LOST_NODE)
         return tuple(flags)
 
@@ -318,6 +319,12 @@ def _closed(state: ClusterState) -> str:
         elif node.online and node.maintenance and not node.is_remote:
             found.append(f"{node.name} is in maintenance (end it: crm node ready {node.name})")
     return ", and ".join(found[:_MAX_REASONS]) if found else "no node may run resources"
+
+
+def _is_lost(node: Node) -> bool:
+    """Return whether nothing is known about a node: it is lost, or the member that was connected to it is."""
+    holders = [] if node.connection is None else node.connection.active_nodes
+    return any(nodes and all(each.unclean and not each.online for each in nodes) for nodes in ([node], holders))
 
 
 def _target(rsc: Resource) -> Role | None:

@@ -100,6 +100,18 @@ def test_missing_software_is_a_failure_only_while_the_service_is_down(rc: int) -
         assert (status.good, not status.failures) == (runs, runs)
 
 
+def test_a_service_behind_a_lost_member_is_not_known_to_run() -> None:
+    root = cluster("\nprimitive r1 ocf:pacemaker:remote", runs=False)
+    state = etree.SubElement(root.find("status"), "node_state", id="r1", uname="r1", remote_node="true", in_ccm="true")
+    etree.SubElement(etree.SubElement(state, "lrm", id="r1"), "lrm_resources")
+    happened(root, "2", "r1", "start", 0)
+    happened(root, "r1", "web", "start", 0)
+    assert read(root, OVERVIEW, NOW).good
+    root.find("status/node_state[@id='2']").attrib.update({"in_ccm": "false", "crmd": "offline"})
+    findings = read(root, OVERVIEW | NO_QUORUM, NOW).verdict.findings
+    assert {each.subject for each in findings if each.code is Code.SERVICE_DOWN} == {"r1", "web"}
+
+
 def test_the_cause_in_another_resource_needs_the_whole_configuration() -> None:
     before, root = read(cluster(AFTER_DB), OVERVIEW, NOW), cluster(AFTER_DB, runs=False)
     assert is_enough(before, merged(before, read(brief(cluster(AFTER_DB), ["web"]), OVERVIEW, NOW)))
