@@ -97,7 +97,7 @@ def _written(operation: Operation, ids: IdIndex) -> Iterator[tuple[str, str]]:
         if known is None:
             yield pair.get("id", ""), pair.get("name", "")
         elif operation.kind is Kind.MODIFY or _content(known) != _content(pair):
-            yield pair.get("id", ""), pair.get("name") or known.get("name", "")
+            yield pair.get("id", ""), pair.get("name", known.get("name", ""))
 
 
 def _may_collide(document: etree._Element, operation: Operation, names: Collection[str]) -> bool:
