@@ -35,7 +35,7 @@ SAID: Final = 12
 """Maximum number of events on the page."""
 MAX_PARTS: Final = 10
 """Maximum number of parts of a group or clone whose events are shown."""
-LIFETIMES: Final = (("1h", "one hour"), ("8h", "8 hours"), ("1d", "one day"), ("", "until somebody ends it"))
+LIFETIMES: Final = (("1h", "one hour"), ("8h", "8 hours"), ("1d", "one day"), ("forever", "until somebody ends it"))
 
 
 @dataclass(frozen=True, slots=True)

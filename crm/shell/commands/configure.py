@@ -167,13 +167,15 @@ def apply(
     parsed = loading.parse_text(text, "standard input" if file == "-" else file, mode)
     wanted = Configuration(shell.session.query_cib())
     _translate(lambda: wanted.apply(parsed, mode))
+    for note in loading.kept_records(parsed, wanted.base):
+        shell.warn(note)
     lines = difference.unified(wanted.base, wanted.root, ("now", file)) if wanted.changed else []
     if not lines:
         shell.say("unchanged")
         return
     shell.say("\n".join(lines))
     if plan:
-        changes.tell_plan(shell, wanted, ask=False)
+        changes.dry_run(shell, wanted)
         shell.say("would be changed")
         raise typer.Exit(WOULD_CHANGE)
     changes.change(shell, lambda configuration: configuration.apply(parsed, mode))

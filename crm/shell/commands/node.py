@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 from lxml import etree
 
+from agents import secrecy
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.cib import connections, xml
@@ -194,7 +195,8 @@ def show(context: typer.Context, node: Annotated[str | None, typer.Argument(meta
             configuration = xml.section(cib, xml.CONFIGURATION)
             root = configuration if not path.startswith("../") else cib
             for pair in () if root is None else root.iterfind(path.removeprefix("../")):
-                shell.say(f"  {pair.get('name')}={pair.get('value')}{title}")
+                name = pair.get("name", "")
+                shell.say(f"  {name}={secrecy.shown(name, pair.get('value', ''))}{title}")
 
 
 def _in_crmsh_words(cib: etree._Element, nodes: Iterable[NodeStatus], wanted: str | None) -> list[str]:
@@ -210,7 +212,8 @@ def _in_crmsh_words(cib: etree._Element, nodes: Iterable[NodeStatus], wanted: st
         kind = "remote" if node.name in remote else kind
         lines.append(f"{node.name}({node.id}): {kind}{'' if node.state != 'offline' else '(offline)'}")
         pairs = () if element is None else element.iterfind("instance_attributes/nvpair")
-        shown = " ".join(pair_text(pair.get("name") or "", pair.get("value") or "") for pair in pairs)
+        values = ((pair.get("name", ""), pair.get("value", "")) for pair in pairs)
+        shown = " ".join(pair_text(name, secrecy.shown(name, value)) for name, value in values)
         lines += [f"\t{shown}"] if shown else []
     return lines
 

@@ -5,7 +5,7 @@ Agents read and set their own utilization in monitors, so this module does not l
 
 from __future__ import annotations
 
-from crm.tools import exits
+from crm.tools import asking, exits
 from crm.tools.command import Failure
 from crm.verbs import values
 from crm.verbs.xmltext import escape
@@ -51,7 +51,9 @@ def change(cluster: Cluster, given: Given) -> int:
     if given.has("element"):
         return _change_element(cluster, given, name, value)
     wanted = values.Value(resource, given.text("nvpair"), given.text("set-name"), name, value, "")
-    done = values.put_all(cluster, wanted, kind(given), exactly=given.has("force"))
+    done = asking.change(
+        given, cluster, lambda target: values.put_all(target, wanted, kind(given), exactly=given.has("force"))
+    )
     for made in done if not given.has("quiet") else ():
         _say_relative(cluster, made, "update")
         where = f" set={made.set_id}" if made.set_id else ""
@@ -64,14 +66,18 @@ def remove(cluster: Cluster, given: Given) -> int:
     resource, name = given.text("resource"), given.text("delete-parameter")
     if given.has("element"):
         return _change_element(cluster, given, name, None)
-    gone = values.delete(
+    gone = asking.change(
+        given,
         cluster,
-        resource,
-        name,
-        kind(given),
-        set_id=given.text("set-name"),
-        pair_id=given.text("nvpair"),
-        exactly=given.has("force"),
+        lambda target: values.delete(
+            target,
+            resource,
+            name,
+            kind(given),
+            set_id=given.text("set-name"),
+            pair_id=given.text("nvpair"),
+            exactly=given.has("force"),
+        ),
     )
     for each in gone if not given.has("quiet") else ():
         _say_relative(cluster, each, "delete")

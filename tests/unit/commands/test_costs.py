@@ -1,0 +1,30 @@
+"""The table of costs is complete, documented, and the only way from a client to a cost."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+
+from crm.commands.costs import TABLE, Client, Kind, Stance
+
+ROOT = Path(__file__).resolve().parents[3]
+
+
+def test_the_reference_shows_the_table() -> None:
+    rows = re.findall(r"^\| `([a-z-]+)`[^|]*\| (.*) \|$", (ROOT / "docs/reference/costs.md").read_text(), re.MULTILINE)
+    assert {kind: tuple(row.split(" | ")) for kind, row in rows} == {kind: TABLE[kind] for kind in Kind}
+
+
+@pytest.mark.parametrize("client", [Client.SHELL_IN_SCRIPT, Client.TOOL_IN_SCRIPT, Client.CAREFUL_API])
+def test_nobody_asks_a_program(client: Client) -> None:
+    assert not client.kinds(Stance.ASKS)
+
+
+@pytest.mark.parametrize("client", ["shell", "tools", "console", "gateway"])
+def test_no_client_assembles_costs(client: str) -> None:
+    imports = re.compile(r"from crm\.(?:verbs|editing)\S* import (?:\([^)]*|.*)")
+    found = [each for path in (ROOT / "crm" / client).rglob("*.py") for each in imports.findall(path.read_text())]
+    assert found
+    assert [each for each in found if re.search(r"\b(losses|data_loss|safeguards|leaving)\b", each)] == []
