@@ -8,15 +8,15 @@ Decisions take long in a large cluster. So a review computes each part when a cl
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Iterator
 from copy import deepcopy
 from dataclasses import dataclass
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
-from crm.api.errors import ApiError
 from crm.cib import xml
 from crm.cib.own_requests import PROVISIONAL
+from crm.commands import departure
 from crm.commands.command import Command, Departure, Stage
 from crm.commands.costs import EVERYTHING, Cost, Kind, Refused
 from crm.editing.review import leaving
@@ -25,7 +25,7 @@ from crm.editing.review.plan import Plan, Step
 from crm.editing.review.unwatched import MAX_NAMED
 from crm.policy.reasons.words import listed
 from crm.policy.values import truthy
-from crm.verbs import data_loss, lifecycle, losses, quorum
+from crm.verbs import data_loss, lifecycle, losses
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.target import read
 
@@ -44,34 +44,17 @@ def review(command: Command[object], cluster: Target, *, thorough: bool = False)
     before = read(cluster)
     after = deepcopy(before)
     command.assume(DocumentTarget(after, check=False))
-    own = list(command.own_costs(before))
-    if command.departure in (Departure.SHUTDOWN, Departure.POWER):
-        own += _lose_votes(cluster, after, command.named)
+    lost_votes, afterwards = departure.assume(command, cluster, after)
     return Review(
         before,
         after,
         named=tuple(lifecycle.named(before, command.named)),
         thorough=thorough,
         departure=command.departure,
-        later=command.later(),
-        own_costs=tuple(own),
+        later=(*command.later(), *afterwards),
+        own_costs=(*command.own_costs(before), *lost_votes),
         data_loss=command.data_loss,
     )
-
-
-def _lose_votes(cluster: Target, after: _Element, nodes: Collection[str]) -> list[Cost]:
-    """Return the cost if the cluster has no quorum without these nodes, and mark that in `after`."""
-    try:
-        lost = quorum.lost_without(quorum.messaging(cluster, "quorum"), after, nodes)
-    except ApiError as error:
-        if isinstance(cluster, DocumentTarget):  # A document has no votes.
-            return []
-        # A user may fence nodes without the right to see the votes.
-        return [Cost(Kind.QUORUM, f"It is unknown whether the other nodes keep their quorum: {error.message}.")]
-    if not lost:
-        return []
-    after.set("have-quorum", "0")
-    return [Cost(Kind.QUORUM, lost)]
 
 
 @dataclass(frozen=True)

@@ -14,13 +14,14 @@ from typing import Final
 
 from lxml.etree import _Element
 
-from crm.policy.actions.model import Action
+from crm.policy.actions.model import PSEUDO, Action
 from crm.policy.model import Clone, Primitive
+from crm.policy.rounds import MAX_ROUNDS as MAX_ROUNDS
+from crm.policy.rounds import Rounds
 from crm.policy.schedule import Transition, schedule
 from crm.policy.simulate import execute
 
-MAX_ROUNDS: Final = 12
-"""Maximum number of transitions. A cluster that is not idle by then moves its resources back and forth."""
+LOST_QUORUM: Final = "no-quorum-panic"
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,8 +41,14 @@ def rounds(
     The caller may change the CIB between two rounds. `first`: a decision that the caller has made already, perhaps
     before such a change. `masked`: see `schedule`. `unfenceable`: nodes whose fencing never ends.
     """
-    for _ in range(MAX_ROUNDS):
+    limit = Rounds()
+    while True:
         transition = first or schedule(cib, now, masked=masked)
+        real = (each for each in transition.synapses if not each.flags & PSEUDO or each.task == "stonith")
+        plan = frozenset((each.key, each.node and each.node.name) for each in real)
+        if plan and not limit.admit(plan):  # The DC would drop this plan, too.
+            yield Round(transition, (), at_rest=False)
+            return
         execution = execute(cib, transition, now, realistic=True, unfenceable=unfenceable)
         at_rest = first is None and not execution.had_effect
         yield Round(transition, execution.executed, at_rest)
@@ -53,13 +60,24 @@ def rounds(
 def until_idle(cib: _Element, first: Transition, now: int, *, masked: bool = True) -> Iterator[Transition]:
     """Yield the transitions with actions that follow the first one. Changes the given CIB."""
     later = islice(rounds(cib, now, first=first, masked=masked), 1, None)
-    return (each.transition for each in later if not each.transition.idle)
+    return (each.transition for each in later if each.executed)
+
+
+def lose_quorum(cib: _Element) -> None:
+    """Record the loss of quorum as the DC tells its policy engine. Only then does `no-quorum-policy=fence` act."""
+    cib.set("have-quorum", "0")
+    cib.set(LOST_QUORUM, "1")
 
 
 def left_to_agents(actions: Iterable[Action]) -> tuple[str, ...]:
     """Return the promotable primitives that these actions start. Their agents then set new promotion scores."""
     started = (each.rsc for each in actions if each.task == "start" and isinstance(each.rsc, Primitive))
     return tuple(sorted({rsc.config_id for rsc in started if isinstance(rsc.top, Clone) and rsc.top.promotable}))
+
+
+def fencing_decides(node: str) -> str:
+    """Return the sentence for a forecast in which a node is fenced."""
+    return f"This assumes that the fencing of {node} succeeds, and that {node} stays off."
 
 
 def agent_decides(name: str) -> str:

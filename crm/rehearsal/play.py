@@ -15,10 +15,11 @@ from typing import Final
 from lxml.etree import SubElement, _Element
 
 from crm.cib import slow_stops
+from crm.controller import properties
 from crm.policy import forecast, inject
 from crm.policy.actions.model import PSEUDO, Action
 from crm.policy.inject import OperationSpec
-from crm.policy.model import Bundle, ClusterState, Primitive, Role
+from crm.policy.model import Bundle, ClusterState, Node, Primitive, Role
 from crm.policy.schedule import Transition
 from crm.policy.state import unpack
 from crm.policy.values import base_name, truthy
@@ -178,11 +179,11 @@ def _divided(stage: Stage, sides: Sequence[Names], now: int, votes: Votes, times
 def _reduced(stage: Stage, side: Names, votes: Votes, *, quorate: bool) -> Stage:
     """Record that only these members are left. Changes the CIB of the stage."""
     left = frozenset() if votes.resets and not quorate and _has_quorum(stage.cib) else side
+    lose = inject.node_fail if properties.fencing_enabled(stage.cib) else inject.node_down
     for name in stage.nodes - left:
-        inject.node_fail(stage.cib, name)
+        lose(stage.cib, name)
     if not quorate and _has_quorum(stage.cib):
-        inject.quorum(stage.cib, "false")
-        stage.cib.set("no-quorum-panic", "1")  # as the DC tells its policy engine that it had quorum before
+        forecast.lose_quorum(stage.cib)
     return replace(stage, nodes=left)
 
 
@@ -290,8 +291,13 @@ def placement_of(state: ClusterState, *, failed: bool = True) -> dict[str, tuple
     found: dict[str, list[Place]] = {name: [] for name, _ in parts}
     for name, part in parts:
         if failed or not part.failed:
-            found[name] += [Place(node.name, part.role is Role.PROMOTED) for node in part.active_nodes if node.online]
+            found[name] += [Place(node.name, part.role is Role.PROMOTED) for node in part.active_nodes if _is_up(node)]
     return {name: _sorted(places) for name, places in found.items()}
+
+
+def _is_up(node: Node) -> bool:
+    """Return whether a node is online. A remote node only seems so while its connection is on a lost member."""
+    return node.online and (node.connection is None or any(each.online for each in node.connection.active_nodes))
 
 
 def _sorted(places: Sequence[Place]) -> tuple[Place, ...]:

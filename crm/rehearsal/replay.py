@@ -55,7 +55,7 @@ class Records:
                 str(each.get("input") or ""), float(each["time_ms"]) / 1000, tuple(map(str, each.get("plan") or ()))
             )
             for each in events
-            if each.get("event") in ("transition", "transition_held", "decision_failed")
+            if each.get("event") in ("transition", "transition_held", "transition_dropped", "decision_failed")
         ]
         self._begin_s = min((each.at_s for each in self._decided), default=float("inf"))
 

@@ -20,9 +20,9 @@ from typing import Final
 from lxml import etree
 
 from crm.cib import connections
-from crm.editing.review import unwatched
+from crm.editing.review import power_cuts, unwatched
 from crm.editing.review.following import following
-from crm.policy.forecast import agent_decides, left_to_agents, until_idle
+from crm.policy.forecast import LOST_QUORUM, agent_decides, fencing_decides, left_to_agents, until_idle
 from crm.policy.model import Clone, Primitive, Role
 from crm.policy.reasons.held_up import HeldUp, held_up
 from crm.policy.render.summary import Change
@@ -36,6 +36,9 @@ MAX_RESOURCES: Final = 1000
 In larger clusters the decision takes too long for every edit. `crm --preview` shows it in any case. The limit does not
 apply while an edit can cost data.
 """
+VOTES: Final = "This assumes that the other nodes keep their quorum."
+MIDWAY: Final = "The cluster decides again when a remote node comes or goes. Services may then get other nodes."
+LAST_MOMENT: Final = "It depends on timing which services start elsewhere before the quorum ends."
 _DISTURBING: Final = frozenset({"Stop", "Move", "Restart", "Migrate", "Demote", "Recover"})
 _LEAVING: Final = frozenset({"Move", "Migrate"})
 
@@ -175,7 +178,17 @@ def of(
 
 
 def depends_on(transitions: list[Transition]) -> tuple[str, ...]:
-    return tuple(map(agent_decides, left_to_agents(action for each in transitions for action in each.synapses)))
+    """Return sentences about what the policy engine cannot know."""
+    started = left_to_agents(action for each in transitions for action in each.synapses)
+    cut = power_cuts.nodes(transitions)
+    voting = any(node.name in cut and node.online and not node.is_remote for node in transitions[0].state.nodes)
+    votes = [VOTES] if voting and transitions[-1].state.quorate else []
+    votes += [LAST_MOMENT] if transitions[0].state.cib.get(LOST_QUORUM) else []
+    changes = [each for one in transitions for each in one.summary.changes if not each.blocked]
+    connects = any(each.resource.is_connection and each.change != "Migrate" for each in changes)
+    placed = any(each.destination is not None and not each.resource.is_connection for each in changes)
+    midway = [MIDWAY] if placed and connects else []
+    return (*map(agent_decides, started), *map(fencing_decides, sorted(cut)), *votes, *midway)
 
 
 def _new_changes(transitions: list[Transition], anyway: list[Transition]) -> list[Change]:
@@ -185,7 +198,11 @@ def _new_changes(transitions: list[Transition], anyway: list[Transition]) -> lis
 
 def _changes(transitions: list[Transition]) -> dict[tuple[str, str, str], Change]:
     """Return each change once. A change may be blocked at first, so its last transition counts."""
-    return {(each.change, each.resource.id, each.details): each for one in transitions for each in one.summary.changes}
+    ended = power_cuts.stops(transitions)
+    gone = {(each.resource.id, _step(each).origin) for each in ended}
+    planned = (each for one in transitions for each in one.summary.changes)
+    kept = (each for each in planned if not each.blocked or (each.resource.id, _step(each).origin) not in gone)
+    return {(each.change, each.resource.id, each.details): each for each in (*kept, *ended)}
 
 
 def _new_fencing(transitions: list[Transition], anyway: list[Transition]) -> dict[str, str]:

@@ -12,8 +12,10 @@ from typing import Final
 
 from lxml import etree
 
+from crm.editing.review import power_cuts
 from crm.editing.review.plan import Later, course, depends_on
 from crm.policy.actions.model import PSEUDO
+from crm.policy.render.summary import Summary
 from crm.policy.schedule import Transition, schedule
 
 _ALSO: Final = {
@@ -35,7 +37,8 @@ def of(cib: etree._Element, *, masked: bool = True, later: Later = ()) -> list[s
     for each in transitions[1:]:
         more = [line for line in each.summary.lines() if line not in lines]
         lines += ["Then:", *more] if more else []
-    return [*lines, *depends_on(transitions)]
+    ended = Summary([], power_cuts.stops(transitions)).lines()
+    return [*lines, *ended, *depends_on(transitions)]
 
 
 def _also(transition: Transition) -> list[str]:

@@ -27,6 +27,7 @@ class Change:
     origin: Node | None = None
     destination: Node | None = None
     blocked: bool = False
+    next_role: Role = Role.STOPPED
 
 
 @dataclass(slots=True, frozen=True)
@@ -128,7 +129,9 @@ class _Leaf:
                 reason = f"due to {source.reason}{' (blocked)' if blocked else ''}"
             elif blocked:
                 reason = "blocked"
-        return Change(change, self.rsc, self._details(origin, destination), reason, origin, destination, blocked)
+        return Change(
+            change, self.rsc, self._details(origin, destination), reason, origin, destination, blocked, self.next_role
+        )
 
     def _details(self, origin: Node | None, destination: Node | None) -> str:
         role, following = ROLE_NAMES[self.role], ROLE_NAMES[self.next_role]

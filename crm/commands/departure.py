@@ -1,0 +1,62 @@
+"""Follow what happens to the rest of the cluster when a command takes nodes away.
+
+Theory of operation. The nodes take their votes along. If the others then lack quorum, they follow `no-quorum-policy`,
+unless their watchdogs reset them. Nobody waits for services to start elsewhere, so the plan loses quorum at once.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from functools import partial
+from typing import TYPE_CHECKING
+
+from crm.api.errors import ApiError
+from crm.commands.command import Command, Departure, Stage
+from crm.commands.costs import Cost, Kind
+from crm.policy import forecast, inject
+from crm.verbs import attributes, quorum
+from crm.verbs.documents import DocumentTarget
+from crm.verbs.resources import state_in
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+    from crm.verbs.target import Target
+
+
+def assume(command: Command[object], cluster: Target, after: _Element) -> tuple[list[Cost], list[Stage]]:
+    """Change the copy `after` for the first step of a departure. Return the cost in quorum, and the later steps."""
+    if command.departure not in (Departure.SHUTDOWN, Departure.POWER):
+        return [], []
+    state, power = state_in(after), command.departure is Departure.POWER
+    members = [node for node in state.nodes if not node.is_remote]
+    going = [node.name for node in members if node.name in command.named]
+    costs, lost, resets = _votes(cluster, after, command.named)
+    off = going if power else []
+    if resets:
+        off = [*off, *(node.name for node in members if node.online and node.name not in going)]
+    if lost:
+        forecast.lose_quorum(after)
+        for name in off if power else ():
+            inject.node_fail(after, name)
+    for name in going if state.options.shutdown_lock and not power else ():  # Unlike a standby, it moves nothing.
+        attributes.put(DocumentTarget(after, check=False), attributes.transient(name, "shutdown"), str(state.now))
+    return costs, [partial(_switch_off, off)] if off else []
+
+
+def _switch_off(off: Collection[str], copy: DocumentTarget) -> None:
+    for name in off:
+        inject.node_down(copy.load(), name)
+
+
+def _votes(cluster: Target, after: _Element, nodes: Collection[str]) -> tuple[list[Cost], bool, bool]:
+    """Return the costs, whether the others lose their quorum without these nodes, and whether they are reset then."""
+    try:
+        lost = quorum.lost_without(quorum.messaging(cluster, "quorum"), after, nodes)
+        resets = bool(lost and quorum.messaging(cluster, "watchdog").get("own", {}).get("open"))
+    except ApiError as error:
+        # A document has no votes. A user may fence nodes without the right to see the votes.
+        text = f"It is unknown whether the other nodes keep their quorum: {error.message}."
+        return [] if isinstance(cluster, DocumentTarget) else [Cost(Kind.QUORUM, text)], False, False
+    text = f"{lost} Its watchdogs reset it, unless on_quorum_loss is ignore." if resets else lost
+    return [Cost(Kind.QUORUM, text)] if lost else [], bool(lost), resets
