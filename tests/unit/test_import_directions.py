@@ -57,7 +57,7 @@ ALLOWED: dict[str, set[str]] = {
     "crm.events": set(),
     "crm.warm": {"agents.dataclass_cache", "agents.output"},
     "crm.alerts": {"agents.exit_codes", "crm.cib", "crm.policy"},
-    "crm.metrics": {"crm.cib", "crm.policy"},
+    "crm.metrics": {"crm.cib", "crm.policy", "crm.verbs"},
     "crm.policy": {"crm.cib", "agents.durations", "agents.exit_codes"},
     "crm.interlock": set(),
     "crm.rehearsal": {"crm.cib", "crm.controller", "crm.policy", "crm.verbs", "messaging"},
@@ -81,6 +81,7 @@ ALLOWED: dict[str, set[str]] = {
         "crm.warm",
     },
     "crm.simulator": {
+        *("crm.commands", "crm.editing", "crm.rehearsal", "crm.verbs"),
         *("messaging", "agents", "fencing", "crm.config", "crm.cib", "crm.policy"),
         *(
             "crm.remote",

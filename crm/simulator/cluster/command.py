@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 import time
+from collections import Counter
 from collections.abc import Iterable
 from functools import partial
 
@@ -20,6 +21,7 @@ class Totals:
     def __init__(self) -> None:
         self.outcomes = self.failures = self.virtual_ms = self.faults = self.calls = self.cuts = 0
         self.promises = self.actions = self.decisions = self.slowest_ms = self.refused = 0
+        self.statements: Counter[str] = Counter()
         self._began = time.monotonic()
 
     def add(self, outcome: Outcome) -> None:
@@ -32,6 +34,7 @@ class Totals:
         self.promises += outcome.counts.promises
         self.actions += outcome.counts.actions
         self.decisions += outcome.counts.decisions
+        self.statements += outcome.counts.statements
         self.refused += len(outcome.refused)
         self.slowest_ms = max(self.slowest_ms, outcome.settled_after_ms)
 
@@ -45,12 +48,15 @@ class Totals:
             f"{self.calls} calls of clients, {self.promises} promises kept; "
             f"slowest to settle {self.slowest_ms / 1000:.1f} s; "
             f"{self.refused} orders refused by interlocks",
+            f"{self.statements['plans']} plans, {self.statements['rehearsals']} rehearsals and "
+            f"{self.statements['verdicts']} verdicts were right; "
+            f"{self.statements['left open']} forecasts had left the outcome open",
         ]
 
 
 def run_one(scope: str, seed: int, mutant: str | None, trace: bool) -> Outcome:
     with installed(mutant):
-        return run(seed, trace, faultless=scope == "edits")
+        return run(seed, trace, faultless=scope == "edits", statements=True)
 
 
 def main(seeds: Iterable[int], mutant: str | None, trace: bool, jobs: int, scope: str = "cluster") -> int:

@@ -24,6 +24,7 @@ from typing import Final
 from lxml import etree
 
 from crm.cib import xml
+from crm.cib.history import is_pending
 from crm.cib.live_migrations import SOURCE
 from crm.cib.replica import configuration_bytes
 from crm.cib.store import CibStore
@@ -46,6 +47,7 @@ from crm.simulator.cluster.editing import Editor
 from crm.simulator.cluster.lasting import Lasting
 from crm.simulator.cluster.parts import Parts
 from crm.simulator.cluster.power import Switches
+from crm.simulator.cluster.statements import sequence
 from crm.simulator.cluster.storm import Storm
 from crm.simulator.cluster.swarm import ClusterSwarm, draw, draw_faultless
 from crm.simulator.cluster.watch import Counts, Promise
@@ -93,8 +95,11 @@ class Outcome:
     log: list[str] = field(default_factory=list)
 
 
-def run(seed: int, trace: bool = False, faultless: bool = False) -> Outcome:
-    """Run all phases of one seed. A Violation or any other error becomes the failure of the outcome."""
+def run(seed: int, trace: bool = False, faultless: bool = False, statements: bool = False) -> Outcome:
+    """Run all phases of one seed. A Violation or any other error becomes the failure of the outcome.
+
+    `statements`: afterwards, check plans, rehearsals and verdicts in the settled cluster.
+    """
     dice = Dice(seed)
     swarm = draw_faultless(dice) if faultless else draw(dice)
     outcome = Outcome(seed, swarm)
@@ -111,6 +116,10 @@ def run(seed: int, trace: bool = False, faultless: bool = False) -> Outcome:
             course.bring_up()
             course.safety()
             outcome.settled_after_ms = course.liveness()
+            cuts = world.power.cuts
+            if statements:
+                sequence.check(world)
+                world.power.cuts = cuts  # The totals count the fencing that random faults have caused.
         except Violation as violation:
             outcome.failure = world.failure or str(violation)
         except Exception as error:
@@ -391,7 +400,7 @@ class Course:
         guests = first.cib.inventory.containers
         stopped = {box.name for box in self.world.remotes.boxes.values() if box.name in guests and not box.powered}
         for entry in first.cib.document.iter("lrm_rsc_op"):
-            if entry.get("op-status") == "-1" and entry.get("on_node") not in stopped:
+            if is_pending(entry) and entry.get("on_node") not in stopped:
                 raise Violation(f"still pending in the status section: {entry.get('id')} on {entry.get('on_node')}")
         self._audit_promises(first)
         self._audit_definitions(first)

@@ -39,6 +39,8 @@ class FaultlessWatch(Watch):
 
     def event(self, box: Box, record: dict[str, Any]) -> None:
         super().event(box, record)
+        if self.faults_expected:
+            return
         match record["event"]:
             case "action_result" if _OUTDATED in record["text"]:
                 self._outdated |= {base_name(record["resource"])}
@@ -60,7 +62,7 @@ class FaultlessWatch(Watch):
         return any('loss-policy="fence"' in text for text in self._world.configuration.constraints)
 
     def guest_ends(self, guest: Box) -> None:
-        if any(self._world.remotes.guest_in(name) is guest for name in self._outdated):
+        if self.faults_expected or any(self._world.remotes.guest_in(name) is guest for name in self._outdated):
             return  # The container counts as failed, and the recovery of a failed container stops nothing inside.
         dc = self._world.dc()
         left = sorted(guest.running)
@@ -74,7 +76,7 @@ class FaultlessWatch(Watch):
         super().action_begun(box, operation)
         dc = self._world.dc()
         # Orderings do not always hold around an unmanaged resource.
-        if dc is None or dc.node is None or _UNMANAGED(dc.node.cib.document):
+        if self.faults_expected or dc is None or dc.node is None or _UNMANAGED(dc.node.cib.document):
             return
         for order in dc.node.cib.document.iterfind("configuration/constraints/rsc_order"):
             if order.get("then", "").startswith(DEPENDENT):

@@ -25,10 +25,13 @@ from crm.controller.transition import Transition
 from crm.daemon.executing import Executing
 from crm.daemon.fencing.watchdogs import SelfFencing
 from crm.daemon.group import Group
-from crm.daemon.remotes import Remotes
 from crm.daemon.replication import Replication
+from crm.editing.review import plan
 from crm.executor.core import Executor
+from crm.rehearsal.votes import Votes
+from crm.remote.link.connection import Connection
 from crm.simulator.mutants import Mutant, Patch, install
+from crm.verbs.status import verdict
 
 __all__ = ["MUTANTS", "installed"]
 
@@ -92,18 +95,18 @@ def _let_go_of_lost() -> tuple[Patch, ...]:
     A broken connection also counts as lost after one attempt, because connections are rarely cut for long. This second
     change alone would do no harm: the remote node would only be fenced earlier.
     """
-    fence, resume = Controller.fence, Remotes._resume
+    fence, handle = Controller.fence, Connection.handle
 
     def careless(self: Controller, action: Any, transition_key: str, *rest: Any, **more: Any) -> list[Effect]:
         if action.node in remote.known(self._cib.document):
             return self.confirmed_off(action.node, "off", transition_key)
         return fence(self, action, transition_key, *rest, **more)
 
-    async def impatient(self: Remotes, held: Any) -> None:
-        held.patience_s = 0
-        await resume(self, held)
+    def impatient(self: Connection, event: Any, now_ms: int) -> list[Any]:
+        self._patience_ms = 0
+        return handle(self, event, now_ms)
 
-    return ((Controller, "fence", careless), (Remotes, "_resume", impatient))
+    return ((Controller, "fence", careless), (Connection, "handle", impatient))
 
 
 # --- acknowledged changes
@@ -260,6 +263,21 @@ def _no_goodbye() -> tuple[Patch, ...]:
     return ((Group, "say_goodbye", silent),)
 
 
+# --- statements
+
+
+def _plan_first_step() -> tuple[Patch, ...]:
+    return ((plan, "course", lambda cib, first, *rest, **more: [first]),)
+
+
+def _rehearse_without_votes() -> tuple[Patch, ...]:
+    return ((Votes, "winners", lambda self, sides, **more: list(sides[:1])),)
+
+
+def _overlook_outages() -> tuple[Patch, ...]:
+    return ((verdict, "_services", lambda status: ()),)
+
+
 MUTANTS: Final = {
     mutant.name: mutant
     for mutant in (
@@ -283,5 +301,8 @@ MUTANTS: Final = {
         Mutant("trust-in-flight", "an operation under way is not written down before it runs", _trust_in_flight),
         Mutant("forget-absent", "a refresh also deletes what absent nodes may still run", _forget_absent),
         Mutant("no-goodbye", "a crm that leaves on purpose does not tell messaging", _no_goodbye),
+        Mutant("plan-first-step", "a plan ends after its first transition", _plan_first_step),
+        Mutant("rehearse-without-votes", "in a rehearsal, the rest always has quorum", _rehearse_without_votes),
+        Mutant("overlook-outages", "the verdict has no findings about services", _overlook_outages),
     )
 }

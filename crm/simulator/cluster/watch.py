@@ -21,18 +21,21 @@
 from __future__ import annotations
 
 import re
+from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, Final
 
 from agents.types import OcfCode, Operation, OperationResult, Standard
+from crm.cib.history import is_pending
 from crm.cib.replica import GroupView, Reply
 from crm.cib.xml import Version
 from crm.controller import status
 from crm.controller.graph import INFINITY
 from crm.controller.messages import Orders
 from crm.executor.core import Executor
+from crm.simulator.cluster.agents import operation_changes
 from crm.simulator.cluster.box import PROMOTED, STARTED, Box
 from fencing.cluster.configuration import read_configuration
 from messaging.types import Member, View, ViewId
@@ -83,6 +86,8 @@ class Counts:
     fencings: int = 0
     promises: int = 0
     lost_actions: int = 0
+    failures: int = 0
+    statements: Counter[str] = field(default_factory=Counter)
     events: dict[str, int] = field(default_factory=dict)
 
 
@@ -93,6 +98,13 @@ class Watch:
         self.fenced_as_configured = False
         """Whether a node was fenced without a fault, as by Pacemaker: `on-fail=fence` has answered a failure that an
         edit caused, or a maintenance has ended while a node with running resources was away."""
+        self.faults_expected = not world.cluster_swarm.faultless
+        self.operated: set[str] = set()
+        """Resources that an agent has started, stopped, moved or given another role."""
+        self.not_fenced: set[str] = set()
+        """Nodes whose fencing has failed."""
+        self.newly_scored: set[str] = set()
+        """Resources whose agent has set a promotion score on a node that had none."""
         self.counts = Counts()
         self.promises: list[Promise] = []
         self.attributes: list[AttributePromise] = []
@@ -127,6 +139,8 @@ class Watch:
         """Check a resource that has become active (or promoted) on a machine."""
         self.counts.starts += 1
         world, base = self._world, name.partition(":")[0]
+        if world.configuration.is_promotable(name) and not self._has_score(box, base):
+            self.newly_scored.add(base)
         others = [each for each in world.places if each is not box and each.powered]
         if world.configuration.runs_once(base):
             twice = [each.name for each in others if name in each.running]
@@ -138,6 +152,11 @@ class Watch:
             twice = [each.name for each in others if PROMOTED in _roles(each, base)]
             if twice:
                 self._fail(f"promoted twice: {name} on {box.name} and {', '.join(twice)}")
+
+    def _has_score(self, box: Box, name: str) -> bool:
+        path = f"status/node_state[@uname='{box.name}']/transient_attributes/*/nvpair[@name='master-{name}']"
+        nodes = (each.node for each in self._world.boxes.values() if each.node and each.node.controller.synced)
+        return all(node.cib.document.find(path) is not None for node in nodes)
 
     def overlooked(self, box: Box, operation: Operation) -> None:
         """Check an operation of a resource's new definition while the service of its former one still runs."""
@@ -177,6 +196,8 @@ class Watch:
     def action_ended(self, box: Box, operation: Operation, result: OperationResult) -> None:
         """Note the result of an agent. From now on, the cluster can know of it."""
         self.counts.actions += 1
+        if operation_changes(operation):
+            self.operated.add(operation.resource.partition(":")[0])
         gone = (operation.action == "stop" and result.ok) or (
             operation.action == "monitor" and result.rc == OcfCode.NOT_RUNNING
         )
@@ -260,6 +281,10 @@ class Watch:
                     self._fail(f"two DCs in view {view_id}: n{self._deciders[view]} and {box.name} decide")
             case "fence_requested" if self._is_away_with_resources(str(record["target"])):
                 self.fenced_as_configured = True
+            case "action_result" if not record["ok"]:
+                self.counts.failures += 1
+            case "fence_failed":
+                self.not_fenced.add(str(record["target"]))
             case "action_lost":
                 self.counts.lost_actions += 1
                 self._check_lost(box, node, record)
@@ -310,7 +335,7 @@ class Watch:
         history = status.history_of(node.cib.document, str(other.node_id))
         key = _INSTANCE.sub("", str(record["operation"]))
         for entry in () if history is None else history.iter("lrm_rsc_op"):
-            if entry.get("op-status") != "-1" or entry.get("operation_key") != key:
+            if not is_pending(entry) or entry.get("operation_key") != key:
                 continue
             life, when = self._reported.get((other.node_id, entry.get("transition-key", "")), (0, 0))
             known_ms = max(when, self._synced_ms.get(box.node_id, 0), self._synced_ms.get(other.node_id, 0))

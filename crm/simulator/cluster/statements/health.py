@@ -1,0 +1,50 @@
+"""Compares the verdict of health with what really runs.
+
+- A service that does not run has a finding: it is down, stopped on purpose, or in maintenance.
+- A service that is called down does not run within the reach of the node that says so.
+- The health is not good while a service is down or a member is missing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from typing import Final
+
+from lxml import etree
+
+from crm.simulator.clock import Violation
+from crm.simulator.cluster.box import Box
+from crm.simulator.cluster.statements import truth
+from crm.simulator.cluster.statements.terminal import Terminal
+from crm.simulator.cluster.world import ClusterWorld
+from crm.verbs import target
+from crm.verbs.status.findings import Code
+from crm.verbs.status.read import read
+
+_HAS_ROLE: Final = etree.XPath("configuration/resources/*[@id=$name]//nvpair[@name='target-role' and @value=$role]")
+
+
+def check(world: ClusterWorld, terminal: Terminal) -> None:
+    """Raise Violation if the verdict on this terminal is wrong."""
+    overview = terminal.call("status")
+    cib = target.read(terminal)
+    status = read(cib, overview, int(world.wall_s()))
+    said = {(each.code, each.subject) for each in status.verdict.findings}
+    side, wrong = truth.side_of(world, terminal.box), f"wrong verdict on {terminal.box.name}"
+    world.note(f"verdict on {terminal.box.name}: {truth.listed(f'{code} {subject}' for code, subject in said)}")
+    for name, parts in truth.services(cib).items():
+        if _HAS_ROLE(cib, name=name, role="Stopped"):
+            continue
+        promoted = () if _HAS_ROLE(cib, name=name, role="Unpromoted") else world.configuration.promotables
+        if (Code.SERVICE_DOWN, name) in said and _serves(truth.in_reach(world, side), parts, promoted):
+            raise Violation(f"{wrong}: {name} runs, but is called down")
+        told = said & {(Code.SERVICE_DOWN, name), (Code.SERVICE_IN_MAINTENANCE, name), (Code.MAINTENANCE_MODE, "")}
+        if not _serves(world.places, parts, promoted) and (status.good or not told):
+            raise Violation(f"{wrong}: {name} is down, but {'the health is good' if told else 'no finding says so'}")
+    if status.good and len(side) < len(world.boxes):
+        raise Violation(f"{wrong}: a member is missing, but the health is good")
+    world.watch.counts.statements["verdicts"] += 1
+
+
+def _serves(boxes: Iterable[Box], parts: set[str], promoted: Collection[str]) -> bool:
+    return parts <= {each.name for each in truth.running(boxes) if each.promoted or each.name not in promoted}

@@ -1,0 +1,59 @@
+"""Runs the checks of one seed: perhaps a death, then commands, then any fault. The verdict is checked after each."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Iterator
+from typing import Final
+
+from crm.daemon.methods import register
+from crm.simulator.cluster.statements import faults, health, plans, truth
+from crm.simulator.cluster.statements.terminal import Terminal, virtual_time
+from crm.simulator.cluster.world import ClusterWorld
+
+DEGRADED: Final = 0.35
+"""Share of the runs in which a node dies first."""
+COMMANDS: Final = 2
+TAKEN_BACK: Final = 0.6
+"""Share of the commands that a further one takes back."""
+
+
+def check(world: ClusterWorld) -> None:
+    """Raise Violation if a statement about this settled cluster is wrong. The cluster is damaged afterwards."""
+    world.note("--- statements")
+    rng = world.dice.of("statements")
+    prepare(world)
+    with virtual_time(world):
+        for at_rest in _changes(world, rng):
+            if not at_rest or not truth.members(world):
+                return
+            health.check(world, _terminal(world, rng))
+
+
+def prepare(world: ClusterWorld) -> None:
+    """Let the daemons serve clients. Keep each machine off that loses its power, as forecasts assume."""
+    world.watch.faults_expected = True
+    for box in world.places:
+        box.burnt_out = box.name not in world.configuration.guests.values()
+        if box.node is not None:
+            register(box.node)
+
+
+def _changes(world: ClusterWorld, rng: random.Random) -> Iterator[bool]:
+    """Check one forecast after the other. Yield after each whether the cluster is at rest."""
+    yield True
+    if rng.random() < DEGRADED:
+        yield faults.check(world, _terminal(world, rng), rng, "node")
+    later = []
+    for _ in range(COMMANDS):
+        terminal = _terminal(world, rng)
+        command, *back = plans.draw(world, terminal, rng)
+        later += back if rng.random() < TAKEN_BACK else []
+        yield plans.check(world, terminal, command)
+    for command in later:
+        yield plans.check(world, _terminal(world, rng), command)
+    yield faults.check(world, _terminal(world, rng), rng, rng.choice(("node", "network", "resource")))
+
+
+def _terminal(world: ClusterWorld, rng: random.Random) -> Terminal:
+    return Terminal(world, rng.choice(truth.members(world)))
