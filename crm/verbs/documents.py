@@ -23,8 +23,7 @@ from crm.cib.editor import IdIndex
 from crm.cib.settling import settled
 from crm.cib.upgrade_for_clients import resolved
 from crm.policy.settings import Settings
-from crm.verbs.problems import NO_CIB, UNREADABLE, UNWRITABLE, VerbError, no_node
-from crm.verbs.target import print_warning
+from crm.verbs.problems import NO_CIB, UNREADABLE, UNWRITABLE, VerbError, no_node, print_warning
 from crm.verbs.xmltext import counted, element, id_part, quoted
 
 if TYPE_CHECKING:

@@ -6,6 +6,8 @@ Their codes are those of the API, or one of the codes below. The message is one 
 
 from __future__ import annotations
 
+import sys
+
 from crm.api import errors
 from crm.api.errors import ApiError
 
@@ -57,3 +59,8 @@ def no_node(name: str, known: Iterable[str] = ()) -> VerbError:
 
 def bad_request(message: str) -> VerbError:
     return VerbError(errors.BAD_REQUEST, message)
+
+
+def print_warning(item: dict[str, str]) -> None:
+    """Print an item of the answer to a change."""
+    sys.stderr.write(f"WARNING: {item['message']}\n")

@@ -13,12 +13,11 @@ applies the differences as one transaction. If others have changed the configura
 from __future__ import annotations
 
 import os
-import sys
 
 from crm.api import errors, shadows
 from crm.api.client import Client
 from crm.api.errors import ApiError
-from crm.verbs.problems import VerbError, bad_request
+from crm.verbs.problems import VerbError, bad_request, print_warning
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -85,11 +84,6 @@ class Cluster(Client):
         if item["message"] not in self._warned:
             self._warned.add(item["message"])
             self._warn(item)
-
-
-def print_warning(item: dict[str, str]) -> None:
-    """Print an item of the answer to a change."""
-    sys.stderr.write(f"WARNING: {item['message']}\n")
 
 
 def cib_file() -> str | None:
