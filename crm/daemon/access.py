@@ -41,6 +41,7 @@ CHECKED: Final = frozenset(
             "events.remark",
             "status",
             "membership",
+            "node.ping",
             "wait",
         ),
         *(LOGIN, *FOR_GATEWAY, "console.link"),
@@ -49,7 +50,16 @@ CHECKED: Final = frozenset(
 )
 """Methods that check the access control lists themselves, or return nothing that the lists protect."""
 READING: Final = frozenset(
-    {"events", "events.recent", "events.query", "messaging.query", "metrics", "fencing.history", "fencing.devices"}
+    {
+        "events",
+        "events.recent",
+        "events.query",
+        "messaging.query",
+        "metrics",
+        "fencing.history",
+        "fencing.devices",
+        "replication.measure",
+    }
 )
 """Methods that return data about the whole cluster."""
 

@@ -8,6 +8,7 @@ from lxml import etree
 
 from agents import measurement
 from crm.cib import without_fencing, xml
+from crm.cib.history import is_pending
 from crm.controller import remote, status
 from crm.daemon import clock
 from crm.daemon.access import Visitor
@@ -52,7 +53,7 @@ def _overview(node: Node, dc: dict[str, Any] | None, view: View | None, document
         "pending": sorted(
             f"{entry.get('operation_key')} on {entry.get('on_node')}"
             for entry in document.iter("lrm_rsc_op")
-            if entry.get("op-status") == str(status.PENDING_STATUS)
+            if is_pending(entry)
         ),
         "view": None if view is None else _view(view),
         "quorum": {

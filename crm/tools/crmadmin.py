@@ -5,6 +5,8 @@ from __future__ import annotations
 import sys
 import time
 
+from crm.api import errors
+from crm.api.errors import ApiError
 from crm.tools import exits
 from crm.tools.cluster import connect, milliseconds, query
 from crm.tools.command import Failure, Given, only_command, run, usage
@@ -48,7 +50,7 @@ def work(given: Given) -> int:
         case "nodes":
             return _nodes(cluster, given)
         case "status":
-            return _status(cluster, given)
+            return _status(cluster, given, timeout_s)
     return _daemons(cluster, given)
 
 
@@ -81,19 +83,39 @@ def _nodes(cluster: Cluster, given: Given) -> int:
     return exits.OK
 
 
-def _status(cluster: Cluster, given: Given) -> int:
-    """Show the state of a node's controller. Only the DC has a coordinator's states; all others are S_NOT_DC."""
+def _status(cluster: Cluster, given: Given, timeout_s: float) -> int:
+    """Show the state of a node's controller.
+
+    The node itself has to answer. DRBD's fence-peer handler takes "ok" as a proof of life, and then lets the primary
+    write without waiting for fencing.
+    """
     name = given.text("status")
-    answer = cluster.call("status")
-    node = next((each for each in answer["nodes"] if name in (each["name"], each["id"])), None)
+    node = next((each for each in cluster.call("membership")["nodes"] if name in (each["name"], each["id"])), None)
     if node is None:
         raise Failure(f"there is no node {name}", exits.NOSUCH)
-    if node["state"] in ("offline", "unclean", "pending"):
-        raise Failure(f"the controller on {node['name']} does not answer: the node is {node['state']}", exits.ERROR)
-    state = (answer.get("dc_state") or "S_PENDING") if node["name"] == answer["dc"] else "S_NOT_DC"
+    try:
+        state = _ask(cluster, node["name"], timeout_s)
+    except ApiError as error:
+        text = f"the controller on {node['name']} does not answer: {error.message}"
+        raise Failure(text, exits.TIMEOUT if error.code == errors.TIMEOUT else exits.ERROR) from None
     print(state if given.has("quiet") else f"Controller on {node['name']} in state {state}: ok")
     given.answer(element("crmd", {"node_name": node["name"], "state": state, "result": "ok"}))
     return exits.OK
+
+
+def _ask(cluster: Cluster, node: str, timeout_s: float) -> str:
+    """Return the state that a node's controller reports now. Raise ApiError."""
+    try:
+        return str(cluster.call("node.ping", node=node, timeout_ms=int(timeout_s * 1000))["state"])
+    except ApiError as error:
+        if error.code != errors.UNKNOWN_METHOD:
+            raise
+        # Until its restart after an upgrade, the daemon here can ask only itself and the DC.
+        answer = cluster.call("status")
+        state = {answer["dc"]: answer.get("dc_state"), answer["node"]: answer["controller"]["state"]}.get(node)
+        if state is None:
+            raise
+        return str(state)
 
 
 def _daemons(cluster: Cluster, given: Given) -> int:

@@ -18,6 +18,7 @@ from crm.daemon.methods.cluster import ClusterMethods
 from crm.daemon.methods.console import ConsoleMethods
 from crm.daemon.methods.fencing import FencingMethods
 from crm.daemon.methods.gateway import GatewayMethods
+from crm.daemon.methods.measuring import MEASURE, MeasuringMethods
 from crm.daemon.methods.network import NetworkMethods
 from crm.daemon.methods.nodes import NodesMethods
 from crm.daemon.methods.quorum import QuorumMethods
@@ -39,6 +40,7 @@ def register(node: Node) -> None:
     )
     fencing, secrets, console = FencingMethods(node), SecretMethods(node), ConsoleMethods(node)
     report, turn = ReportMethods(node), Turn()
+    measuring = MeasuringMethods(node)
     table: dict[str, Callable[[Call], Any]] = {
         "cib.query": cib.query,
         "cib.apply": cib.apply,
@@ -47,6 +49,8 @@ def register(node: Node) -> None:
         "status": cluster.status,
         "membership": cluster.membership,
         "events.recent": cluster.events_recent,
+        "node.ping": cluster.ping,
+        MEASURE: measuring.measure,
         "node.fence": fencing.node_fence,
         "node.confirm_fenced": fencing.node_confirm_fenced,
         "fencing.history": fencing.history,
@@ -87,6 +91,7 @@ def register(node: Node) -> None:
     node.api.subscription("cib.changes", console.changes)
     node.peers.handler("report.files", report.peer_files)
     node.peers.handler(CURRENT, turn.current)
+    node.peers.handler(MEASURE, measuring.here)
     node.peers.handler("wait", cluster.dc_wait)
     node.peers.handler("describe", cluster.dc_describe)
     node.peers.handler("fence", fencing.dc_fence)

@@ -15,6 +15,7 @@ from crm.controller import remote, status
 from crm.controller.messages import Changes
 from crm.daemon.access import Visitor
 from crm.daemon.node import Node
+from crm.daemon.peers import Handler
 
 SYNC_LIMIT_S: Final = 10.0
 """Time for the members to be synchronised again. It is shorter than the timeout of a monitor that sets an attribute."""
@@ -81,6 +82,22 @@ class NodeMethods:
                 if error.code != errors.UNAVAILABLE:
                     raise
             await asyncio.sleep(ASK_AGAIN_S)
+
+    async def ask_member(
+        self, member: str, name: str, params: dict[str, Any], here: Handler, limit_s: float
+    ) -> dict[str, Any]:
+        """Return the answer of a member, which may be this node. Raise ApiError if there is none in time."""
+        node, uname = self.node, self.known_node(member)
+        group = {node.settings.node_id, *(node.controller.view.group if node.controller.view is not None else ())}
+        number = next((each for each in group if node.name_of(each) == uname), None)
+        if number is None:
+            raise ApiError(errors.UNAVAILABLE, f"{uname} is no member of the cluster now")
+        try:
+            async with asyncio.timeout(limit_s):
+                asked = here(params) if number == node.settings.node_id else node.peers.call(number, name, params)
+                return dict(await asked)
+        except TimeoutError:
+            raise ApiError(errors.TIMEOUT, f"{uname} did not answer within {limit_s:g} s") from None
 
     async def synchronised(self) -> None:
         """Wait until the members are synchronised. Await this before you compute a change to publish.

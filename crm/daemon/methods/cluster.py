@@ -16,6 +16,7 @@ from messaging.silent_links import silent_links
 from messaging.types import READ_ONLY
 
 WAIT_DEFAULT_MS: Final = 120_000
+PING_DEFAULT_MS: Final = 30_000
 GOES_ON: Final = (
     "The services there go on. Changes take effect, but are not safe until you repair that disk "
     "(for example: mount -o remount,rw) or take the node out (on it: crm cluster stop)"
@@ -91,6 +92,13 @@ class ClusterMethods(NodeMethods):
         except (ApiError, TimeoutError):
             return None
         return answer
+
+    async def ping(self, call: Call) -> dict[str, Any]:
+        """Ask a member's controller for its state. The answer proves that the member lived after the question."""
+        call.only("node", "timeout_ms")
+        limit_ms = call.integer("timeout_ms") or PING_DEFAULT_MS
+        answer = await self.ask_member(call.need_text("node"), "describe", {}, self.dc_describe, limit_ms / 1000)
+        return {"state": answer["state"]}
 
     async def dc_describe(self, params: dict[str, Any]) -> dict[str, Any]:
         return self.node.controller.describe()

@@ -1,0 +1,10 @@
+"""Knows the copies of replicated data: what each one has, and which of them may become the primary.
+
+| module | job |
+|---|---|
+| `records` | translates what the agents record about their standbys |
+| `drbd_bans` | reads the constraints with which DRBD keeps old data from being promoted |
+| `copies` | judges the copy on each node, from all of this |
+| `holds` | finds the copies that no preference may promote |
+| `elections` | gives forecasts the promotion scores that agents will set |
+"""
