@@ -102,7 +102,8 @@ class Parameter:
         except ValueError:
             raise Misconfigured(f"{self.name} is {text!r}, expected {expected}") from None
         if self.choices and text not in self.choices:
-            raise Misconfigured(f"{self.name} is {text!r}, expected {' or '.join(self.choices)}")
+            expected = " or ".join(filter(None, (", ".join(self.choices[:-1]), self.choices[-1])))
+            raise Misconfigured(f"{self.name} is {text!r}, expected {expected}")
         if (self.least is not None and value < self.least) or (self.most is not None and value > self.most):
             bounds = f"from {self.least}" if self.most is None else f"from {self.least or 0} to {self.most}"
             raise Misconfigured(f"{self.name} is {text}, expected {expected} {bounds}")
