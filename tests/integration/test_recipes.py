@@ -310,3 +310,10 @@ def test_postgresql_with_a_standby(room: Room) -> None:
     room.on(primary, here(block(page, "again")))
     room.crm(other, "resource", "cleanup", "dbs")
     room.wait(lambda: "HS:sync" in states(other), "there is a standby again")
+    # In a planned switch, the standby gets the primary's last record. Without the address, the sender would time out.
+    sql(other, "insert into t values (43)")
+    room.crm(other, "node", "standby", other, "--wait")
+    assert sql(primary, "select max(n) from t where not pg_is_in_recovery()") == "43"
+    last = room.on(other, f"{POSTGRESQL}/pg_controldata /srv/db | sed -n 's/^Latest checkpoint location: *//p'").strip()
+    received = sql(primary, "select pg_last_wal_receive_lsn()")
+    assert [int(part, 16) for part in received.split("/")] > [int(part, 16) for part in last.split("/")]

@@ -25,6 +25,7 @@ from crm.editing.review.advice import Advice, some
 from crm.editing.review.collisions import collisions
 from crm.editing.review.replicated import replicated
 from crm.editing.review.values import value_of, values
+from crm.policy.settings import Settings
 from crm.policy.values import truthy
 from crm.verbs.fence_reach import not_fenceable, without_device
 
@@ -175,8 +176,7 @@ def _cannot_migrate(cib: etree._Element) -> Iterator[Advice]:
 
 def _allowed_nowhere(cib: etree._Element) -> Iterator[Advice]:
     """Warn about resources that no location constraint allows anywhere in an opt-in cluster."""
-    options = cib.iterfind("configuration/crm_config/cluster_property_set/nvpair[@name='symmetric-cluster']")
-    if truthy(next((pair.get("value") for pair in options), None) or "true"):
+    if truthy(Settings(cib).option("symmetric-cluster") or "true"):
         return
     constraints = list(cib.iterfind("configuration/constraints/rsc_location"))
     if any(each.get("rsc-pattern") for each in constraints):
@@ -205,12 +205,9 @@ def _allowed_nowhere(cib: etree._Element) -> Iterator[Advice]:
 
 def _split_brain(cib: etree._Element) -> Iterator[Advice]:
     """Warn if both halves of a split cluster would run all resources, because quorum is ignored and fencing is off."""
-    options = {
-        pair.get("name"): pair.get("value")
-        for pair in cib.iterfind("configuration/crm_config/cluster_property_set/nvpair")
-    }
-    fencing = truthy(options.get("stonith-enabled") or options.get("fencing-enabled") or "true")
-    if fencing or (options.get("no-quorum-policy") or "").lower() != "ignore":
+    settings = Settings(cib)
+    fencing = truthy(settings.option("fencing-enabled") or "true")
+    if fencing or (settings.option("no-quorum-policy") or "").lower() != "ignore":
         return
     if len(cib.findall("configuration/nodes/node")) > 1 and cib.find("configuration/resources//primitive") is not None:
         yield Advice(

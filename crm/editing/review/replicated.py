@@ -8,6 +8,7 @@ notifications about promotion, or the resource that uses the data runs on anothe
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import combinations
 from typing import Final
 
 from lxml import etree
@@ -21,6 +22,9 @@ from crm.policy.values import truthy
 _NOTIFIED: Final = frozenset(("mysql", "mariadb", "pgsql", "pgsqlms", "redis"))
 """Agents that learn from notifications which instance is promoted. Their descriptions demand `notify=true`."""
 _PROMOTED: Final = frozenset(("promoted", "master"))
+_INVERSE: Final = {"start": "stop", "stop": "start", "promote": "demote", "demote": "promote"}
+_Action = tuple[str, str]
+"""A resource and what it does."""
 
 
 def replicated(cib: etree._Element) -> Iterator[Advice]:
@@ -48,7 +52,47 @@ def replicated(cib: etree._Element) -> Iterator[Advice]:
                 f"standbys follow the wrong one",
                 f"crm resource meta {clone.get('id')} set notify true",
             )
+        if clone is not None and promotable and agent == "pgsql":
+            yield from _address_goes_first(cib, primitive, str(clone.get("id")))
     yield from _not_with_promoted(cib)
+
+
+def _address_goes_first(cib: etree._Element, database: etree._Element, clone: str) -> Iterator[Advice]:
+    """Warn if the address through which PostgreSQL's standbys replicate can be removed before the demotion."""
+    wanted = values(cib, database, "instance_attributes").get("master_ip")
+    for address in cib.iterfind("configuration/resources//primitive") if wanted else ():
+        if values(cib, address, "instance_attributes").get("ip") != wanted:
+            continue
+        names = [str(each.get("id")) for each in (address, *address.iterancestors("group"))]
+        orders, demotion, top = dict(_orders(cib)), (clone, "demote"), names[-1]
+        wrong = [orders[pair] for name in names if (pair := ((name, "stop"), demotion)) in orders]
+        right = any((demotion, (name, "stop")) in orders for name in names)
+        repairs = [f"set symmetrical=false in {each}" for each in wrong]
+        if not right:
+            repairs.append(f"add: order {top}-stays Mandatory: {clone}:demote {top}:stop symmetrical=false")
+        if repairs:
+            yield Advice(
+                "address-before-demotion",
+                f"primitive {names[0]}",
+                f"the standbys of {clone} replicate through {names[0]} (master_ip), which can stop before the primary "
+                f"is demoted: they miss its last changes, and a planned switch waits for wal_sender_timeout (60 s); "
+                f"{', and '.join(repairs)}",
+            )
+
+
+def _orders(cib: etree._Element) -> Iterator[tuple[tuple[_Action, _Action], str]]:
+    """Yield each pair of actions that a constraint puts in order, with the id of the constraint."""
+    for order in cib.iterfind("configuration/constraints/rsc_order"):
+        action, identity = order.get("first-action", "start"), order.get("id", "")
+        chain = [
+            (reference.get("id", ""), each.get("action", "start"))
+            for each in order.iterchildren("resource_set")
+            for reference in each.iterchildren("resource_ref")
+        ] or [(order.get("first", ""), action), (order.get("then", ""), order.get("then-action", action))]
+        yield from ((pair, identity) for pair in combinations(chain, 2))
+        if truthy(order.get("symmetrical", "true")):
+            back = [(name, _INVERSE.get(each, each)) for name, each in reversed(chain)]
+            yield from ((pair, identity) for pair in combinations(back, 2))
 
 
 def _without_promotion(primitive: etree._Element, clone: etree._Element | None) -> Advice:
