@@ -37,6 +37,7 @@ from crm.policy.reasons.hands_off import failures, stopped_after, why_hands_off
 from crm.policy.reasons.placement import FOR_ROLES, NodeView, Placement, is_to_be_stopped
 from crm.policy.reasons.planned import PlannedActions
 from crm.policy.reasons.words import listed, place_of, signed, stopped_by_role, why_chosen
+from crm.policy.replicas import holds
 from crm.policy.schedule import schedule
 from crm.policy.values import ROLE_NAMES, show_score
 
@@ -223,6 +224,8 @@ class Explanation:
             said.append(f"  not promoted: {nobody}")
         elif promoted:
             said.append(f"  promoted, because its promotion score, {show_score(score)}, is among the highest")
+        elif doubt := holds.reason(self.state, leaf.top, node):
+            said.append(f"  not promoted, whatever the preferences: {doubt}")
         elif score < 0:
             said.append(f"  not promoted: its promotion score is {show_score(score)}, which is below 0")
         else:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from lxml import etree
 
@@ -11,7 +11,8 @@ def related(cib: etree._Element) -> dict[str, int]:
     """Return a number for each resource. Connected resources have the same number.
 
     Resources are connected if they are in the same group, clone or bundle, or if a constraint other than a location
-    names both. Connections through other resources count, too. Utilization connects all resources.
+    names both. Connections through other resources count, too. Utilization connects all resources. A database is
+    connected with the resource that measures its delay.
     """
     leader: dict[str, str] = {}
 
@@ -26,6 +27,8 @@ def related(cib: etree._Element) -> dict[str, int]:
 
     for element in cib.iterfind("configuration/resources/*"):
         join([str(each.get("id")) for each in element.iter("primitive", "group", "clone", "master", "bundle")])
+    for meter, measured in meters(cib):
+        join([meter, measured])
     for constraint in cib.iterfind("configuration/constraints/*"):
         if constraint.tag != "rsc_location":
             named = [constraint.get(key) for key in ("rsc", "with-rsc", "first", "then")]
@@ -35,3 +38,10 @@ def related(cib: etree._Element) -> dict[str, int]:
         join(list(leader))  # capacity is shared by all
     numbers: dict[str, int] = {}
     return {name: numbers.setdefault(find(name), len(numbers)) for name in list(leader)}
+
+
+def meters(cib: etree._Element) -> Iterator[tuple[str, str]]:
+    """Yield the id of each `ocf:vigil:Replication`, with the id of the database that it measures."""
+    for meter in cib.iterfind("configuration/resources//primitive[@type='Replication']"):
+        for pair in meter.iterfind("instance_attributes/nvpair[@name='resource']"):
+            yield str(meter.get("id")), str(pair.get("value"))

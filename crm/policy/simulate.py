@@ -24,6 +24,7 @@ from crm.policy.digests import attribute_digest
 from crm.policy.graph import FEATURE_SET
 from crm.policy.inject import NO_UUID, OperationSpec, child, count_failure
 from crm.policy.model import INFINITY, Primitive
+from crm.policy.replicas import elections
 from crm.policy.schedule import Transition
 from crm.policy.values import base_name, parse_integer
 
@@ -115,6 +116,9 @@ class _Simulation:
                 ready, later = later, []
         if any(waiting) and not self.result.failed:
             self.result.complete = False
+        if self.realistic and self.result.complete:
+            for node, name, score in elections.scores_after(self.transition):
+                self.status.set_attributes(node.name, node.id, {name: score})
         return self.result
 
     def _priority(self, action: Action) -> int:
@@ -144,7 +148,8 @@ class _Simulation:
         if node is None:
             return
         if action.task == "do_shutdown":
-            self.status.fence(node.name, node.id)
+            locks = {rsc.id: since for rsc, (where, since) in self.transition.plan.locks.items() if where is node}
+            self.status.shut_down(node.name, node.id, locks)
         elif action.task == "lrm_delete":
             self.status.forget(node.name, node.id, self._name(action))
         else:
@@ -331,6 +336,16 @@ class _StatusSection:
         ):
             state.set(attribute, value)
         self.forget_all(name, identity)
+
+    def shut_down(self, name: str, identity: str, locks: Mapping[str, int]) -> None:
+        """Record that a node has left. Only the histories with a shutdown lock stay. `locks`: their times."""
+        state = self.node_state(name, identity)
+        locked = [(self._find(state, resource), since) for resource, since in locks.items()]
+        self.fence(name, identity)
+        for history, since in locked:
+            if history is not None:
+                history.set("shutdown-lock", str(since))
+                self._resources_of(state).append(history)
 
     def set_attributes(self, name: str, identity: str, values: Mapping[str, str]) -> None:
         """Set transient attributes of a node."""

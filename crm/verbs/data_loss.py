@@ -1,9 +1,7 @@
-"""Refuse changes that would lose data, because they promote a standby that lacks changes of the running primary.
+"""Say which data a change would lose, because it promotes a copy that may lack changes, or ends DRBD's protection.
 
-Theory of operation. `careful` runs a verb first on a copy of the CIB. The policy engine returns the instances that the
-DC would demote and promote until it is idle. `replication` returns the standbys that lack data. If one of these would
-be promoted, the verb does not run. All clients use `careful`, so they all refuse the same changes. No copy is made
-while all standbys have their data. Changes of a file or a shadow are not checked, because they move nothing.
+Theory of operation. `of_promotion` is the rule, for the review of commands and for the advice of `crm why`. Beside a
+primary, only a standby that is known to follow is safe. Without a primary, the last one has the newest data.
 """
 
 from __future__ import annotations
@@ -15,8 +13,11 @@ from copy import deepcopy
 from typing import TYPE_CHECKING, Final, Protocol, TypeVar
 
 from crm.policy.forecast import until_idle
+from crm.policy.model import Node
+from crm.policy.replicas import copies, drbd_bans, holds, records
+from crm.policy.replicas.copies import Copies
+from crm.policy.replicas.records import Progress
 from crm.policy.schedule import schedule
-from crm.verbs import replication
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.problems import UNSAFE, VerbError
 from crm.verbs.resources import state_in
@@ -28,9 +29,9 @@ if TYPE_CHECKING:
     from crm.verbs.target import Target
 
 T = TypeVar("T")
-_PROMOTED: Final = re.compile(r"-> Promoted (\S+)$")
-"""Pattern for the node on which a step promotes an instance. Several kinds of steps do this: Promote, Restart..."""
-_PRIMARY: Final = re.compile(r"Promoted ")
+_PROMOTED: Final = re.compile(r"-> Promoted (\S+)$|-> (\S+) Promoted$")
+"""Pattern for the node on which a step promotes an instance. Several kinds of steps do this: Promote, Move..."""
+_PRIMARY: Final = re.compile(r"Promoted |\S+ -> \S+ Promoted$")
 """Pattern for a step that stops or demotes a promoted instance: `Promoted n1`, `Promoted -> Unpromoted n1`."""
 
 
@@ -57,11 +58,66 @@ def careful(
     return verb(target)
 
 
-def is_possible(cib: _Element) -> bool:
-    """Return whether a standby lacks data of its running primary."""
+def replicated(cib: _Element) -> list[Copies]:
+    """Return the replicated primitives of a CIB."""
     if cib.find(".//master") is None and cib.find(".//nvpair[@name='promotable']") is None:
-        return False  # Only promotable clones have standbys. Most clusters need no policy engine to know this.
-    return any(each.endangers for each in replication.read(state_in(cib)))
+        return []  # Only promotable clones have standbys. Most clusters need no policy engine to know this.
+    return copies.read(state_in(cib))
+
+
+def is_possible(cib: _Element) -> bool:
+    """Return whether the promotion of some copy could lose data."""
+    return any(
+        of_promotion(data, node)
+        for data in replicated(cib)
+        for node in (data.state.nodes if len(data.running) < data.clone.clone_max else data.running)
+    )
+
+
+def of_promotion(data: Copies, node: Node) -> str:
+    """Return sentences about what is lost if a node becomes the only primary; empty if nothing."""
+    if node in data.primaries:
+        return ""
+    reading, last = data.on(node), data.last_primary
+    state = f"{data.clone.id}: {node.name} {reading.text}"
+    if data.primaries:
+        lacks = "the changes that it lacks" if reading.progress is Progress.BEHIND else "any changes that it lacks"
+        primaries = ", ".join(each.name for each in data.primaries)
+        return "" if reading.progress.is_safe else f"{state}. If it replaces {primaries}, {lacks} are lost."
+    lost = "If it is promoted, the changes that it lacks are lost."
+    if data.bans:
+        return f"{state}. {lost}" if data.ban_of(node) else ""
+    if node is last or (data.agent != records.DRBD and holds.is_switching(data, node)):
+        return ""
+    if last is not None:
+        return f"{data.clone.id}: {last.name} was the last primary, and {node.name} may have older data. {lost}"
+    # Before the first promotion every standby is disconnected. A stopped instance has no score that could tell more.
+    judged = data.agent == records.PGSQL or (node in data.running and data.agent not in records.SILENT)
+    return f"{state}. {lost}" if judged and reading.progress is Progress.BEHIND else ""
+
+
+def unprotected(base: _Element, root: _Element) -> str:
+    """Return sentences about the bans by DRBD that an edit removes or weakens, while it keeps their resource."""
+    if not drbd_bans.constraints_in(base):
+        return ""
+    kept = replicated(root)
+    return " ".join(
+        f"{ban}. Without this constraint the old data can be promoted, and these writes are lost then. "
+        f"DRBD removes it by itself after the resync."
+        for data in replicated(base)
+        for ban in data.bans
+        if any(
+            node.name in ban.banned and later.ban_of(node) is None
+            for later in kept
+            if _device(later) == _device(data)
+            for node in later.state.nodes
+        )
+    )
+
+
+def _device(data: Copies) -> str:
+    """Return a name of the data that stays the same when their resource is renamed."""
+    return data.parameters.get("drbd_resource", data.name)
 
 
 def lost_by(cib: _Element, verb: Callable[[DocumentTarget], object]) -> str:
@@ -71,7 +127,7 @@ def lost_by(cib: _Element, verb: Callable[[DocumentTarget], object]) -> str:
     changed = deepcopy(cib)
     verb(DocumentTarget(changed, check=False))
     now = int(time.time())
-    first = schedule(changed, now, for_dc=True)
+    first = schedule(changed, now)
     changes = [each for step in (first, *until_idle(changed, first, now)) for each in step.summary.changes]
     return of(cib, [_Change(each.resource.id, each.details.strip()) for each in changes])
 
@@ -88,12 +144,15 @@ def of(base: _Element, steps: Iterable[Step]) -> str:
     `base`: the CIB before the change.
     """
     known = [(step.what.partition(":")[0], step.where) for step in steps]
-    promoted = {(what, found[1]) for what, where in known if (found := _PROMOTED.search(where))}
+    promoted = {(what, found[1] or found[2]) for what, where in known if (found := _PROMOTED.search(where))}
     if not promoted:
         return ""
     ended = {what for what, where in known if _PRIMARY.match(where)}
-    return " ".join(
-        f"{each.resource}: {each.node} {each.text}. If it replaces {each.primary}, the changes that it lacks are lost."
-        for each in replication.read(state_in(base))
-        if each.endangers and (each.instance, each.node) in promoted and each.instance in ended
+    texts = (
+        of_promotion(data, node)
+        for data in replicated(base)
+        if data.name in ended or not any(node in data.running for node in data.primaries)
+        for node in data.state.nodes
+        if (data.name, node.name) in promoted
     )
+    return " ".join(filter(None, texts))

@@ -10,9 +10,6 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from crm.cib import xml
-from crm.cib.own_requests import PROVISIONAL
-from crm.policy.values import truthy
 from crm.verbs import protection, safeguards
 
 if TYPE_CHECKING:
@@ -42,15 +39,3 @@ def of_edit(base: etree._Element, root: etree._Element) -> tuple[Loss, ...]:
         # Maintenance is there to leave running services alone, so only what is down already is a loss at once.
         found.append(Loss(str(unprotected), now=bool(unprotected.down)))
     return tuple(found)
-
-
-def warnings(base: etree._Element, root: etree._Element) -> tuple[str, ...]:
-    """Return sentences about what an edit takes away, and about an edit that may be lost itself."""
-    found = [each.text for each in of_edit(base, root)]
-    if not truthy(base.get("have-quorum", "true")) and _differ(base, root):
-        found.append(f"{PROVISIONAL.message[0].upper()}{PROVISIONAL.message[1:]}.")
-    return tuple(found)
-
-
-def _differ(base: etree._Element, root: etree._Element) -> bool:
-    return xml.configuration_digest(base) != xml.configuration_digest(root)

@@ -3,7 +3,7 @@
 Theory of operation. The constraints have the names of Pacemaker's (`cli-prefer-RSC`, `cli-ban-RSC-on-NODE`), so that
 Pacemaker's tools and ours can undo each other's moves. Each verb is one transaction, so there is always either the old
 or the new constraint. A move replaces an earlier one, and removes a ban from its target node. A ban removes a move to
-its node.
+its node. For a move, a promotable clone is where it is promoted, and its other instances run on.
 """
 
 from __future__ import annotations
@@ -19,6 +19,8 @@ from crm.cib import xml
 from crm.policy.dates import parse_date, show_utc
 from crm.policy.model import Bundle, Clone, ClusterState, Group, Primitive, Resource, Role
 from crm.policy.reasons.facts import BAN, PREFER
+from crm.policy.related import related
+from crm.policy.replicas import copies, elections, holds
 from crm.verbs.problems import NOT_SO, SEVERAL, VerbError, bad_request
 from crm.verbs.resources import find, find_node, places, state_in
 from crm.verbs.target import edit
@@ -66,24 +68,39 @@ def move(
 
     def plan(cib: _Element) -> Moved:
         state, rsc = _meant(cib, resource, promoted)
+        has_primary = isinstance(rsc, Clone) and bool(active_on(rsc, promoted=True))
+        # Such an agent gives its standby no score, and can elect a node again on which only the role is banned.
+        elects = any(elections.elects_late(data) for data in copies.read(state, rsc))
         if node is None:
-            return _ban(cib, rsc, _where_it_is(rsc, promoted), until, promoted)
+            only_role = promoted or (has_primary and may_stay and not elects)
+            return _ban(cib, rsc, _where_it_is(rsc, promoted), until, only_role)
         there = find_node(state, node).name
-        active = _active(rsc, promoted)
+        active = active_on(rsc, promoted or has_primary)
         migrating = there in active and len(active) > 1 and not isinstance(rsc.top, Clone | Bundle)
         if there in active and not (force or may_stay or migrating):
             raise VerbError(errors.EXISTS, f"{rsc.id} runs on {there} already", subject="resource")
         _remove(cib, f"{PREFER}{rsc.id}", f"{BAN}{rsc.id}-on-{there}")
-        _constrain(cib, f"{PREFER}{rsc.id}", rsc.id, there, until, promoted)
+        consents = _consents(state, rsc, there)
+        _constrain(cib, f"{PREFER}{rsc.id}", rsc.id, there, until, promoted or (has_primary and elects), consents)
         elsewhere = [name for name in active if name != there]
-        bans = (force and not migrating) or (there in active and isinstance(rsc, Clone | Bundle))
+        bans = (force and not migrating) or (there in active and isinstance(rsc, Clone | Bundle) and not has_primary)
         banned = elsewhere[0] if bans and len(elsewhere) == 1 else ""
         if banned:
             _remove(cib, f"{BAN}{rsc.id}-on-{banned}")
-            _constrain(cib, f"{BAN}{rsc.id}-on-{banned}", rsc.id, banned, until, promoted)
+            _constrain(cib, f"{BAN}{rsc.id}-on-{banned}", rsc.id, banned, until, promoted or (has_primary and may_stay))
         return Moved(f"{PREFER}{rsc.id}", rsc.id, there, until, banned)
 
     return edit(target, plan, CLIENT)
+
+
+def _consents(state: ClusterState, rsc: Resource, there: str) -> str:
+    """Return the words that let a move promote the copies on a node although they may lack data, this one time.
+
+    The plan of the move then has the promotion, so its review asks about the loss.
+    """
+    node, numbers = find_node(state, there), related(state.cib)
+    along = (data for data in copies.read(state) if numbers.get(data.clone.id) == numbers.get(rsc.outermost.id))
+    return "".join(f"-{word}" for data in along if holds.doubted(data, node) and (word := holds.consent(data, node)))
 
 
 def ban(target: Target, resource: str, node: str | None = None, *, until: str = "", promoted: bool = False) -> Moved:
@@ -184,7 +201,7 @@ def _meant(cib: _Element, resource: str, promoted: bool) -> tuple[ClusterState, 
     return state, rsc
 
 
-def _active(rsc: Resource, promoted: bool) -> list[str]:
+def active_on(rsc: Resource, promoted: bool) -> list[str]:
     """Return the nodes where a resource is active. `promoted`: only those where it is promoted."""
     if promoted and isinstance(rsc, Bundle):  # Constraints name the machine, not the node of the container.
         leading = (each for each in rsc.replicas if each.inner is not None and each.inner.role is Role.PROMOTED)
@@ -197,10 +214,10 @@ def _where_it_is(rsc: Resource, promoted: bool) -> str:
 
     Raise VerbError (several) if there is not exactly one such node.
     """
-    active = _active(rsc, promoted)
+    active = active_on(rsc, promoted)
     if isinstance(rsc, Primitive | Group) and len(active) == 1:
         return active[0]
-    masters = _active(rsc, promoted=True)
+    masters = active_on(rsc, promoted=True)
     if len(masters) == 1 and (isinstance(rsc, Clone) or promoted):
         return masters[0]
     count = f"{len(masters)} promoted" if masters else f"{len(active)}"
@@ -215,25 +232,31 @@ def _where_it_is(rsc: Resource, promoted: bool) -> str:
 # --- constraints ------------------------------------------------------------------------------------------------------
 
 
-def _constrain(cib: _Element, identity: str, rsc: str, node: str, until: str, promoted: bool) -> None:
+def _constrain(
+    cib: _Element, identity: str, rsc: str, node: str, until: str, promoted: bool, consents: str = ""
+) -> None:
     """Create a location constraint.
 
-    With a lifetime it has a rule. The rule's ids follow Pacemaker, which uses different ones for moves and bans.
+    With a lifetime or `consents` it has a rule. The rule's ids follow Pacemaker, which uses different ones for moves
+    and bans.
     """
     moves = identity.startswith(PREFER)
     score = "INFINITY" if moves else "-INFINITY"
     constraint = etree.SubElement(xml.ensure_section(cib, "constraints"), "rsc_location", id=identity, rsc=rsc)
     constraint.set("role", "Promoted" if promoted else "Started")
-    if not until:
+    if not until and not consents:
         constraint.set("node", node)
         constraint.set("score", score)
         return
     names = {part: f"{PREFER}{part}-{rsc}" if moves else f"{identity}-{part}" for part in ("rule", "expr")}
     end = f"{PREFER}lifetime-end-{rsc}" if moves else f"{identity}-lifetime"
-    rule = etree.SubElement(constraint, "rule", {"id": names["rule"], "score": score, "boolean-op": "and"})
+    rule = etree.SubElement(constraint, "rule", {"id": names["rule"] + consents, "score": score, "boolean-op": "and"})
+    if promoted:
+        rule.set("role", "Promoted")  # The role of a constraint does not apply to its rule.
     place = {"id": names["expr"], "attribute": "#uname", "operation": "eq", "value": node, "type": "string"}
     etree.SubElement(rule, "expression", place)
-    etree.SubElement(rule, "date_expression", id=end, operation="lt", end=until)
+    if until:
+        etree.SubElement(rule, "date_expression", id=end, operation="lt", end=until)
 
 
 def _locations(cib: _Element) -> list[_Element]:

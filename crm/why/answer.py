@@ -21,9 +21,12 @@ from crm.policy.model import INFINITY, Clone, ClusterState, Node, Primitive, Res
 from crm.policy.reasons.facts import constraint_element, depends_on_circumstances
 from crm.policy.reasons.hands_off import needs_connection
 from crm.policy.reasons.words import listed
+from crm.policy.related import related
+from crm.policy.replicas import copies
 from crm.verbs import tickets
 from crm.verbs.hands_off import how_to_end
 from crm.verbs.status import spare, waiting
+from crm.verbs.status.copies import bans
 from crm.verbs.status.model import BETWEEN, MAKE_SURE, REPAIR_FENCING, decide_again
 from crm.verbs.status.waiting import Waiting
 from crm.verbs.status.words import for_several, once
@@ -167,7 +170,20 @@ def answer(
         return _removed(found)
     question = replace(question, part=connected(part, resource, now, above=MANY))
     ways = ways_out(question.part, now, resource, node)
-    return _without_command(question, found) if ways == () else _with_commands(question, found, ways, target)
+    given = _without_command(question, found) if ways == () else _with_commands(question, found, ways, target)
+    return replace(given, hints=(*_about_data(found), *given.hints))
+
+
+def _about_data(found: _Explained) -> Iterator[str]:
+    """Yield where the newest data of the resource are, or of what it depends on, if not every copy has them."""
+    numbers = related(found.state.cib)
+    for data in copies.read(found.state):
+        if numbers.get(data.clone.id) != numbers.get(found.rsc.outermost.id):
+            continue
+        for notice in bans(data):
+            yield from (notice.text, notice.hint)
+        if not data.primaries and data.last_primary is not None and data.last_primary not in data.running:
+            yield f"{data.clone.id}: {data.last_primary.name} was the last primary, so it has the newest data."
 
 
 def _removed(found: _Explained) -> Answer:

@@ -6,8 +6,8 @@ failures, bans, a node's standby. `proposals` tries which of them help. Candidat
 on: members of its group, partners in its constraints, and the host of its node.
 
 No candidate weakens a protection. There is none for constraints that depend on attributes or dates, for colocations and
-orderings, or for limits of capacity, quorum or fencing. None deletes a value that an agent measures. A move to a node
-is no candidate if a rule or the node's health gives that node a negative score.
+orderings, or for limits of capacity, quorum or fencing. None deletes a value that an agent measures, or a constraint
+that DRBD has set. A move to a node is no candidate if a rule or the node's health gives that node a negative score.
 """
 
 from __future__ import annotations
@@ -26,9 +26,11 @@ from crm.policy.model import INFINITY, ClusterState, Node, Primitive, Resource
 from crm.policy.options import health_colours
 from crm.policy.reasons.facts import BAN, PREFER, attribute_setter, depends_on_circumstances, last_words, where_set
 from crm.policy.related import related
+from crm.policy.replicas import drbd_bans
 from crm.policy.rules import Context, passes
+from crm.policy.settings import Settings
 from crm.policy.values import parse_score, truthy
-from crm.verbs import lifecycle, maintenance, moves, nodes, tickets
+from crm.verbs import failures, lifecycle, maintenance, moves, nodes, tickets
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.hands_off import services_on
 from crm.verbs.status.waiting import grant_condition
@@ -304,21 +306,7 @@ def clean_up(target: DocumentTarget, name: str, *places: str) -> None:
     No probe can follow in a document, so the resource counts as stopped.
     """
     for node in places:
-        _clean_up(inject.node_state(target.load(), node), name)
-
-
-def _clean_up(state: _Element, name: str) -> None:
-    for pair in list(state.iterfind("transient_attributes//nvpair")):
-        kind, _, rest_of = (pair.get("name") or "").partition(
-            "-count-" if "-count-" in (pair.get("name") or "") else "-failure-"
-        )
-        parent = pair.getparent()
-        if kind in ("fail", "last") and rest_of.partition("#")[0].partition(":")[0] == name and parent is not None:
-            parent.remove(pair)
-    for history in list(state.iterfind("lrm/lrm_resources/lrm_resource")):
-        parent = history.getparent()
-        if (history.get("id") or "").partition(":")[0] == name and parent is not None:
-            parent.remove(history)
+        failures.forget_in(target.load(), name, node)
 
 
 # --- nodes, options, tickets ------------------------------------------------------------------------------------------
@@ -388,7 +376,8 @@ def _forget(target: DocumentTarget, node: str, name: str) -> None:
 
 def _of_options(cib: _Element) -> Iterator[Proposal]:
     """Yield ways to undo temporary cluster options. Limits and protections stay."""
-    options = {pair.get("name"): pair for pair in cib.iterfind("configuration/crm_config/cluster_property_set/nvpair")}
+    pairs = Settings(cib).ranked(cib.iterfind("configuration/crm_config/cluster_property_set/nvpair"))
+    options = {pair.get("name"): pair for pair in reversed(pairs)}
     if "maintenance-mode" in options and truthy(options["maintenance-mode"].get("value")):
         yield _undo("crm maintenance off", options["maintenance-mode"], maintenance.off)
     if "stop-all-resources" in options and truthy(options["stop-all-resources"].get("value")):
@@ -425,7 +414,7 @@ def _of_constraints(cib: _Element, state: ClusterState, names: set[str]) -> Iter
     cleared: set[str] = set()
     for constraint in cib.iterfind("configuration/constraints/rsc_location"):
         identity, about = str(constraint.get("id")), constraint.get("rsc", "")
-        if not _touches(constraint, state, names):
+        if not _touches(constraint, state, names) or identity.startswith(drbd_bans.PREFIX):
             continue
         if identity.startswith((PREFER, BAN)):
             if about not in cleared:

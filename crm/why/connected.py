@@ -13,7 +13,7 @@ from typing import Final
 from lxml.etree import Element, SubElement, _Element
 
 from crm.policy.model import Primitive
-from crm.policy.related import related
+from crm.policy.related import meters, related
 from crm.policy.state import unpack
 
 LARGE: Final = 500
@@ -36,7 +36,8 @@ def connected(cib: _Element, resource: str, now: int, above: int = LARGE) -> _El
     number = numbers.get(resource)
     if number is None:
         return cib
-    kept = {name for name, each in numbers.items() if each == number}
+    wanted = {number, *(numbers[meter] for meter, measured in meters(cib) if numbers.get(measured) == number)}
+    kept = {name for name, each in numbers.items() if each in wanted}
     kept |= {str(each.get("id")) for each in cib.iterfind("configuration/resources//primitive[@class='stonith']")}
     used = _used(cib, now, kept) if _limits_capacity(cib) else {}
     # Only what is kept is copied: the rest may be a hundred times as much.

@@ -3,7 +3,7 @@
 Theory of operation. First, all candidates are tried together, then only those of the first kinds. If that does not
 help, no command here does. Then each candidate is tried alone, in the order of `Kind`. If no single one is enough,
 candidates are removed from the set one by one, the last kinds first, as long as the rest still helps. A set that stops
-another service is never proposed. If one moves another service, the answer says so.
+another service or promotes old data is never proposed. If one moves another service, the answer says so.
 """
 
 from __future__ import annotations
@@ -16,11 +16,12 @@ from typing import Final
 
 from lxml.etree import _Element
 
-from crm.policy.model import Bundle, Clone, Primitive, Resource
+from crm.policy.model import Bundle, Clone, ClusterState, Primitive, Resource
 from crm.policy.reasons.facts import find_resource
+from crm.policy.replicas import copies
 from crm.policy.state import unpack
 from crm.rehearsal.play import Place, Placement, rest
-from crm.verbs import moves
+from crm.verbs import data_loss, moves
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.problems import VerbError
 from crm.why.candidates import OF_NODES, SETTINGS, Kind, Proposal, candidates
@@ -83,6 +84,8 @@ def ways_out(cib: _Element, now: int, resource: str, node: str | None) -> tuple[
         places = wanted.places(placement)
         if places is None or any(before[name] and not placement.get(name) for name in before):
             return None
+        if _promotes_old_data(state, before, placement):
+            return None
         named = {name for change in chosen for name in change.about}
         rest_of = before.keys() - together - named
         others = sorted(name for name in rest_of if _nodes(before, name) - _nodes(placement, name))
@@ -115,6 +118,16 @@ def ways_out(cib: _Element, now: int, resource: str, node: str | None) -> tuple[
     needed.sort(key=lambda change: change.verb is moves.move)
     way = attempt(needed)
     return (way,) if way is not None else None
+
+
+def _promotes_old_data(state: ClusterState, before: Placement, placement: Placement) -> bool:
+    """Return whether commands promote a copy that may lack data. `before`: the placement without them."""
+    return any(
+        data_loss.of_promotion(data, state.nodes_by_name[place.node.lower()])
+        for data in copies.read(state)
+        for place in placement.get(data.name, ())
+        if place.promoted and place not in before.get(data.name, ())
+    )
 
 
 def runs_at(cib: _Element, moment: int, resource: str, node: str | None, *, promoted: bool) -> bool:

@@ -3,7 +3,7 @@
 Theory of operation. Agents set promotion scores as node attributes. Before the instances are assigned, these raise
 their node scores. After that, each instance gets a priority: its promotion score, changed by locations and colocations
 for the promoted role. The scores of the clone and of its dependents are added. The best instances are promoted, as far
-as the limits allow.
+as the limits allow. Copies that may lack data come last (`crm.policy.replicas.holds`).
 """
 
 from __future__ import annotations
@@ -15,6 +15,8 @@ from crm.policy.assign.choice import merge_sort
 from crm.policy.assign.instances import InstanceOrder
 from crm.policy.model import INFINITY, Cause, Clone, Contribution, Node, NodeKind, Primitive, Resource, Role
 from crm.policy.render.scores import promotion_line
+from crm.policy.replicas import holds
+from crm.policy.replicas.records import MARIADB
 from crm.policy.values import add_scores, base_name, parse_score
 
 if TYPE_CHECKING:
@@ -110,7 +112,24 @@ def choose_promoted(run: Run, clone: Clone) -> None:
         return order.compare(a, b)
 
     run.children[clone.index] = merge_sort(run.children[clone.index], compare)
-    _set_roles(run, clone, rank)
+    if run.show_scores:
+        lines = (promotion_line(each, run.location(each), rank[each]) for each in run.children[clone.index])
+        run.result.score_lines.extend(lines)
+    _set_roles(run, clone, _by_data(run, clone, scores, rank))
+
+
+def _by_data(run: Run, clone: Clone, scores: PromotionScores, rank: dict[Resource, int]) -> dict[Resource, int]:
+    """Return the ranks in the order in which the instances may be promoted (spec: Copies that may lack data)."""
+    held = holds.held(data for data in run.replicated if data.clone is clone)
+    trusted, last = {}, {}
+    for instance in run.children[clone.index]:
+        node = run.location(instance)
+        if node is None or node not in held or _cannot_be_demoted(run, instance):
+            trusted[instance] = rank[instance]
+        else:
+            score, is_set = scores.of(instance, node)
+            last[instance] = min(rank[instance], score if is_set else -1)
+    return trusted | dict(sorted(last.items(), key=lambda each: -each[1]))
 
 
 def _set_priority(
@@ -132,6 +151,9 @@ def _set_priority(
     if role is Role.STARTED or role is Role.UNKNOWN:
         score, is_set = scores.of(instance, node)
         run.priority[index] = score if is_set else -1
+        if not is_set and any(leaf.agent == MARIADB and node in leaf.promoted_on for leaf in instance.leaves()):
+            # This agent gives no score to a primary that a move has chosen. It must not fall when the move ends.
+            run.priority[index] = 0
     elif role is not Role.PROMOTED:
         run.priority[index] = -INFINITY
     # In a bundle, a constraint names the machine of the container. Pacemaker ignores it.
@@ -183,10 +205,7 @@ def _set_roles(run: Run, clone: Clone, rank: dict[Resource, int]) -> None:
     held = {instance for instance in run.children[clone.index] if _cannot_be_demoted(run, instance)}
     promoted = len(held)
     frozen = not run.state.quorate and run.options.no_quorum_policy == "freeze"
-    for instance in run.children[clone.index]:
-        place = run.location(instance)
-        if run.show_scores:
-            run.result.score_lines.append(promotion_line(instance, place, rank[instance]))
+    for instance in rank:
         node = None
         if rank[instance] >= 0 and (instance in held or promoted < clone.promoted_max):
             node = _node_to_promote_on(run, clone, instance)

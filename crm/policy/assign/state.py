@@ -38,6 +38,7 @@ from crm.policy.model import (
     Scores,
 )
 from crm.policy.render.scores import table_lines
+from crm.policy.replicas import copies
 from crm.policy.tableorder import slot_order
 from crm.policy.values import add_scores
 
@@ -90,6 +91,7 @@ class Run:
         self.options = state.options
         self.strategy = state.options.placement_strategy
         self.nodes = state.nodes
+        self.replicated = copies.read(state)
         self.procedures = procedures
         self.final_nodes = final_nodes  # by resource: its node once no live migration holds anything; see `assign`
         self.explaining = explain

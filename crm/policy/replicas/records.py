@@ -26,6 +26,8 @@ REDIS: Final = "ocf:heartbeat:redis"
 MARIADB: Final = "ocf:heartbeat:mariadb"
 SILENT: Final = frozenset((REDIS, MARIADB, "ocf:heartbeat:mysql"))
 """Agents that record nothing about their standbys."""
+SCORING: Final = frozenset((PGSQL, PGSQLMS, DRBD))
+"""Agents whose promotion scores follow the state of the data."""
 DATABASES: Final = SILENT | {PGSQL, PGSQLMS}
 METER: Final = "ocf:vigil:Replication"
 """The agent that measures the delay for them."""

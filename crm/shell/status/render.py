@@ -300,8 +300,8 @@ def _resource(row: _Row, names: int, places: int, style: Style) -> list[Text]:
 def _replication(status: ClusterStatus, style: Style) -> Iterable[Text]:
     for each in status.standbys:
         look = _PROGRESS[each.progress]
-        mark = style.glyphs.bad if each.progress is Progress.BEHIND else style.glyphs.on
-        line = Text("  ").append(mark, look).append(f" {each.resource}: {each.node} ").append(each.text, look)
+        mark = style.glyphs.bad if not each.progress.is_safe else style.glyphs.on
+        line = Text("  ").append(mark, look).append(f" {each.resource}: {each.node} ").append(each.in_full, look)
         yield from wrapped(line, style, 6)
 
 

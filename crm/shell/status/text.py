@@ -92,7 +92,7 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
         f"health: {status.verdict.summary}",
         " · ".join(parts),
         *(line for notice in others for line in _notice(notice)),
-        *(f"  {each.resource}: {each.node} {each.text}" for each in status.standbys if not each.endangers),
+        *(f"  {each.resource}: {each.node} {each.in_full}" for each in status.standbys if not each.endangers),
     ]
 
 

@@ -47,6 +47,9 @@ class Code(StrEnum):
     TICKET_MISSING = "ticket-missing"
     TICKET_RISK = "ticket-risk"
     REPLICA_BEHIND = "replica-behind"
+    REPLICA_UNKNOWN = "replica-unknown"
+    REPLICA_BANNED = "replica-banned"
+    LAST_COPY = "last-copy"
 
     NODE_LOST = "node-lost"
     NODE_OFFLINE = "node-offline"
@@ -64,6 +67,7 @@ class Code(StrEnum):
     NEXT_FAULT_RISK = "next-fault-risk"
     LINK_SILENT = "link-silent"
     DAEMON_DOWN = "daemon-down"
+    CRM_CRASHING = "crm-crashing"
     MIXED_VERSIONS = "mixed-versions"
 
     FENCING_DISABLED = "fencing-disabled"
@@ -122,7 +126,7 @@ class Verdict:
         """Return the verdict that follows from the findings."""
         ordered = tuple(sorted(findings, key=lambda each: list(Level).index(each.severity)))
         codes = {each.code for each in ordered if each.severity is not Level.NOTICE}
-        if codes & _DOWN:
+        if any(each.code in _DOWN and each.severity is Level.ERROR for each in ordered):
             return cls(Health.DOWN, ordered)
         if codes & UNCERTAIN:
             return cls(Health.UNKNOWN, ordered)

@@ -13,9 +13,9 @@ from crm.policy.history.fencing import awaits_member
 from crm.policy.model import ClusterState, Kind, Primitive
 from crm.policy.reasons.facts import last_words
 from crm.policy.reasons.words import listed
-from crm.verbs import fence_reach, replication, ticket_users
+from crm.verbs import fence_reach, ticket_users
 from crm.verbs.hands_off import left_alone_on
-from crm.verbs.status import spare, waiting
+from crm.verbs.status import copies, spare, waiting
 from crm.verbs.status.findings import Code
 from crm.verbs.status.given_reason import given_reason
 from crm.verbs.status.model import BETWEEN, MAKE_SURE, REJOINING, REPAIR_FENCING, WAITS, Effect, Level, Notice
@@ -44,6 +44,7 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     found.extend(_waiting(each) for each in waits if each.kind != QUORUM)
     found.extend(_risks(about))
     found.extend(_silence(about))
+    found.extend(map(_crashing, about.get("crashing") or ()))
     found.extend(_never_joined(state, about))
     found.extend(_without_crm(about))
     found.extend(_misnamed(state, about))
@@ -52,7 +53,7 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     found.extend(_fence_devices(state))
     found.extend(_not_fenceable(state))
     found.extend(Notice(Level.WARNING, text, code=Code.TICKET_RISK) for text in ticket_users.warnings(state).values())
-    found.extend(_standbys(state))
+    found.extend(copies.read(state, about))
     found.extend(_slow_stops(state))
     found.extend(_held_up(state))
     found.extend(spare.read(state))
@@ -195,7 +196,7 @@ def _quorum(state: ClusterState, about: Mapping[str, Any], waits: Sequence[Waiti
     if hint and lost and state.options.fencing_enabled and state.has_fence_device:
         hint += f"\n{REJOINING}"
     if policy == "ignore":
-        return [Notice(Level.NOTICE, text, hint, code=Code.NO_QUORUM)]
+        return [Notice(Level.WARNING, text, hint, code=Code.NO_QUORUM)]
     return [Notice(Level.ERROR, text, hint, Effect.NOTHING_STARTS, code=Code.NO_QUORUM)]
 
 
@@ -226,6 +227,11 @@ def _silence(about: Mapping[str, Any]) -> list[Notice]:
         Notice(Level.WARNING, f"This status may be out of date: {who} does not answer.", code=Code.NO_ANSWER)
         for who in about.get("unanswered") or ()
     ]
+
+
+def _crashing(node: str) -> Notice:
+    text = f"A crm keeps crashing on {node}, so failures of its services may go unnoticed."
+    return Notice(Level.ERROR, text, f"Look on {node}:  journalctl -u vigild", about=(node,), code=Code.CRM_CRASHING)
 
 
 def _never_joined(state: ClusterState, about: Mapping[str, Any]) -> list[Notice]:
@@ -318,30 +324,28 @@ def _nodes(state: ClusterState, waits: Sequence[Waiting], *, quorate: bool) -> l
 
 
 def _fence_devices(state: ClusterState) -> list[Notice]:
-    """Return notices about fence devices that have failed on every node.
+    """Return notices about fence devices that have failed, and work on no node.
 
     Otherwise this would only be noticed when a node must be fenced.
     """
-    members = [node for node in state.nodes if node.online and not node.is_remote]
+    broken = fence_reach.broken_devices(state)
+    devices = {rsc.config_id: rsc for rsc in state.all_resources if isinstance(rsc, Primitive)}
     found = []
-    for rsc in state.all_resources:
-        if not isinstance(rsc, Primitive) or rsc.standard != "stonith" or rsc.active_nodes or rsc.removed:
-            continue
-        if members and all(rsc.fail_counts.get(node, 0) >= rsc.migration_threshold for node in members):
-            words = last_words(state, rsc)
-            text = (
-                f"The fence device {rsc.config_id} does not work{f': {words}' if words else ''}. "
-                f"A lost node may stay unfenced, and its services down."
+    for name in sorted(broken):
+        words = last_words(state, devices[name])
+        text = (
+            f"The fence device {name} does not work{f': {words}' if words else ''}. "
+            f"A lost node may stay unfenced, and its services down."
+        )
+        found.append(
+            Notice(
+                Level.WARNING,
+                text,
+                f"Once it is repaired:  crm resource cleanup {name}",
+                about=(name,),
+                code=Code.FENCE_DEVICE_FAILED,
             )
-            found.append(
-                Notice(
-                    Level.WARNING,
-                    text,
-                    f"Once it is repaired:  crm resource cleanup {rsc.config_id}",
-                    about=(rsc.config_id,),
-                    code=Code.FENCE_DEVICE_FAILED,
-                )
-            )
+        )
     return found
 
 
@@ -366,20 +370,6 @@ def _not_fenceable(state: ClusterState) -> list[Notice]:
             code=Code.NODE_NOT_FENCEABLE,
         )
     ]
-
-
-def _standbys(state: ClusterState) -> list[Notice]:
-    """Return notices about standbys that lack data.
-
-    If the primary dies now, these data are lost or the service stays down.
-    """
-    found = []
-    for each in replication.read(state):
-        if each.endangers:
-            reason = f"{each.node} {each.text}. It cannot replace {each.primary} without a loss"
-            text = f"{each.resource}: {reason}."
-            found.append(Notice(Level.WARNING, text, about=(each.resource,), reason=reason, code=Code.REPLICA_BEHIND))
-    return found
 
 
 def _slow_stops(state: ClusterState) -> list[Notice]:

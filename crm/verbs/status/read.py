@@ -78,7 +78,7 @@ def of_state(state: ClusterState, cib: etree._Element, overview: Mapping[str, An
         fail_counts=tuple(_fail_counts(state)),
         fencing=tuple(_fencing(about)),
         daemons=tuple(_daemons(about)),
-        standbys=() if about.get("restricted") else tuple(replication.read(state)),
+        standbys=() if about.get("restricted") else tuple(replication.read(state, about)),
     )
     return judged(status)
 

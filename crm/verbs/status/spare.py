@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from crm.policy.failed_actions import finds_no_software
-from crm.policy.model import ClusterState, Group, Node, Primitive, Resource
+from crm.policy.model import Clone, ClusterState, Group, Node, Primitive, Resource
 from crm.policy.reasons.words import listed
 from crm.verbs.hands_off import services_on
 from crm.verbs.status.bans import read_bans
@@ -53,15 +53,18 @@ def _last_node(state: ClusterState) -> Iterator[Notice]:
 
 def _bans(state: ClusterState) -> list[Ban]:
     every = read_bans(state.cib, state.now)
-    return [ban for ban in every if not ban.prefers and not ban.expired and ban.role in ("", "Started")]
+    return [ban for ban in every if not ban.prefers and not ban.expired and ban.role not in ("Unpromoted", "Slave")]
 
 
 def _about(state: ClusterState, rsc: Resource, bans: Sequence[Ban]) -> Notice | None:
     leaves = rsc.leaves()
-    if not isinstance(rsc, Primitive | Group) or rsc.removed or any(leaf.standard == "stonith" for leaf in leaves):
+    promotable = isinstance(rsc, Clone) and rsc.promotable
+    single = promotable or isinstance(rsc, Primitive | Group)
+    if not single or rsc.removed or any(leaf.standard == "stonith" for leaf in leaves):
         return None
-    places = {node for leaf in leaves for node in leaf.active_nodes}
-    if len(places) != 1 or not all(leaf.active_nodes and leaf.pending_operation is None for leaf in leaves):
+    serving = [leaf for leaf in leaves if leaf.promoted_on or not promotable]
+    places = {node for leaf in serving for node in leaf.active_nodes}
+    if len(places) != 1 or not all(leaf.active_nodes and leaf.pending_operation is None for leaf in serving):
         return None
     here = places.pop()
     found = []
@@ -79,7 +82,7 @@ def _about(state: ClusterState, rsc: Resource, bans: Sequence[Ban]) -> Notice | 
     commands = dict.fromkeys(command for _, command in found)
     return Notice(
         Level.NOTICE,
-        f"{rsc.id} can run on {here.name} only: {reasons}.",
+        f"{rsc.id} can run{' as primary' if promotable else ''} on {here.name} only: {reasons}.",
         "\n".join(commands),
         about=(rsc.id,),
         code=Code.NO_SPARE_NODE,

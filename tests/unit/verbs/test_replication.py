@@ -91,7 +91,7 @@ def test_a_standby_of_postgresql(recorded: str, expected: Progress) -> None:
         ("1000", {}, Progress.BEHIND),
         ("10", {}, Progress.BEHIND),
         (None, {}, Progress.BEHIND),
-        (None, {"remove_master_score_if_peer_primary": "true"}, Progress.CURRENT),
+        (None, {"remove_master_score_if_peer_primary": "true"}, Progress.UNKNOWN),
         ("1000", {"adjust_master_score": "0 10 500 1000"}, Progress.CURRENT),
         ("500", {"adjust_master_score": "0 10 500 1000"}, Progress.BEHIND),
         ("1000", {"adjust_master_score": "nonsense"}, Progress.BEHIND),
@@ -109,6 +109,8 @@ def test_a_secondary_of_drbd(score: str | None, parameters: dict[str, str], expe
         ("10", Progress.FOLLOWS),
         ("60", Progress.BEHIND),
         ("disconnected", Progress.BEHIND),
+        ("behind", Progress.BEHIND),
+        ("unknown", Progress.UNKNOWN),
         (None, Progress.UNKNOWN),
     ],
 )

@@ -1,0 +1,136 @@
+"""Judges the copies of replicated data. Policy engine, status and commands all ask this module.
+
+Theory of operation. A primitive in a promotable clone has replicated data if its agent is known for that, or if
+something measures its delay. A copy is as good as the newest evidence says. A ban by DRBD outranks a promotion score,
+which is as old as the last monitor. A measured delay counts only while the meter is monitored on the standby and on the
+primary. So its age is limited by the monitors, and the clocks of the nodes play no part.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import cached_property
+
+from crm.policy.model import Clone, ClusterState, Node, Primitive, Resource
+from crm.policy.replicas import drbd_bans, records
+from crm.policy.replicas.drbd_bans import DrbdBan
+from crm.policy.replicas.records import Progress, Reading
+from crm.policy.values import parse_score
+
+
+@dataclass(frozen=True)
+class Copies:
+    """The copies of one replicated primitive. `meters`: the instances of `ocf:vigil:Replication` that measure it."""
+
+    state: ClusterState
+    clone: Clone
+    instances: tuple[Primitive, ...]
+    meters: tuple[Primitive, ...]
+
+    @property
+    def name(self) -> str:
+        """The id of the primitive."""
+        return self.instances[0].config_id
+
+    @property
+    def agent(self) -> str:
+        return self.instances[0].agent
+
+    @property
+    def parameters(self) -> dict[str, str]:
+        return self.state.operations.parameters(self.instances[0], None)
+
+    @cached_property
+    def running(self) -> dict[Node, Primitive]:
+        """The instances that have started, by their online nodes in the order of the names."""
+        found = {node: each for each in self.instances if not each.start_pending for node in each.active_nodes}
+        return {node: found[node] for node in self.state.nodes if node in found and node.online}
+
+    @cached_property
+    def primaries(self) -> tuple[Node, ...]:
+        """The nodes of the promoted instances, also those that are lost and not yet fenced."""
+        return tuple(node for each in self.instances for node in each.promoted_on if node in each.active_nodes)
+
+    @property
+    def standbys(self) -> list[Node]:
+        return [node for node in self.running if node not in self.primaries]
+
+    @cached_property
+    def last_primary(self) -> Node | None:
+        """The node that the agent of Redis, MariaDB or MySQL has promoted last, according to its cluster property."""
+        for pair in self.state.cib.iterfind("configuration/crm_config/cluster_property_set/nvpair"):
+            if pair.get("name") == f"{self.name}_REPL_INFO":
+                return self.state.nodes_by_name.get(pair.get("value", "").partition("|")[0].lower())
+        return None
+
+    @cached_property
+    def bans(self) -> list[DrbdBan]:
+        return [ban for ban in drbd_bans.read(self.state) if ban.resource == self.clone.id]
+
+    def ban_of(self, node: Node) -> DrbdBan | None:
+        return next((ban for ban in self.bans if node.name in ban.banned), None)
+
+    def score(self, node: Node) -> int | None:
+        """Return the promotion score that the agent has given to a node."""
+        instance = self.running.get(node)
+        numbered = None if instance is None else node.attributes.get(f"master-{instance.history_name or instance.id}")
+        return parse_score(numbered or node.attributes.get(f"master-{self.name}"))
+
+    def on(self, node: Node) -> Reading:
+        """Return what is known of the copy on a node that is not the primary."""
+        if (ban := self.ban_of(node)) is not None:
+            return Reading(Progress.BEHIND, f"lacks writes that {ban.holders} has, so DRBD has set {ban.id}")
+        if node not in self.running and self.primaries:
+            return Reading(Progress.BEHIND, f"does not run {self.name}, and gets no changes")
+        for place in (node, *self.primaries) if self.meters else ():
+            if self.meter_on(place) is None:
+                text = f"has an unknown delay, because {self.meters[0].config_id} is not monitored on {place.name}"
+                return Reading(Progress.UNKNOWN, text)
+        value = node.attributes.get(f"{records.MEASURED}{self.name}")
+        own = self._by_agent(node) if value is None and not self.meters else None
+        return own or records.delay(value, rounded_up=bool(self.meters))
+
+    def meter_on(self, node: Node) -> Primitive | None:
+        """Return the meter that keeps the measurement on a node fresh."""
+        for meter in self.meters:
+            watched = any(op.name == "monitor" and op.interval_ms and op.enabled for op in meter.ops)
+            if watched and node in meter.active_nodes and not (meter.failed or meter.maintenance or node.maintenance):
+                return meter
+        return None
+
+    def _by_agent(self, node: Node) -> Reading | None:
+        match self.agent:
+            case records.PGSQL:
+                recorded = node.attributes.get(f"{self.name}-data-status", "")
+                return records.pgsql(recorded, has_primary=bool(self.primaries))
+            case records.PGSQLMS:
+                return records.pgsqlms(self.score(node))
+            case records.DRBD:
+                return records.drbd(self.score(node), self.parameters, self.clone.clone_max)
+        return records.NOT_RECORDED if self.agent in records.SILENT else None
+
+
+def read(state: ClusterState, only: Resource | None = None) -> list[Copies]:
+    """Return the replicated primitives of the cluster, or `only` those of one clone."""
+    wanted = state.resources if only is None else [only]
+    clones = [rsc for rsc in wanted if isinstance(rsc, Clone) and rsc.promotable and rsc.parent is None]
+    meters = _meters(state) if clones else {}
+    found = []
+    for clone in clones:
+        by_name: dict[str, list[Primitive]] = {}
+        for leaf in clone.leaves():
+            by_name.setdefault(leaf.config_id, []).append(leaf)
+        for name, instances in by_name.items():
+            known = instances[0].agent in records.DATABASES or instances[0].agent == records.DRBD
+            if known or name in meters or any(f"{records.MEASURED}{name}" in node.attributes for node in state.nodes):
+                found.append(Copies(state, clone, tuple(instances), tuple(meters.get(name, ()))))
+    return found
+
+
+def _meters(state: ClusterState) -> dict[str, list[Primitive]]:
+    """Return the instances of `ocf:vigil:Replication`, by the id of the primitive that they measure."""
+    found: dict[str, list[Primitive]] = {}
+    for rsc in state.all_resources:
+        if isinstance(rsc, Primitive) and rsc.type == "Replication" and rsc.agent == records.METER:
+            found.setdefault(state.operations.parameters(rsc, None).get("resource", ""), []).append(rsc)
+    return found
