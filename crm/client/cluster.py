@@ -17,6 +17,8 @@ DEFAULT_TIMEOUT_S: Final = 60.0
 WAIT_S: Final = 300.0
 GRACE_S: Final = 10.0
 """Extra time in seconds in which the server can report that the time limit was exceeded."""
+SWITCHOVER_S: Final = 600.0
+"""Time for the answer to a switchover. It is longer than the limits of the gateway."""
 
 
 class Cluster:
@@ -128,6 +130,20 @@ class Cluster:
         This holds until `clear`, or for a `lifetime` such as `2h`.
         """
         return self._resource(pb.RESOURCE_ACTION_MOVE, resource, to, lifetime)
+
+    def switchover(self, resource: str, to: str = "", *, timeout_s: float = 0) -> Warnings:
+        """Make a standby the primary, and return when the old primary follows.
+
+        Nothing changes if the standby has not caught up within `timeout_s`, by default a minute.
+        """
+        asked = pb.ActOnResourceRequest(
+            resource=resource,
+            action=pb.RESOURCE_ACTION_SWITCHOVER,
+            node=to,
+            careful=self._careful,
+            timeout_ms=int(timeout_s * 1000),
+        )
+        return list(self._call("ActOnResource", asked, 2 * timeout_s + SWITCHOVER_S).items)
 
     def ban(self, resource: str, node: str = "", *, lifetime: str = "") -> Warnings:
         """Keep a resource away from a node, or from its current node if none is given."""

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-from typing import TYPE_CHECKING, TypeVar
+from collections.abc import Callable, Collection
+from typing import TYPE_CHECKING, Final, TypeVar
 
-from crm.commands.command import ANYBODY, Author, Command
+from crm.commands.command import ANYBODY, Author, Command, Departure
 from crm.commands.costs import EVERYTHING, Kind
+from crm.verbs.documents import DocumentTarget
 
 if TYPE_CHECKING:
+    from crm.commands.review import Review
     from crm.verbs.target import Target
 
 T = TypeVar("T")
+PATIENCE_S: Final = 30.0
+"""Time for a standby to catch up before its primary's node goes. It is below the timeout of the network API."""
 
 
 def apply(command: Command[T], cluster: Target, accepted: Collection[Kind], author: Author = ANYBODY) -> T:
@@ -20,7 +24,32 @@ def apply(command: Command[T], cluster: Target, accepted: Collection[Kind], auth
     The costs are those of this moment, because the cluster may have changed while a person read the review.
     """
     if refused := EVERYTHING.difference(accepted):
-        from crm.commands.review import review
-
-        review(command, cluster).refuse(refused)
+        fresh_review(command, cluster, measure=command.data_loss in refused, patience_s=0).refuse(refused)
     return command.run(cluster, author)
+
+
+def fresh_review(
+    command: Command[object],
+    cluster: Target,
+    *,
+    thorough: bool = False,
+    measure: bool = True,
+    patience_s: float = PATIENCE_S,
+    tell: Callable[[str], object] | None = None,
+) -> Review:
+    """Return the review of a command that is about to run.
+
+    `measure`: if it replaces a primary, the standbys are measured anew. If it takes the primary's node away, they get
+    `patience_s` to catch up, and `tell` gets what they lack. Fencing waits for nothing, because its node may hang.
+    """
+    from crm.commands.review import review
+    from crm.verbs import catching_up
+
+    found = review(command, cluster, thorough=thorough)
+    live = measure and not isinstance(cluster, DocumentTarget)
+    if not live or command.data_loss is None or command.departure is Departure.POWER:
+        return found
+    if not catching_up.successors(found.before, command.assume):
+        return found
+    catching_up.wait(lambda: catching_up.before(cluster, command.assume), patience_s if command.departure else 0, tell)
+    return review(command, cluster, thorough=thorough)

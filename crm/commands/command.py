@@ -44,8 +44,8 @@ class Departure(StrEnum):
 class Command(ABC, Generic[T_co]):
     """Something that an operator asks of a cluster. Subclasses are frozen dataclasses."""
 
-    data_loss: ClassVar[Kind] = Kind.DATA
-    """Kind of the cost if this command loses data."""
+    data_loss: ClassVar[Kind | None] = Kind.DATA
+    """Kind of the cost if this command loses data. None: it waits for the data by itself."""
 
     @property
     def named(self) -> tuple[str, ...]:

@@ -19,6 +19,7 @@ from crm.cib import xml
 from crm.commands import cluster, command, nodes, resources
 from crm.commands.apply import apply
 from crm.commands.costs import Client, Refused, Stance, sentences
+from crm.commands.switchover import Switchover
 from crm.verbs import attributes, values
 from crm.verbs.nodes import unset_until_restart
 
@@ -178,6 +179,7 @@ FORMS: Final = (
     Form("resource stop RESOURCE", "Stop {0}", resources.stop, danger=True),
     Form("resource restart RESOURCE", "Restart {0}", resources.Restart, danger=True),
     Form("resource move RESOURCE NODE [LIFETIME]", "Move {0} to {1}", resources.Move),
+    Form("resource switchover RESOURCE [NODE]", "Switch the primary of {0}", Switchover),
     Form("resource ban RESOURCE NODE [LIFETIME]", "Keep {0} off {1}", resources.Ban),
     Form("resource clear RESOURCE", "Let the cluster choose the node of {0} again", resources.Clear),
     Form("resource cleanup RESOURCE [NODE]", "Forget the failures of {0}, and try again", resources.Cleanup),

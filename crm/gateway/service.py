@@ -20,8 +20,8 @@ from crm.api.client import socket_path
 from crm.api.errors import ApiError, ErrorItem
 from crm.api.server import LOGIN
 from crm.cib import xml
-from crm.commands import nodes, resources
-from crm.commands.apply import apply
+from crm.commands import nodes, resources, switchover
+from crm.commands.apply import apply, fresh_review
 from crm.commands.cluster import ChangeTicket
 from crm.commands.command import Author, Command, Edit
 from crm.commands.costs import EVERYTHING, Client, Stance, as_items
@@ -59,6 +59,9 @@ _RESOURCE_ACTIONS: Final[dict[int, Callable[[pb.ActOnResourceRequest], Command[o
     pb.RESOURCE_ACTION_MOVE: lambda asked: resources.Move(asked.resource, asked.node or None, asked.lifetime),
     pb.RESOURCE_ACTION_BAN: lambda asked: resources.Ban(asked.resource, asked.node or None, asked.lifetime),
     pb.RESOURCE_ACTION_CLEAR: lambda asked: resources.Clear(asked.resource, asked.node or None),
+    pb.RESOURCE_ACTION_SWITCHOVER: lambda asked: switchover.Switchover(
+        asked.resource, asked.node or None, limit_s=min(asked.timeout_ms, MAX_WAIT_MS) / 1000 or switchover.LIMIT_S
+    ),
     pb.RESOURCE_ACTION_CLEANUP: lambda asked: resources.Cleanup(asked.resource, asked.node or None),
 }
 _NODE_ACTIONS: Final[dict[int, Callable[[tuple[str, ...]], Command[object]]]] = {
@@ -273,8 +276,6 @@ async def _send(pieces: AsyncIterator[pb.Bytes], writer: asyncio.StreamWriter) -
 
 def _warnings(command: Command[object], live: Target) -> list[ErrorItem]:
     """Return the warnings for a careful client, or raise the refusal."""
-    from crm.commands.review import review  # The policy engine needs much memory, and other clients do without it.
-
-    found = review(command, live)
+    found = fresh_review(command, live)
     found.refuse(Client.CAREFUL_API.kinds(Stance.REFUSES))
     return as_items(found.costs(Client.CAREFUL_API.kinds(Stance.WARNS)))

@@ -20,7 +20,7 @@ from lxml import etree
 
 from crm.cib import difference
 from crm.cib.report import ReportItem, errors
-from crm.commands.apply import apply
+from crm.commands.apply import apply, fresh_review
 from crm.commands.command import Author, Command
 from crm.commands.costs import EVERYTHING, Client, Kind, Stance, sentences
 from crm.editing.configuration import Configuration, ConfigurationError
@@ -87,10 +87,12 @@ def change(
 
 def carry_out(shell: Shell, command: Command[T], *, safe: bool = False, wait: bool = False) -> T:
     """Review a command, get the user's consent, and apply it. `change` explains the options."""
-    from crm.commands.review import review
     from crm.editing import move_leases
 
-    found = review(command, shell.session.target, thorough=safe or shell.preview)
+    measure = not (shell.preview or shell.force)
+    found = fresh_review(
+        command, shell.session.target, thorough=safe or shell.preview, measure=measure, tell=shell.warn
+    )
     edited = Configuration(found.before)
     edited.root = found.after
     judge(shell, edited, force=shell.force)

@@ -36,6 +36,8 @@ def resource_buttons(status: ClusterStatus, read: ResourceStatus) -> list[Button
     if "disabled" in read.flags or any("disabled" in leaf.flags for leaf in leaves(read)):
         found.append(Button("Start", f"crm resource start {name}", ""))
     elif any(leaf.state is not State.STOPPED for leaf in leaves(read)):
+        if {State.PROMOTED, State.UNPROMOTED} <= {leaf.state for leaf in leaves(read)}:
+            found.append(Button("Switch the primary", f"crm resource switchover {name}"))
         found.append(Button("Restart", f"crm resource restart {name}"))
         found.append(Button("Stop", f"crm resource stop {name}"))
     if any(ban.resource == name for ban in status.bans):

@@ -20,6 +20,7 @@ class ResourceAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     RESOURCE_ACTION_CLEANUP: _ClassVar[ResourceAction]
     RESOURCE_ACTION_MANAGE: _ClassVar[ResourceAction]
     RESOURCE_ACTION_UNMANAGE: _ClassVar[ResourceAction]
+    RESOURCE_ACTION_SWITCHOVER: _ClassVar[ResourceAction]
 
 class NodeAction(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
@@ -49,6 +50,7 @@ RESOURCE_ACTION_CLEAR: ResourceAction
 RESOURCE_ACTION_CLEANUP: ResourceAction
 RESOURCE_ACTION_MANAGE: ResourceAction
 RESOURCE_ACTION_UNMANAGE: ResourceAction
+RESOURCE_ACTION_SWITCHOVER: ResourceAction
 NODE_ACTION_UNSPECIFIED: NodeAction
 NODE_ACTION_STANDBY: NodeAction
 NODE_ACTION_ONLINE: NodeAction
@@ -295,18 +297,20 @@ class ChangeConfigurationResponse(_message.Message):
     def __init__(self, version: _Optional[str] = ..., items: _Optional[_Iterable[_Union[ErrorItem, _Mapping]]] = ...) -> None: ...
 
 class ActOnResourceRequest(_message.Message):
-    __slots__ = ("resource", "action", "node", "lifetime", "careful")
+    __slots__ = ("resource", "action", "node", "lifetime", "careful", "timeout_ms")
     RESOURCE_FIELD_NUMBER: _ClassVar[int]
     ACTION_FIELD_NUMBER: _ClassVar[int]
     NODE_FIELD_NUMBER: _ClassVar[int]
     LIFETIME_FIELD_NUMBER: _ClassVar[int]
     CAREFUL_FIELD_NUMBER: _ClassVar[int]
+    TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
     resource: str
     action: ResourceAction
     node: str
     lifetime: str
     careful: bool
-    def __init__(self, resource: _Optional[str] = ..., action: _Optional[_Union[ResourceAction, str]] = ..., node: _Optional[str] = ..., lifetime: _Optional[str] = ..., careful: _Optional[bool] = ...) -> None: ...
+    timeout_ms: int
+    def __init__(self, resource: _Optional[str] = ..., action: _Optional[_Union[ResourceAction, str]] = ..., node: _Optional[str] = ..., lifetime: _Optional[str] = ..., careful: _Optional[bool] = ..., timeout_ms: _Optional[int] = ...) -> None: ...
 
 class ActOnResourceResponse(_message.Message):
     __slots__ = ("items",)

@@ -3,10 +3,10 @@
 For each node:
 
     check     all nodes are online, nothing has failed, and the others keep the quorum and every service without
-              this node
+              this node; the standbys of its primaries have caught up
     standby   its services move, and none fails; it stays a member and keeps its vote
     command   runs there, by ssh (on this node directly); or the node reboots, and the update waits for it
-    online    the update's standby ends, and the cluster is idle again
+    online    the update's standby ends, the cluster is idle again, and the node's standbys follow
 
 The first problem ends the update and leaves the node in its current state. The progress is written to a file before
 each step, so `--resume` continues wherever the update ended. A node is done only if its command has ended without an
@@ -91,7 +91,7 @@ def update(
     if not resume and (strangers := everywhere.failures(others, "true")):
         texts = tuple(f"{node}: {why}" for node, why in strangers.items())
         raise ShellError("the update needs ssh to these nodes, without a password; no node was touched", texts)
-    worker = Worker(shell, loaded.node.name, hosts, timeout_s, reboots=progress.reboot)
+    worker = Worker(shell, loaded.node.name, hosts, timeout_s, reboots=progress.reboot, force=force or shell.force)
     if resume:
         progress = resumed(progress, worker)
     try:
@@ -134,39 +134,60 @@ def write_progress(place: Path, progress: Progress) -> None:
 
 
 class Worker:
-    """Carries out the steps of an update on the live cluster. Each ShellError says in which state the node is."""
+    """Carries out the steps of an update on the live cluster. Each ShellError says in which state the node is.
+
+    `force`: also replace a primary by a standby whose delay nothing measures.
+    """
 
     def __init__(
-        self, shell: Shell, here: str, hosts: dict[str, Host], timeout_s: int, *, reboots: bool = False
+        self,
+        shell: Shell,
+        here: str,
+        hosts: dict[str, Host],
+        timeout_s: int,
+        *,
+        reboots: bool = False,
+        force: bool = False,
     ) -> None:
         self._reboots = reboots
+        self._force = force
         self._shell = shell
         self._here = here
         self._hosts = hosts
         self._timeout_s = timeout_s
 
     def check(self, node: str) -> None:
+        from crm.commands.costs import Client, Kind, Stance, sentences
         from crm.commands.nodes import Fence, Leave
         from crm.commands.review import review
         from crm.shell import changes
+        from crm.verbs import catching_up
 
         session = self._shell.live
         if troubles := problems(session):
             raise ShellError(f"{node} was not touched", troubles)
+        self._await_data(lambda: catching_up.before(session.target, Leave((node,)).assume), f"{node} was not touched")
         # A reboot also ends the services that the cluster leaves alone, as fencing does.
         found = review(Fence(node) if self._reboots else Leave((node,)), session)
-        if lost := changes.grave(found):
-            raise ShellError(f"{node} was not touched: {lost}")
+        refused = Client.SHELL_IN_SCRIPT.kinds(Stance.REFUSES)
+        if costs := found.costs(refused - {Kind.DATA} if self._force else refused):
+            way = " --force accepts that." if all(each.kind is Kind.DATA for each in costs) else ""
+            raise ShellError(f"{node} was not touched: {sentences(costs)}{way}")
         if staying := changes.left_running(found):
             self._shell.warn(staying)
         self._shell.say(f"{node}: moving its services away")
 
     def leave(self, node: str) -> None:
-        from crm.verbs import nodes
+        from crm.verbs import catching_up, nodes
 
         self._until(lambda: states(self._shell.live).get(node) == "online", f"{node} is not online")
-        nodes.standby(self._shell.live.target, node, "reboot")
+        target = self._shell.live.target
+        promoted = catching_up.promoted_on(target, node)
+        nodes.standby(target, node, "reboot")
         wait_idle(self._shell.live, self._timeout_s * 1000)
+        if promoted:
+            self._await_data(lambda: catching_up.electing(target, promoted), f"{node} stays on standby")
+            wait_idle(self._shell.live, self._timeout_s * 1000)
         if troubles := problems(self._shell.live):  # Only a start shows whether another node can run a service.
             raise ShellError(
                 f"the cluster is not well without {node}, which stays on standby. To let it run services again:  "
@@ -200,7 +221,7 @@ class Worker:
         self._until(lambda: self.incarnation(node) not in (0, before), f"{node} has not come back")
 
     def finish(self, node: str) -> None:
-        from crm.verbs import nodes
+        from crm.verbs import catching_up, nodes
 
         self._until(lambda: states(self._shell.live).get(node) == "online", f"{node} is not online")
         nodes.unset_until_restart(self._shell.live.target, node, "standby")  # A permanent standby is not the update's.
@@ -210,6 +231,16 @@ class Worker:
                 f"{node} is back, but the cluster is not well; when it is:  {program()} cluster update --resume",
                 troubles,
             )
+        self._await_data(lambda: catching_up.on_node(self._shell.live.target, node), f"{node} is back")
+        wait_idle(self._shell.live, self._timeout_s * 1000)  # A preference for the node applies only now.
+
+    def _await_data(self, obstacle: Callable[[], str], state: str) -> None:
+        """Wait until replicated data are ready. `state`: that of the node, for the error."""
+        from crm.verbs import catching_up
+
+        if left := catching_up.wait(obstacle, self._timeout_s, self._shell.say):
+            advice = f"An update that has begun goes on with:  {program()} cluster update --resume"
+            raise ShellError(f"{state}. After {self._timeout_s} s: {left} {advice}")
 
     def incarnation(self, node: str) -> int:
         try:

@@ -171,15 +171,14 @@ def leave(shell: Shell, *, force: bool = False) -> bool:
 
 def _ask_to_leave(shell: Shell, *, force: bool) -> bool:
     """Print what will move away from this node, and ask its daemon to leave. Return False if the user declines."""
-    from crm.commands.apply import apply
+    from crm.commands.apply import apply, fresh_review
     from crm.commands.costs import EVERYTHING
     from crm.commands.nodes import Leave
-    from crm.commands.review import review
     from crm.shell import changes
 
     name = str(shell.live.call("status")["node"])
     command = Leave((name,))
-    found = review(command, shell.live)
+    found = fresh_review(command, shell.live, measure=not (force or shell.force), tell=shell.warn)
     changes.tell_steps(shell, found)
     if staying := changes.left_running(found):
         shell.warn(staying)

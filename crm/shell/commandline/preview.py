@@ -24,7 +24,7 @@ ALLOWED: Final[Mapping[str, str]] = {
     "resource": (
         "start stop promote demote restart manage unmanage maintenance move migrate ban clear unmove unmigrate unban "
         "locate status show list scores operations constraints cleanup refresh reprobe failcount trace untrace param "
-        "meta utilization secret"
+        "meta utilization secret switchover"
     ),
     "node": "standby online maintenance ready list show server attribute utilization status-attr delete",
     "fencing": "check history",

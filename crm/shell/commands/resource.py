@@ -15,6 +15,7 @@ from crm.api import errors
 from crm.cib.connections import remote_nodes
 from crm.commands import resources as commands
 from crm.commands.command import Edit
+from crm.commands.switchover import LIMIT_S, Switchover
 from crm.editing import tracing
 from crm.editing.configuration import Configuration
 from crm.shell import run_tool
@@ -109,6 +110,26 @@ def restart(context: typer.Context, resources: Resources, wait: Wait = False) ->
             text = f"{name} has not stopped and started within {STOP_LIMIT_S:.0f} s; crm status says why"
             raise ShellError(text) from None
         shell.say(f"restarted {name} on {', '.join(places) or 'no node: crm why ' + name}")
+
+
+@app.command()
+def switchover(
+    context: typer.Context,
+    resource: Resource,
+    node: SomeNode = None,
+    timeout_s: Annotated[int, typer.Option("--timeout", min=0, help="Seconds for the standby to catch up.")] = LIMIT_S,
+    wait: Wait = False,
+) -> None:
+    """Make a standby the primary, without a loss of data.
+
+    Waits until the standby has caught up, swaps the roles, and waits until the old primary follows. Leaves no
+    constraint. Without a node, it takes the standby with the most data.
+    """
+    shell = shell_of(context)
+    if not shell.preview:
+        shell.need_cluster()
+    done = carry_out(shell, Switchover(resource, node, limit_s=timeout_s, tell=shell.warn), wait=wait)
+    shell.say(f"{done.node} is the primary of {done.resource}")
 
 
 @app.command()
