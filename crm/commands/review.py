@@ -71,7 +71,7 @@ class Review:
     departure: Departure | None = None
     later: tuple[Stage, ...] = ()
     own_costs: tuple[Cost, ...] = ()
-    data_loss: Kind = Kind.DATA
+    data_loss: Kind | None = Kind.DATA
 
     @cached_property
     def plan(self) -> Plan | None:
@@ -155,9 +155,9 @@ class Review:
 
     @cached_property
     def _of_data(self) -> tuple[Cost, ...]:
-        if not data_loss.is_possible(self.before) or self._handover is None:
-            return ()
-        return (Cost(self.data_loss, data_loss.of(self.before, self._handover.steps)),)
+        plan = self._handover if data_loss.is_possible(self.before) else None
+        texts = (data_loss.unprotected(self.before, self.after), data_loss.of(self.before, plan.steps if plan else ()))
+        return tuple(Cost(self.data_loss, text) for text in texts) if self.data_loss else ()
 
     def _provisional(self) -> Iterator[Cost]:
         if truthy(self.before.get("have-quorum", "true")) or self.later or self.departure is Departure.SHUTDOWN:
