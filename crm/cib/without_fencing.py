@@ -11,7 +11,7 @@ from typing import Final
 
 from lxml import etree
 
-from crm.cib.operations import Operation
+from crm.cib.operations import Operation, trial
 from crm.cib.options import spellings
 from crm.cib.plain_options import option
 
@@ -33,8 +33,19 @@ def is_disabled(document: etree._Element) -> bool:
     return (option(document, "fencing-enabled") or "true").lower() in _FALSE
 
 
+def would_be_disabled(document: etree._Element, operation: Operation) -> bool:
+    """Return whether a change of this CIB disables fencing. It may address the present value by id or by XPath."""
+    if is_disabled_by(operation):
+        return True
+    pairs = document.iterfind("configuration/crm_config/*/nvpair")
+    marks = [*_NAMES, *(pair.get("id", "") for pair in pairs if pair.get("name") in _NAMES)]
+    touched = any(mark in step.xml or mark in step.xpath for step in (operation, *operation.steps) for mark in marks)
+    after = trial(document, operation) if touched and not is_disabled(document) else None
+    return after is not None and is_disabled(after)
+
+
 def is_disabled_by(operation: Operation) -> bool:
-    """Return whether a change disables fencing."""
+    """Return whether a change has a pair with a name and a value that disable fencing."""
     if any(map(is_disabled_by, operation.steps)):
         return True
     if not any(name in operation.xml for name in _NAMES):

@@ -141,7 +141,7 @@ def _admit(
 ) -> tuple[Settled, tuple[ReportItem, ...]]:
     """Return the operation that the members apply, and remarks about it. Raise ApiError if this node refuses it."""
     operation, notes = resolved(document, with_present_certificates(document, without_status(given)))
-    if settings.needs_fencing and without_fencing.is_disabled_by(operation):
+    if settings.needs_fencing and without_fencing.would_be_disabled(document, operation):
         raise ApiError(errors.REFUSED, without_fencing.danger(settings.needs_fencing))
     members = {str(number): name for number, name in settings.nodes}
     if items := unsupported.brought_by(document, operation) or member_names.brought_by(document, operation, members):

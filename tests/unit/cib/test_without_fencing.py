@@ -11,7 +11,7 @@ import pytest
 from lxml import etree
 
 from crm import config
-from crm.cib import without_fencing
+from crm.cib import difference, without_fencing, xml
 from crm.cib.operations import Kind, Operation
 from crm.daemon import settings
 from crm.shell.main import start
@@ -46,6 +46,15 @@ def test_a_change_that_disables_fencing_is_seen_wherever_it_stands(name: str, va
     )
     document = etree.fromstring(f"<cib><configuration>{text}</configuration></cib>")
     assert without_fencing.is_disabled(document) == disabled
+
+
+@pytest.mark.parametrize(("value", "disabled"), [("false", True), ("yes", False)])
+def test_a_new_value_for_the_present_pair_is_seen_as_the_shell_sends_it(value, disabled):
+    before, after = xml.empty("web"), xml.empty("web")
+    for document, given in ((before, "true"), (after, value)):
+        document.find("configuration/crm_config").extend(etree.fromstring(option("stonith-enabled", given)))
+    change = Operation(Kind.TRANSACTION, steps=tuple(difference.operations(before, after)))
+    assert without_fencing.would_be_disabled(before, change) == disabled
 
 
 def test_other_changes_do_not_count_as_disabling_fencing() -> None:
