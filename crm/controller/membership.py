@@ -31,6 +31,7 @@ from crm.controller.status import (
     node_state_by_name,
     transient_attributes,
 )
+from crm.controller.status.reading import configured_nodes as configured_nodes
 from messaging.types import View
 
 
@@ -258,15 +259,6 @@ def _without_entry(document: etree._Element, nodes: Iterable[tuple[str, str]]) -
     ids = {node.get("id") for node in known}
     names = {node.get("uname") for node in known}
     return tuple((identity, name) for identity, name in nodes if identity not in ids and name not in names)
-
-
-def configured_nodes(document: etree._Element) -> frozenset[str]:
-    """Return the names of the cluster nodes in the configuration, without remote nodes."""
-    return frozenset(
-        node.get("uname", "")
-        for node in xml.elements(xml.section(document, "nodes"), "node")
-        if node.get("type", "member") in ("member", "normal")
-    )
 
 
 def awaited(document: etree._Element, view: View, expected: Collection[str]) -> list[str]:

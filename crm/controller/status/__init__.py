@@ -26,7 +26,6 @@ from crm.controller.status.reading import (
 from crm.controller.status.updates import (
     DECLARED,
     LOCK,
-    PENDING_STATUS,
     Attributes,
     EraseNode,
     ForgetOperation,
@@ -49,7 +48,6 @@ from crm.controller.status.updates import (
 )
 
 __all__ = [
-    "PENDING_STATUS",
     "LOCK",
     "DECLARED",
     "NodeState",

@@ -17,7 +17,6 @@ from crm.cib.history import PENDING, PENDING_RC, result_attributes
 from crm.cib.xml import ORIGIN
 from crm.controller.graph import Action, ResourceDefinition
 
-PENDING_STATUS: Final = -1
 LOCK: Final = "shutdown-lock"
 DECLARED: Final = "asyncmon"
 """Pacemaker's operation name for a failure that an administrator has recorded by hand (`crm resource fail`)."""
