@@ -127,7 +127,7 @@ class Cluster:
     def move(self, resource: str, to: str = "", *, lifetime: str = "") -> Warnings:
         """Move a resource to a node, or away from its current node if none is given.
 
-        This holds until `clear`, or for a `lifetime` such as `2h`.
+        This holds for a `lifetime` such as `2h` or `forever`, else for the property `move-lifetime`, or until `clear`.
         """
         return self._resource(pb.RESOURCE_ACTION_MOVE, resource, to, lifetime)
 

@@ -144,14 +144,10 @@ def shell_error(error: ConfigurationError) -> ShellError:
     return ShellError(f"{len(error.problems)} problems; nothing was changed", error.problems)
 
 
-def tell_plan(
-    shell: Shell, configuration: Configuration, *, ask: bool = True, named: Collection[str] = (), safe: bool = False
-) -> None:
+def tell_plan(shell: Shell, configuration: Configuration, *, named: Collection[str] = (), safe: bool = False) -> None:
     """Get the consent to an edit of the shell's cluster or file (see `consent`)."""
     live = shell.session.live
-    if not ask:
-        dry_run(shell, configuration)
-    elif shell.preview or (configuration.changed and (live or safe)):
+    if shell.preview or (configuration.changed and (live or safe)):
         tell_consequences(shell, configuration.base, configuration.root, named=named, safe=safe, live=live)
 
 

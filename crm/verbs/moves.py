@@ -16,6 +16,7 @@ from lxml import etree
 
 from crm.api import errors
 from crm.cib import xml
+from crm.cib.states import State, state_of
 from crm.policy.dates import parse_date, show_utc
 from crm.policy.model import Bundle, Clone, ClusterState, Group, Primitive, Resource, Role
 from crm.policy.reasons.facts import BAN, PREFER
@@ -62,8 +63,8 @@ def move(
     Raise VerbError (exists) if the resource already runs there, unless `force` or `may_stay` is set. Raise VerbError
     (several) if it is unclear from which node it should move.
     `force`: if the resource runs on exactly one other node, ban that node, too. `may_stay` does so only for a clone or
-    bundle. Other resources are on two nodes during a live migration. A move to either of them is always accepted, and
-    bans nothing, because that would restart the resource.
+    bundle. During a live migration, a move to either end is accepted. It bans nothing, because that would restart the
+    resource.
     """
 
     def plan(cib: _Element) -> Moved:
@@ -76,7 +77,7 @@ def move(
             return _ban(cib, rsc, _where_it_is(rsc, promoted), until, only_role)
         there = find_node(state, node).name
         active = active_on(rsc, promoted or has_primary)
-        migrating = there in active and len(active) > 1 and not isinstance(rsc.top, Clone | Bundle)
+        migrating = there in active and _is_migrating(cib, rsc)
         if there in active and not (force or may_stay or migrating):
             raise VerbError(errors.EXISTS, f"{rsc.id} runs on {there} already", subject="resource")
         _remove(cib, f"{PREFER}{rsc.id}", f"{BAN}{rsc.id}-on-{there}")
@@ -207,6 +208,12 @@ def active_on(rsc: Resource, promoted: bool) -> list[str]:
         leading = (each for each in rsc.replicas if each.inner is not None and each.inner.role is Role.PROMOTED)
         return list(dict.fromkeys(node.name for each in leading for node in each.container.active_nodes))
     return list(dict.fromkeys(place.node for place in places(rsc) if place.promoted or not promoted))
+
+
+def _is_migrating(cib: _Element, rsc: Resource) -> bool:
+    names = {leaf.id for leaf in rsc.leaves()}
+    histories = (each for each in cib.iterfind("status/node_state/lrm/*/lrm_resource") if each.get("id") in names)
+    return any(state_of(each) in (State.SENDING, State.SENT, State.ARRIVING) for each in histories)
 
 
 def _where_it_is(rsc: Resource, promoted: bool) -> str:

@@ -596,7 +596,7 @@ def secret(
     resource: Resource,
     action: Annotated[str, typer.Argument(metavar="set|stash|unstash|delete|show|check")],
     name: Annotated[str, typer.Argument(metavar="PARAMETER")],
-    value: Annotated[str | None, typer.Argument(metavar="[VALUE]")] = None,
+    value: Annotated[str | None, typer.Argument(metavar="[VALUE]", help="- reads it from standard input.")] = None,
 ) -> None:
     """Keep a password in a file on each node instead of in the configuration."""
     known = {"show": "get"}
