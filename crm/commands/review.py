@@ -16,6 +16,8 @@ from typing import TYPE_CHECKING, Final
 
 from crm.cib import xml
 from crm.cib.own_requests import PROVISIONAL
+from crm.cib.report import ReportItem
+from crm.cib.settling import changed_pairs
 from crm.commands import departure
 from crm.commands.command import Command, Departure, Stage
 from crm.commands.costs import EVERYTHING, Cost, Kind, Refused
@@ -24,6 +26,7 @@ from crm.editing.review import plan as planning
 from crm.editing.review.plan import Plan, Step
 from crm.editing.review.unwatched import MAX_NAMED
 from crm.policy.reasons.words import listed
+from crm.policy.settings import Settings
 from crm.policy.values import truthy
 from crm.verbs import data_loss, lifecycle, losses
 from crm.verbs.documents import DocumentTarget
@@ -84,6 +87,10 @@ class Review:
     @property
     def steps(self) -> tuple[Step, ...] | None:
         return None if self.plan is None else self.plan.steps
+
+    def without_effect(self) -> list[ReportItem]:
+        """Return the warnings that the daemon would give about new values that something overrides."""
+        return Settings(self.after).without_effect(changed_pairs(self.before, self.after))
 
     def costs(self, kinds: frozenset[Kind] = EVERYTHING) -> tuple[Cost, ...]:
         """Return the costs of these kinds, the worst first."""

@@ -21,7 +21,6 @@ from crm.api.errors import ApiError
 from crm.cib import difference as changes
 from crm.cib import ownership, xml
 from crm.cib.report import ReportItem, Severity
-from crm.cib.settling import changed_pairs
 from crm.commands.costs import Client, Kind, Stance, sentences
 from crm.commands.review import Review
 from crm.editing import difference, edited_text
@@ -34,7 +33,6 @@ from crm.editing.review import checks, plan
 from crm.editing.review.data_risks import new_risks
 from crm.editing.review.emptied import emptied
 from crm.editing.rollback import rolled_back
-from crm.policy.settings import Settings
 from crm.verbs import fencing, values
 from crm.verbs.secrecy import Secrets, marked_by
 
@@ -156,7 +154,7 @@ def examine(target: Target, cib: _Element, draft: Draft) -> Examined:
         return Examined(tuple(str(error).splitlines()), (), (), plan.Plan((), ()), digest, cib, conflict=conflict)
     items = [*checks.new_items(configuration), *checks.new_relations(configuration)]
     items += checks.new_agent_items(configuration, Installed())
-    without_effect = Settings(configuration.root).without_effect(changed_pairs(cib, configuration.root))
+    without_effect = Review(cib, configuration.root).without_effect()
     items += [each for each in without_effect if each not in items]
     wrong = tuple(_sentence(item) for item in items if item.severity is Severity.ERROR)
     warnings = tuple(_sentence(item) for item in items if item.severity is not Severity.ERROR)

@@ -112,6 +112,7 @@ def dry_run(shell: Shell, configuration: Configuration) -> None:
     if shell.session.live:
         found = Review(configuration.base, configuration.root)
         tell_steps(shell, found)
+        _tell_no_effect(shell, found)
         _weigh(shell, found, ask=False)
 
 
@@ -193,6 +194,13 @@ def _preview(shell: Shell, found: Review, *, live: bool) -> None:
         DocumentTarget(deepcopy(found.before)).call("cib.apply", operation="transaction", steps=steps)
     for line in preview.report(found.after, masked=not live, later=found.later):
         shell.say(line)
+    _tell_no_effect(shell, found)
+
+
+def _tell_no_effect(shell: Shell, found: Review) -> None:
+    """Print in a dry run what the daemon says after a real change."""
+    for line in lines_of(found.without_effect()):
+        shell.warn(line)
 
 
 def tell_steps(shell: Shell, found: Review) -> None:

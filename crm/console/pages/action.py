@@ -57,6 +57,7 @@ class PlanPage:
         self._may_change = snapshot.may_change
         found = self._command.review(target)
         warnings = [each.text for each in found.costs(Client.CONSOLE.kinds(Stance.WARNS))]
+        warnings += [f"{each.element}: {each.message}" for each in found.without_effect()]
         lost = sentences(found.costs(Client.CONSOLE.kinds(Stance.ASKS)))
         view = self._html.parts("action.parts.html")
         return {"plan": str(view.plan(found.plan, warnings, lost, WORDS, place, DISTURBING, self._command))}

@@ -12,7 +12,7 @@ from typing import Annotated, Any, Final
 
 import typer
 
-from crm.shell.commandline import force, replaced_commands, shorthand
+from crm.shell.commandline import force, preview, replaced_commands, shorthand
 from crm.shell.commandline.help_page import GroupedHelp, make_plain
 from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
@@ -71,6 +71,9 @@ def load(name: str, module: str) -> Any:
         parent.add_typer(application, name=name)
         above: Any = typer.main.get_command(parent)
         command = above.commands[name]
+        # A Level guards each command when it finds it.
+        for each in () if isinstance(command, Level) else command.commands.values():
+            preview.guard(each)
     command.name = name
     make_plain(command)
     return command

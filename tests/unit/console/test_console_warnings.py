@@ -117,6 +117,6 @@ def test_an_empty_text_does_not_remove_all_resources() -> None:
 
 def test_an_edit_has_the_advice_of_crm() -> None:
     cib = cluster()
-    text = "primitive db ocf:heartbeat:Dummy\n"
+    text = "primitive db ocf:vigil:Dummy\n"
     found = examine(DocumentTarget(cib), cib, Draft(text))
     assert any("no monitor: if one dies, the cluster does not notice" in each for each in found.warnings)

@@ -120,6 +120,7 @@ def test_a_user_who_may_not_read_the_nodes_gets_no_warning(daemon: Daemon, capsy
         ("-s power", " * n1\n * n2\n2 fence targets found"),
     ],
 )
+@pytest.mark.needs("/usr/share/pacemaker/api")
 def test_queries_are_answered_in_text_and_in_xml(
     daemon: Daemon, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, words: str, said: str
 ) -> None:
@@ -131,6 +132,7 @@ def test_queries_are_answered_in_text_and_in_xml(
     assert root.find("status").get("code") == "0"  # type: ignore[union-attr]
 
 
+@pytest.mark.needs("/usr/share/pacemaker/api")
 def test_a_refusal_is_a_line_and_a_code_and_in_xml_a_document(
     daemon: Daemon, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -149,6 +151,7 @@ def test_missing_or_wrong_arguments_are_reported_before_any_action(daemon: Daemo
     assert daemon.calls == []
 
 
+@pytest.mark.needs("/usr/share/pacemaker/api", "fence_ipmilan")
 def test_agents_are_listed_described_and_validated_without_a_cluster(capsys: pytest.CaptureFixture[str]) -> None:
     assert stonith_admin.main(["-I", "--output-as=xml"]) == exits.OK
     assert "fence_vigil_lab" in [item.text for item in xml_of(capsys.readouterr().out).iter("item")]
