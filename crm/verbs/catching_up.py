@@ -47,6 +47,13 @@ def wait(obstacle: Callable[[], str], limit_s: float, tell: Tell | None = None) 
     return found
 
 
+def matters(cib: _Element, change: Change) -> bool:
+    """Return whether a new measurement or some patience could alter what a change costs."""
+    # Most clusters need no forecast for this answer.
+    unsettled = any(data.meters or lacking([(data, data.standbys)]) for data in replicated(cib))
+    return unsettled and bool(successors(cib, change))
+
+
 def before(target: Target, change: Change) -> str:
     """Return sentences about the standbys that have to catch up before a change replaces their primary."""
     found = successors(read(target), change)

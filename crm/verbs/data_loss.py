@@ -13,7 +13,7 @@ from copy import deepcopy
 from typing import TYPE_CHECKING, Final, Protocol, TypeVar
 
 from crm.policy.forecast import until_idle
-from crm.policy.model import Node
+from crm.policy.model import Clone, ClusterState, Node, Primitive
 from crm.policy.replicas import copies, drbd_bans, holds, records
 from crm.policy.replicas.copies import Copies
 from crm.policy.replicas.records import Progress
@@ -100,24 +100,27 @@ def unprotected(base: _Element, root: _Element) -> str:
     """Return sentences about the bans by DRBD that an edit removes or weakens, while it keeps their resource."""
     if not drbd_bans.constraints_in(base):
         return ""
-    kept = replicated(root)
+    after = state_in(root)
     return " ".join(
         f"{ban}. Without this constraint the old data can be promoted, and these writes are lost then. "
         f"DRBD removes it by itself after the resync."
         for data in replicated(base)
         for ban in data.bans
-        if any(
-            node.name in ban.banned and later.ban_of(node) is None
-            for later in kept
-            if _device(later) == _device(data)
-            for node in later.state.nodes
-        )
+        if _promotable_on(after, _device(data.state, data.instances[0])).intersection(ban.banned)
     )
 
 
-def _device(data: Copies) -> str:
+def _promotable_on(state: ClusterState, device: str) -> set[str]:
+    """Return the nodes on which no ban by DRBD keeps a device from being promoted."""
+    clones = (rsc for rsc in state.resources if isinstance(rsc, Clone))
+    names = {clone.id for clone in clones if any(_device(state, leaf) == device for leaf in clone.leaves())}
+    banned = {(ban.resource, node) for ban in drbd_bans.read(state) for node in ban.banned}
+    return {node.name for node in state.nodes for name in names if (name, node.name) not in banned}
+
+
+def _device(state: ClusterState, leaf: Primitive) -> str:
     """Return a name of the data that stays the same when their resource is renamed."""
-    return data.parameters.get("drbd_resource", data.name)
+    return state.operations.parameters(leaf, None).get("drbd_resource", leaf.config_id)
 
 
 def lost_by(cib: _Element, verb: Callable[[DocumentTarget], object]) -> str:

@@ -144,6 +144,28 @@ class TestRedis:
         assert pair.roles() == (new, old)
         assert int(pair.sh(new, f"{CLI} get count")) >= acknowledged > 0
 
+    def test_an_update_of_the_primary_waits_for_both_copies(self, pair: Pair) -> None:
+        old, new = pair.roles()
+        pair.stall(new)
+        pair.sh(old, f"{CLI} set before-update yes")
+        refused = pair.run(old, f"crm cluster update {old} --run true --timeout 1 --force")
+        assert f"{old} was not touched" in refused.stderr and pair.roles() == (old, new)
+        pair.resume(new)
+        pair.sh(old, f"crm cluster update {old} --run true")
+        assert [pair.sh(node, f"{CLI} get before-update") for node in (old, new)] == ["yes", "yes"]
+
+    def test_a_measurement_with_the_same_result_is_no_event(self, pair: Pair) -> None:
+        nodes = pair.roles()
+        with cluster.api(pair.lab.lab, "n1") as client:
+
+            def after_measuring() -> tuple[object, object]:
+                for node in nodes:
+                    client.call("replication.measure", resource="delay", node=node)
+                client.call("wait")
+                return client.call("status")["version"], client.call("events.recent")["events"][-1]
+
+            assert after_measuring() == after_measuring()
+
     def test_a_meter_that_cannot_log_in_says_so_and_stops_a_switch(self, pair: Pair) -> None:
         primary, standby = pair.roles()
         pair.sh(primary, "crm --wait resource param delay delete password")

@@ -115,13 +115,14 @@ def read(state: ClusterState, only: Resource | None = None) -> list[Copies]:
     wanted = state.resources if only is None else [only]
     clones = [rsc for rsc in wanted if isinstance(rsc, Clone) and rsc.promotable and rsc.parent is None]
     meters = _meters(state) if clones else {}
+    banned = {each.get("rsc") for each in drbd_bans.constraints_in(state.cib)} if clones else set()
     found = []
     for clone in clones:
         by_name: dict[str, list[Primitive]] = {}
         for leaf in clone.leaves():
             by_name.setdefault(leaf.config_id, []).append(leaf)
         for name, instances in by_name.items():
-            known = instances[0].agent in records.DATABASES or instances[0].agent == records.DRBD
+            known = instances[0].agent in records.SILENT | records.SCORING or clone.id in banned
             if known or name in meters or any(f"{records.MEASURED}{name}" in node.attributes for node in state.nodes):
                 found.append(Copies(state, clone, tuple(instances), tuple(meters.get(name, ()))))
     return found

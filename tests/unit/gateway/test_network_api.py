@@ -74,6 +74,8 @@ def test_refusals_have_the_codes_and_items_of_the_local_api(node: Node, alice: P
         assert refused.value.code == "exists"
         with pytest.raises(ApiError, match="no lifetime"):
             cluster.ban("web", "n1", lifetime="soon")
+        with pytest.raises(ApiError, match="web is no promotable clone"):
+            cluster.switchover("web", "n2", timeout_s=1)
 
 
 def test_a_change_on_an_old_version_is_a_conflict(node: Node, alice: Path) -> None:

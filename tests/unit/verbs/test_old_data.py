@@ -22,6 +22,8 @@ from crm.commands.nodes import Online, Standby
 from crm.commands.resources import Ban, Clear, Move
 from crm.commands.review import Review, review
 from crm.commands.switchover import Switchover
+from crm.console.commands import understand
+from crm.console.pages.buttons import resource_buttons
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar.statements import parse
 from crm.editing.review.data_risks import risks
@@ -345,6 +347,14 @@ def test_a_switchover_without_a_meter_needs_consent() -> None:
     with pytest.raises(Refused, match="ocf:vigil:Replication"):
         paper.do(Switchover("datas"))
     paper.do(Switchover("datas"), force=True)
+    assert paper.roles() == "n1 n2*"
+
+
+def test_the_console_has_a_button_that_switches_the_primary() -> None:
+    paper = Paper(DRBD, scores=("10000", "10000"))
+    status = read(paper.cib, None, int(time.time()))
+    (button,) = (each for each in resource_buttons(status, status.resources[0]) if "switchover" in each.command)
+    understand(button.command).run(paper, "alice")
     assert paper.roles() == "n1 n2*"
 
 
