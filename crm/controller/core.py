@@ -504,7 +504,9 @@ class Controller:
             effects += map(LookAgain, clearing.kept_on(str(self.me.node_id), message.updates, updates))
         if message.number and sender != self.me.node_id:
             effects.append(Acknowledge(sender, message.number))
-        if sender == self.me.node_id and not message.results and not message.expected:
+        # Agents set attributes at each monitor. Those that leave the CIB as it is would flood the event log.
+        routine = message.words and not message.updates and not effective
+        if sender == self.me.node_id and not message.results and not message.expected and not routine:
             effects.append(Record("change", {"reason": message.reason}, causal.name_of(message.causes)))
         if self.coordinator is not None:
             effects += records.of_attributes(message, effective)
