@@ -24,7 +24,7 @@ from crm.rehearsal.play import Place, Placement, rest
 from crm.verbs import data_loss, moves
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.problems import VerbError
-from crm.why.candidates import OF_NODES, SETTINGS, Kind, Proposal, candidates
+from crm.why.candidates import OF_NODES, SETTINGS, Kind, Proposal, candidates, clean_up
 
 MAX_CANDIDATES: Final = 60
 """Maximum number of candidates that are tried, the first kinds first.
@@ -175,7 +175,9 @@ def after(cib: _Element, now: int, chosen: Sequence[Proposal], *, internal: bool
     """
     start = changed(cib, chosen)
     # When a node is in maintenance, the cluster also ends the monitors that would find a failure again.
-    failed = _failed_unmanaged(start, now) if internal else {}
+    # A clean-up does not repair such a resource either.
+    repairing = [each for each in chosen if each.verb is not clean_up]
+    failed = _failed_unmanaged(changed(cib, repairing), now) if internal else {}
     stage = rest(start, now, frozenset())
     if not internal:
         return stage.placement
