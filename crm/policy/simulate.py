@@ -453,7 +453,8 @@ class _StatusSection:
                     "operation": task,
                     "transition-magic": f"0:{rc};{entry.xml.get('transition-key', '')}",
                     **result_attributes(rc),
-                    "last-rc-change": str(self.now),
+                    # Only the time orders the results of two nodes, and the graph's actions come later.
+                    "last-rc-change": str(self.now - 1),
                 }
                 _store(history, {**{str(name): str(value) for name, value in entry.xml.items()}, **result})
 

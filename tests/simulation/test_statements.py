@@ -67,6 +67,7 @@ DEPARTURES = {
     "an unmanaged service dies with its node": ([resources.unmanage("p0"), off("n2")], {}, False),
     "the rest fences itself": ([resources.unmanage("p0"), off("n3"), off("n1")], {"no-quorum-policy": "fence"}, False),
     "watchdogs reset the rest": ([off("n3"), off("n1")], {"no-quorum-policy": "freeze"}, True),
+    "a shutdown lock moves nothing": ([nodes.Leave(("n2",))], {"shutdown-lock": "true"}, False),
 }
 
 
