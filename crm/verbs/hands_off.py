@@ -47,7 +47,7 @@ def holds_up(cib: _Element, resource: str) -> str:
     from crm.policy.schedule import schedule
 
     own = {leaf.config_id for leaf in _leaves(state, resource)}
-    found = held_up(schedule(cib, state.now, for_dc=True))
+    found = held_up(schedule(cib, state.now))
     return next((str(each) for each in found if own.intersection(each.services)), "")
 
 

@@ -260,7 +260,7 @@ def graph(context: typer.Context, which: Input) -> None:
 
     cib = policy_inputs.read(shell_of(context), which)
     recorded = cib.get("execution-date", "")
-    transition = schedule(cib, int(recorded) if recorded.isdigit() else int(time.time()), for_dc=True)
+    transition = schedule(cib, int(recorded) if recorded.isdigit() else int(time.time()))
     shell_of(context).say(dot_text(transition).rstrip("\n"))
 
 

@@ -149,7 +149,7 @@ def changes(cib: etree._Element) -> dict[str, str]:
     `attach` uses the same function. Fence devices are left out: they are never active before Vigil starts them, and do
     not affect services.
     """
-    summary = schedule(without_maintenance(cib), int(time.time()), for_dc=True).summary
+    summary = schedule(without_maintenance(cib), int(time.time())).summary
     disturbing = [
         change
         for change in summary.changes
