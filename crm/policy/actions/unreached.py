@@ -41,6 +41,8 @@ def await_unreached(plan: Plan, colocations: Iterable[Colocation]) -> None:
     for probe in [each for each in plan.actions if each.node in needed and each.is_probe]:
         if probe.rsc is not None and probe.rsc not in spared:
             _block(plan, probe, probe.rsc)
+    if not plan.state.quorate and plan.options.no_quorum_policy != "ignore":
+        return  # The fencing would let nothing start.
     for node, found in needed.items():
         cannot_start = any(_stays_down(plan, rsc) for rsc in _reachable(certain, unseen[node]))
         if cannot_start and any(_stays_down(plan, rsc) and _needs_operator(rsc) for rsc in found):

@@ -76,3 +76,9 @@ def test_the_machine_is_fenced_if_a_needed_resource_has_failed_everywhere() -> N
 def test_an_optional_ordering_costs_no_machine() -> None:
     plan = planned(ORDERED.replace("/>", ' kind="Optional"/>'), dummy("T", meta={"target-role": "Stopped"}))
     assert has(plan, "start A") and not has(plan, "stonith")
+
+
+def test_no_machine_is_fenced_while_nothing_may_start_for_lack_of_quorum() -> None:
+    resources = [dummy("A"), dummy("T", meta={"target-role": "Stopped"}), CONNECTION, DEVICE]
+    plan = Planned(text(resources, [state(), state()], options=FENCING, constraints=ORDERED, quorate=False))
+    assert not has(plan, "stonith") and not has(plan, "start A")
