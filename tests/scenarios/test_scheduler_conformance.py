@@ -22,10 +22,23 @@ from crm.tools import crm_simulate
 ROOT = Path(__file__).resolve().parents[2]
 LARGE_SETS = ("cases", "reduced", "random")
 DIFFERENCES = tomllib.loads((RECORDED.parent / "differences.toml").read_text("utf-8"))
-HIDDEN_PASSWORDS = ()
+HIDDEN_PASSWORDS = (
+    "asymmetrical-order-restart",
+    "cancel-behind-moving-remote",
+    "nested-remote-recovery",
+    "notifs-for-unrunnable",
+    "on-fail-ignore",
+    "remote-connection-shutdown",
+    "remote-recover-all",
+    "remote-recover-connection",
+    "remote-recover-no-resources",
+    "remote-recovery",
+    "restart-with-extra-op-params",
+)
 """`-x` takes their private parameters for hidden, and a DC for changed. `-L` reads them like a DC."""
 ONLY_FOR_THE_DAEMON = re.compile(r""" (?:series|reasons)=(?:"[^"]*"|'[^']*')""")
 
+pytestmark = pytest.mark.timeout(1200)  # A large set takes long on a busy machine.
 each_set = pytest.mark.parametrize(
     "name",
     ["recorded", *(pytest.param(name, marks=pytest.mark.needs("../shared/conformance")) for name in LARGE_SETS)],

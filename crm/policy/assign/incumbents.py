@@ -31,7 +31,8 @@ def reserve_unmanaged(run: Run) -> None:
     for rsc in run.state.all_resources:
         if isinstance(rsc, Primitive) and not run.managed[rsc.index] and (node := run.current_node(rsc)) is not None:
             if node not in run.overload:
-                used = sum((Counter(each.utilization) for each in node.running), Counter[str]())
+                needs = (Counter(each.utilization) for each in node.running if isinstance(each, Primitive))
+                used = sum(needs, Counter[str]())
                 run.overload[node] = used - Counter(run.capacity[node.index])
             utilization.reserve(run, rsc, node)
 
