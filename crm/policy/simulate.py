@@ -97,7 +97,9 @@ class _Simulation:
             if not firsts:
                 ready.append(number)
         later: list[int] = []
-        while ready:
+        while ready or later:
+            if not ready:
+                ready, later = later, []
             number = heapq.heappop(ready)
             action = synapses[number]
             stuck = action.task == "stonith" and action.node is not None and action.node.name in unfenceable
@@ -112,8 +114,6 @@ class _Simulation:
                 waiting[follower] -= 1
                 if not waiting[follower]:
                     heapq.heappush(ready if follower > number else later, follower)
-            if not ready:
-                ready, later = later, []
         if any(waiting) and not self.result.failed:
             self.result.complete = False
         if self.realistic and self.result.complete:

@@ -204,6 +204,8 @@ class ClusterWorld(World):
     def start_again(self, node_id: int) -> None:
         """Start the daemons of a machine that has left."""
         box = self.boxes[node_id]
+        if box.burnt_out:
+            return
         box.left = False
         self._start_messaging(box, box.boots)
         self._start_crm(box, box.boots)

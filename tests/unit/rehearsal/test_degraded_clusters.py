@@ -107,6 +107,12 @@ def test_a_remote_machine_can_die_too(place: str, down: tuple[str, ...]) -> None
     assert single(ask(cib), "node far dies").down() == down
 
 
+def test_a_connection_moves_although_its_dead_member_cannot_be_fenced() -> None:
+    places = "location l web 50: far\nlocation held far 50: a\nlocation barred power -inf: b"
+    cib = site("a b", POWER, WEB, "primitive far ocf:pacemaker:remote op monitor interval=10s", places)
+    assert single(ask(cib), "node a dies").down() == ()
+
+
 def test_a_rehearsal_says_what_it_expects_of_agents() -> None:
     db = "primitive db ocf:vigil:Stateful op monitor interval=10s\nclone dbs db meta promotable=true"
     found = rehearse(of_file(edited(site("a b c", POWER), MAIL, NEEDS_SSD, db)))

@@ -27,6 +27,8 @@ from crm.simulator.cluster.statements.truth import Instance
 from crm.simulator.cluster.world import ClusterWorld
 from crm.verbs.target import read
 
+RESTART_S: Final = 30
+"""Time limit of a restart. One whose stop is blocked would otherwise wait for an hour."""
 _ROLE: Final = re.compile("Stopped|Started|Unpromoted|Promoted")
 
 
@@ -42,7 +44,7 @@ def draw(world: ClusterWorld, terminal: Terminal, rng: random.Random) -> Sequenc
         (resources.Move(top, node, promoted=promotable), resources.Clear(top)),
         (resources.Move(top, promoted=promotable), resources.Clear(top)),
         (resources.Ban(top, node), resources.Clear(top)),
-        (resources.Restart(part),),
+        (resources.Restart(part, limit_s=RESTART_S),),
         (resources.Cleanup(top, refresh=rng.random() < 0.5),),
         (nodes.Standby((node,), rng.choice(("forever", "reboot"))), nodes.Online((node,))),
     ]

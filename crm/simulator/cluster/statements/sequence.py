@@ -25,7 +25,9 @@ def check(world: ClusterWorld) -> None:
     prepare(world)
     with virtual_time(world):
         for at_rest in _changes(world, rng):
-            if not at_rest or not truth.members(world):
+            members = truth.members(world)
+            # A member without its storage is not at rest: its services have died, and no monitor has seen that yet.
+            if not (at_rest and members and all(box.storage for box in members)):
                 return
             health.check(world, _terminal(world, rng))
 
