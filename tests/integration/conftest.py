@@ -38,11 +38,13 @@ FORM_LIMIT_S = ANSWER_LIMIT_S
 GONE_LIMIT_S = 60.0
 TEST_LIMIT_S = 900
 LONGEST = (
+    "test_replicated_databases",
     *("test_lab_survival", "test_recipes", "test_packages", "test_messaging_links", "test_daemon_kills"),
     *("test_takeover", "test_exercises", "test_lab_services", "test_ocf_agents", "test_systemd", "test_installed"),
     *("test_console", "test_daemon_cluster", "test_lab_qdisk", "test_lab_bad_input", "test_earlier_version"),
     *("test_lab_agents", "test_fence_poison_pill", "test_clients_crmsh_pcs", "test_bundles", "test_daemon_vigild"),
     *("test_ipvs", "test_corosync", "test_quorum_live", "test_booth", "test_two_sites", "test_remote_nodes"),
+    "test_secrets_and_access",
     *("test_lab_tiebreakers", "test_nodes_change_live", "test_operators_live", "test_systemd_node"),
     *("test_shell_live", "test_director", "test_gateway_live", "test_guests", "test_watchdog_device"),
 )
