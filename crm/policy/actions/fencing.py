@@ -73,21 +73,27 @@ def _await_connection_probes(plan: Plan, fence: Action, node: Node) -> None:
 
 
 def _await_arrivals(plan: Plan, fence: Action, lost: Node, leaves: list[Primitive]) -> None:
-    """Probe for a resource that a lost member may be sending only when that member is off.
-
-    The history of a live migration is gone after all other members have restarted. A member remembers that it is the
-    target. A remote node does not, so each of them may be one.
-    """
-    if lost.is_remote or lost.online:
+    """Probe for a resource that a lost node may be sending only when that node is off."""
+    if lost.online or (lost.is_remote and lost.seen):
         return
     for leaf in leaves:
-        if not leaf.allow_migrate or leaf.is_connection or leaf.active_nodes or lost in leaf.history:
-            continue
-        for probe in plan.by_task(leaf, "monitor"):
-            if probe.is_probe and probe.node is not None:
-                known = leaf.history.get(probe.node)
-                if probe.node.is_remote or (known is not None and state_of(known.xml) is State.ARRIVING):
+        if lost not in leaf.history:
+            for probe in probes_for_arrival(plan, leaf):
+                if probe.node is not lost:
                     plan.relate(fence, probe, ORD)
+
+
+def probes_for_arrival(plan: Plan, leaf: Primitive) -> list[Action]:
+    """Return the probes of an inactive resource on the nodes to which it may be migrating.
+
+    The history of a live migration is gone after the members have restarted. A member remembers that it is the target.
+    A remote node does not, so each of them may be one.
+    """
+    if not leaf.allow_migrate or leaf.is_connection or leaf.active_nodes:
+        return []
+    expecting = {node for node, known in leaf.history.items() if state_of(known.xml) is State.ARRIVING}
+    probes = (each for each in plan.by_task(leaf, "monitor") if each.is_probe)
+    return [each for each in probes if each.node is not None and (each.node.is_remote or each.node in expecting)]
 
 
 def _leaves(plan: Plan, rsc: Resource) -> list[Primitive]:

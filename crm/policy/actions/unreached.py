@@ -3,7 +3,8 @@ Orderings before a first connection).
 
 Theory of operation. Remote machines run on when all members restart. The cluster spares such a machine its fencing if
 the connection has a node, because probes will follow. But an ordering can keep the connection from starting. Inactive
-resources then wait for their probes on the machine. Only those that the connections need may start.
+resources then wait for their probes on the machine. So do those that a connection needs, because they may run
+there, too. `resource-discovery=never` says that they do not.
 
 The wait would not end if a needed resource is disabled or has failed. So the machine is fenced then, like one whose
 connection itself is disabled or has failed. Other obstacles, such as a missing promotion score, usually pass soon.
@@ -15,10 +16,11 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from typing import TypeAlias
 
-from crm.policy.actions.model import ASYM, BLOCK, MIN, Action
+from crm.policy.actions.fencing import probes_for_arrival
+from crm.policy.actions.model import ASYM, BLOCK, MIN, ORD, RUNNABLE, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.constraints.model import Colocation
-from crm.policy.model import INFINITY, Clone, Group, NodeKind, Primitive, Resource, Role
+from crm.policy.model import INFINITY, Clone, Group, Node, NodeKind, Primitive, Resource, Role
 
 Step: TypeAlias = Resource | Action | None
 """One side of an ordering: a resource, or a pseudo-action that counts resources."""
@@ -27,26 +29,55 @@ Needs: TypeAlias = Mapping[Step, list[Step]]
 
 def await_unreached(plan: Plan, colocations: Iterable[Colocation]) -> None:
     """Block starts, or request fencing, for each unseen machine whose connection is ordered after other resources."""
-    unseen = {
-        node: node.connection
-        for node in plan.state.nodes
-        if node.kind is NodeKind.REMOTE and node.unclean and not node.seen and plan.clean(node)
-        if node.connection is not None and not node.connection.active_nodes
-    }
+    _await_remote_sources(plan)
+    unseen = {node: rsc for node, rsc in _unseen_machines(plan).items() if not rsc.active_nodes}
     if not unseen or not plan.options.fencing_enabled:
         return
     certain, possible = _needs(plan, colocations)
     needed = {node: found for node, rsc in unseen.items() if (found := _reachable(possible, rsc))}
-    spared = {rsc for found in needed.values() for rsc in found}  # Otherwise two machines could block each other.
     for probe in [each for each in plan.actions if each.node in needed and each.is_probe]:
-        if probe.rsc is not None and probe.rsc not in spared:
-            _block(plan, probe, probe.rsc)
+        if probe.rsc is not None and probe.node is not None:
+            top = probe.rsc.top
+            # As in Pacemaker, instances gather while the connection waits for enough of them.
+            if not (isinstance(top, Clone) and top.clone_min and top in needed[probe.node]):
+                _block(plan, probe, probe.rsc)
     if not plan.state.quorate and plan.options.no_quorum_policy != "ignore":
         return  # The fencing would let nothing start.
     for node, found in needed.items():
         cannot_start = any(_stays_down(plan, rsc) for rsc in _reachable(certain, unseen[node]))
         if cannot_start and any(_stays_down(plan, rsc) and _needs_operator(rsc) for rsc in found):
             plan.fence_node(node, "it may run resources, and an ordering keeps its connection from starting")
+
+
+def _await_remote_sources(plan: Plan) -> None:
+    """Probe for a resource that an unseen machine may be sending only when that machine is connected.
+
+    Its history then shows the live migration. If no member can connect, the probes wait for its fencing instead.
+    """
+    unseen = _unseen_machines(plan) if plan.options.fencing_enabled else {}
+    for leaf in plan.state.all_resources if unseen else ():
+        if not isinstance(leaf, Primitive) or not (probes := probes_for_arrival(plan, leaf)):
+            continue
+        sources = [unseen[each.node] for each in probes if each.node in unseen]
+        if not sources or len(probes) == 1:
+            continue
+        connected = plan.loose_pseudo(f"{leaf.id}_sources_connected", optional=False)  # Saves a relation for each pair.
+        connected.flags |= RUNNABLE
+        for connection in sources:
+            plan.declare_before(connection, "start", connected, ORD | BLOCK)
+        for probe in probes:
+            plan.relate(connected, probe, ORD | BLOCK)
+            _block(plan, probe, leaf)
+
+
+def _unseen_machines(plan: Plan) -> dict[Node, Resource]:
+    """Return the machines that may have run on since before the cluster started, if their connections have a node."""
+    return {
+        node: node.connection
+        for node in plan.state.nodes
+        if node.kind is NodeKind.REMOTE and node.unclean and not node.seen and plan.clean(node)
+        if node.connection is not None
+    }
 
 
 def _needs(plan: Plan, colocations: Iterable[Colocation]) -> tuple[Needs, Needs]:
