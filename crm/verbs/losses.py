@@ -10,7 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from crm.verbs import protection, safeguards
+from crm.verbs import protection, redefinitions, safeguards
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -30,7 +30,7 @@ class Loss:
 
 def of_edit(base: etree._Element, root: etree._Element) -> tuple[Loss, ...]:
     """Return what the cluster loses when the configuration `root` replaces `base`."""
-    found = []
+    found = [Loss(text, now=True, data=True) for text in redefinitions.risks(base, root)]
     removed = safeguards.removed(base, root)
     if removed != safeguards.Removed():
         found.append(Loss(str(removed), now=bool(removed.now), data=bool(removed.now)))

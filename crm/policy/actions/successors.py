@@ -31,7 +31,7 @@ from crm.policy.values import base_name
 
 def await_removed(plan: Plan) -> None:
     """Order the probes and starts of new resources after the stops of removed ones."""
-    services = _services(plan.state)
+    services = services_of(plan.state)
     leaving = [rsc for rsc in services if _is_leaving(rsc)]
     revealing = _revealing_probes(plan, services)
     if not leaving and not revealing:
@@ -88,15 +88,19 @@ def mark_unseen_stops(plan: Plan) -> None:
                         stop.set_meta(IF_ACTIVE, "true")
 
 
+def staying_namesakes(state: ClusterState) -> dict[str, Primitive]:
+    """Return the removed resources that stay active, by the ids of the resources that have to wait for them."""
+    services = services_of(state)
+    staying = {base_name(rsc.id): rsc for rsc in services if _is_leaving(rsc) and (rsc.spared_on or not rsc.managed)}
+    return staying | _renamed(state, services, list(staying.values())) | _surplus_in_full_clones(services)
+
+
 def with_namesakes_banned(state: ClusterState, locations: Locations) -> Locations:
     """Return the locations with bans for the inactive namesakes of removed resources that stay active."""
-    services = _services(state)
-    staying = {base_name(rsc.id): rsc for rsc in services if _is_leaving(rsc) and (rsc.spared_on or not rsc.managed)}
-    staying |= _renamed(state, services, list(staying.values()))
-    staying |= _surplus_in_full_clones(services)
+    staying = staying_namesakes(state)
     bans = [
         Location(rsc, dict.fromkeys(state.nodes, -INFINITY), Cause("namesake", staying[rsc.config_id].id))
-        for rsc in services
+        for rsc in services_of(state)
         if rsc.config_id in staying and not rsc.removed and not rsc.active_nodes
     ]
     return replace(locations, records=[*locations.records, *bans]) if bans else locations
@@ -147,7 +151,7 @@ def _surplus_in_full_clones(services: list[Primitive]) -> dict[str, Primitive]:
     }
 
 
-def _services(state: ClusterState) -> list[Primitive]:
+def services_of(state: ClusterState) -> list[Primitive]:
     """Return the primitives that are neither fence devices nor connections. A stop may need these."""
     primitives = (rsc for rsc in state.all_resources if isinstance(rsc, Primitive))
     return [rsc for rsc in primitives if not rsc.is_connection and rsc.standard.lower() != "stonith"]
