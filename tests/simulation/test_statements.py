@@ -7,7 +7,7 @@ from collections.abc import Callable
 
 import pytest
 from calm_cluster import fence_device, play, primitive
-from test_guest_in_maintenance import MONITOR
+from test_guest_in_maintenance import CARRIERS, MONITOR
 
 from crm.commands import nodes, resources
 from crm.commands.command import Command
@@ -17,7 +17,11 @@ from crm.simulator.cluster.statements import faults, health, plans, sequence
 from crm.simulator.cluster.statements.terminal import Terminal, virtual_time
 from crm.simulator.cluster.world import ClusterWorld
 
-CAUGHT = {"plan-first-step": "wrong plan", "rehearse-without-votes": "wrong rehearsal", "overlook-outages": "wrong verdict"}
+CAUGHT = {
+    "plan-first-step": "wrong plan",
+    "rehearse-without-votes": "wrong rehearsal",
+    "overlook-outages": "wrong verdict",
+}
 
 
 def checked(steps: Callable[[ClusterWorld], None], options: dict[str, str], watchdogs: bool = False) -> course.Outcome:
@@ -57,6 +61,28 @@ def test_all_three_statements_are_right_in_a_healthy_and_in_a_degraded_cluster()
 def test_each_check_catches_its_mutant(name: str) -> None:
     with mutants.installed(name):
         assert checked(restart_and_lose_two_nodes, {}).failure.startswith(CAUGHT[name])
+
+
+def test_a_clone_stops_as_planned_although_a_remote_instance_cannot_be_notified() -> None:
+    def story(run: course.Course) -> None:
+        world = run.world
+        sequence.prepare(world)
+        world.cut_power(2)
+        world.cut_power(3)
+        world.run_for(3_000)
+        with virtual_time(world):
+            plans.check(world, Terminal(world, world.boxes[1]), resources.Ban("c0", "n1"))
+        assert not world.boxes[1].running
+
+    configuration = Configuration(
+        options={"stonith-enabled": "true", "no-quorum-policy": "freeze"},
+        resources=[fence_device("n1 n2 n3 r1"), CARRIERS["machine"], f'<clone id="c0">{primitive("c0i")}</clone>'],
+        constraints=['<rsc_location id="held" rsc="r1" node="n2" score="100"/>'],
+        defaults={"notify": "true"},
+        clones=["c0i"],
+        tops=["c0"],
+    )
+    assert play(story, configuration, remotes=1).failure == ""
 
 
 def off(node: str) -> nodes.Fence:

@@ -231,11 +231,24 @@ def _notify_where_assigned(plan: Plan, leaf: Primitive, group: NotifySet) -> Non
     _notify(plan, leaf, node, group, before=False)
 
 
+def _is_reachable(plan: Plan, node: Node) -> bool:
+    """Return whether a node can get a notification.
+
+    A remote node counts as online while its connection is on a lost member. Unless the connection starts elsewhere, a
+    notification would be lost, and no other instance could ever be demoted or stopped.
+    """
+    connection = node.connection
+    if connection is None or not connection.active_nodes or any(each.online for each in connection.active_nodes):
+        return plan.online[node.index]
+    starts = plan.by_task(connection, "start")
+    return plan.online[node.index] and any(each.runnable and not each.optional for each in starts)
+
+
 def _notify(plan: Plan, leaf: Primitive, node: Node, group: NotifySet, before: bool) -> None:
     if before and group.begun:
         return
     around, done = (group.pre, group.confirmed_pre) if before else (group.post, group.confirmed_post)
-    if around is not None and done is not None and around.flags & RUNNABLE and plan.online[node.index]:
+    if around is not None and done is not None and around.flags & RUNNABLE and _is_reachable(plan, node):
         key = f"{leaf.id}_{'pre' if before else 'post'}_notify_{group.task}_0"
         action = plan.request(leaf, "notify", node, bool(around.flags & OPTIONAL), key=key)
         known = action.all_meta()
