@@ -22,7 +22,7 @@ from crm.tools import crm_simulate
 ROOT = Path(__file__).resolve().parents[2]
 LARGE_SETS = ("cases", "reduced", "random")
 DIFFERENCES = tomllib.loads((RECORDED.parent / "differences.toml").read_text("utf-8"))
-HIDDEN_PASSWORDS = (
+READ_AS_LIVE = (
     "asymmetrical-order-restart",
     "cancel-behind-moving-remote",
     "nested-remote-recovery",
@@ -35,7 +35,7 @@ HIDDEN_PASSWORDS = (
     "remote-recovery",
     "restart-with-extra-op-params",
 )
-"""`-x` takes their private parameters for hidden, and a DC for changed. `-L` reads them like a DC."""
+"""They have hidden passwords or tracing. `-x` reads these like Pacemaker, and `-L` like a DC."""
 ONLY_FOR_THE_DAEMON = re.compile(r""" (?:series|reasons)=(?:"[^"]*"|'[^']*')""")
 
 pytestmark = pytest.mark.timeout(1200)  # A large set takes long on a busy machine.
@@ -79,7 +79,7 @@ def test_crm_simulate_gives_the_graph_of_the_policy_worker(
         cib = xml.parse(document, comments=False)
         date = TIMES.get(path.stem, None if "execution-date" in cib.attrib else "2026-01-01 00:00:00Z")
         monkeypatch.setenv("CIB_file", str(path))
-        source = ["-L"] if path.stem in HIDDEN_PASSWORDS else ["-x", str(path)]
+        source = ["-L"] if path.stem in READ_AS_LIVE else ["-x", str(path)]
         assert crm_simulate.main([*source, "-Q", "-G", "-", *(("-t", date) if date else ())]) == 0, path.stem
         verdict, graph = decide(document, effective_now(cib, date, 0)[0], documents)
         assert verdict == OK, path.stem
