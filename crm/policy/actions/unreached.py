@@ -36,11 +36,8 @@ def await_unreached(plan: Plan, colocations: Iterable[Colocation]) -> None:
     certain, possible = _needs(plan, colocations)
     needed = {node: found for node, rsc in unseen.items() if (found := _reachable(possible, rsc))}
     for probe in [each for each in plan.actions if each.node in needed and each.is_probe]:
-        if probe.rsc is not None and probe.node is not None:
-            top = probe.rsc.top
-            # As in Pacemaker, instances gather while the connection waits for enough of them.
-            if not (isinstance(top, Clone) and top.clone_min and top in needed[probe.node]):
-                _block(plan, probe, probe.rsc)
+        if probe.rsc is not None:
+            _block(plan, probe, probe.rsc)
     if not plan.state.quorate and plan.options.no_quorum_policy != "ignore":
         return  # The fencing would let nothing start.
     for node, found in needed.items():
