@@ -106,7 +106,7 @@ def test_two_addresses_crosswise_with_a_checked_program(room: Room, tmp_path: Pa
     room.begin(
         imported.replace(f"{SUBNET}.101", FIRST)
         .replace(f"{SUBNET}.102", SECOND)
-        .replace("/etc/keepalived/notify.sh", f"echo >> {tmp_path}/notices")
+        .replace("/etc/keepalived/notify.sh", "echo >> /var/tmp/notices")
     )
     room.wait(lambda: room.owned({FIRST}, {SECOND}), "each node has its own address")
     # The check on n1 fails, so its priority of 100 falls below the 90 of the other node.
@@ -115,7 +115,7 @@ def test_two_addresses_crosswise_with_a_checked_program(room: Room, tmp_path: Pa
     room.on("n1", "rm /run/web-is-ill")
     room.wait(lambda: room.owned({FIRST}, {SECOND}), "the first address is back")
     room.wait(
-        lambda: "master" in (tmp_path / "notices").read_text() and "backup" in (tmp_path / "notices").read_text(),
+        lambda: {"master", "backup"} <= set(room.on("n1", "cat /var/tmp/notices || true").split()),
         "the script was told",
     )
 
