@@ -11,6 +11,7 @@ import subprocess
 import sys
 import threading
 import time
+from collections.abc import Callable
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Final, Self
@@ -49,6 +50,8 @@ class Node:
         self.log = folder / "gateway.log"
         self.warns: list[dict[str, str]] = []
         """Warnings in the answer to each change."""
+        self.on_wait: Callable[[Any], object] = lambda document: None
+        """What happens to the document while a client waits for the cluster."""
         self._own = Authorities(self.ring).issue("n1", Role.GATEWAY).text()
         self._loop = asyncio.new_event_loop()
         self._server: ApiServer | None = None
@@ -139,6 +142,7 @@ class Node:
             }
 
         async def wait(call: Call) -> Any:
+            self.on_wait(self.document)
             return {}
 
         async def events(call: Call) -> Any:

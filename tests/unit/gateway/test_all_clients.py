@@ -1,0 +1,354 @@
+"""Every shared command has the same effect and the same costs in all four clients, apart from the table of costs.
+
+All clients talk to one real API server, the network API through a real gateway. The test compares what arrives there.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import html
+import io
+import re
+import sys
+import time
+from collections.abc import Callable, Iterator
+from copy import deepcopy
+from dataclasses import dataclass
+from functools import cache
+from importlib import import_module
+from pathlib import Path
+from types import SimpleNamespace
+from typing import Any
+
+import pytest
+from gateway_standin import Node
+from lxml import etree
+
+from crm import client as network
+from crm.api.errors import ApiError
+from crm.api.server import Call
+from crm.cib import xml
+from crm.commands import nodes, resources
+from crm.commands.cluster import BeginMaintenance, ChangeTicket
+from crm.commands.command import Command
+from crm.commands.costs import Client, Kind, Stance
+from crm.commands.review import review
+from crm.console.commands import understand
+from crm.console.html import Html
+from crm.console.pages.action import PlanPage
+from crm.controller import graph, status
+from crm.editing.configuration import Configuration, Mode
+from crm.editing.grammar.statements import parse
+from crm.policy import forecast, inject
+from crm.policy.schedule import schedule
+from crm.policy.simulate import execute
+from crm.shell.commandline import tree
+from crm.shell.shell import Shell
+from crm.verbs import attributes, moves
+from crm.verbs.documents import DocumentTarget
+from crm.verbs.status.bans import read_bans
+from crm.verbs.target import Cluster
+from messaging import forecast as votes
+from messaging.quorum import Rules
+
+COMMON = """
+node 1: n1
+node 2: n2
+primitive web ocf:vigil:Dummy
+order db-web Mandatory: db web
+location db-n1 db 100: n1
+location web-n2 web 100: n2
+property fencing-enabled=false no-quorum-policy=freeze
+"""
+PLAIN = "primitive db ocf:vigil:Dummy"
+STATES = {
+    "healthy": PLAIN,
+    "one possible node": f"{PLAIN}\nlocation never db -inf: n2",
+    "no quorum": PLAIN,
+    "failed": PLAIN,
+    "standby behind": "primitive data ocf:linbit:drbd\nclone db data meta promotable=true",
+    "migrating": f"{PLAIN} meta allow-migrate=true",
+    "arriving": f"{PLAIN} meta allow-migrate=true",
+    "default lifetime": f"{PLAIN}\nproperty move-lifetime=1h",
+}
+MIGRATIONS = {"migrating": "db_migrate_to_0", "arriving": "db_migrate_from_0"}
+"""States with a live migration, and the operation that is under way."""
+
+
+def settle(cib: etree._Element) -> None:
+    assert list(forecast.rounds(cib, int(time.time())))[-1].at_rest
+
+
+@cache
+def cluster_in(state: str) -> etree._Element:
+    configuration = Configuration(xml.empty())
+    configuration.apply(parse(STATES[state] + COMMON), Mode.CREATE)
+    cib, now = configuration.root, int(time.time())
+    for name, score in (("n1", "10000"), ("n2", "1000")):
+        inject.node_up(cib, name)
+        attributes.put(configuration.target, attributes.transient(name, "master-data"), score)
+    cib.set("have-quorum", "1")
+    settle(cib)
+    if state == "no quorum":
+        cib.set("have-quorum", "0")
+    elif state == "failed":
+        inject.operation(cib, "db", inject.OperationSpec("db", "start", 0, "n1", 1), now)
+    elif state in MIGRATIONS:
+        moves.move(configuration.target, "db", "n2")
+        transition = schedule(cib, now)
+        actions = (each.action for each in graph.parse(transition.to_xml()).synapses)
+        ordered = next(each for each in actions if each.key == MIGRATIONS[state])
+        running = next(each for each in transition.synapses if each.id == ordered.id)
+        transition.inputs[running.synapse].append(running)  # It waits for itself, so nothing after it happens.
+        execute(cib, transition, now, realistic=True)
+        status.apply(cib, [status.pending(ordered, f"{ordered.id}:7:0:00000000-0000-4000-8000-000000000001")])
+    return cib
+
+
+class Site(Node):
+    """Also knows its votes, and records the requests that a document cannot carry out."""
+
+    requests: list[tuple[str, dict[str, Any]]]
+    certificate: Path
+
+    def serve_more(self) -> None:
+        async def record(call: Call) -> Any:
+            self.requests.append((call.method, dict(call.params)))
+            return {}
+
+        async def quorum(call: Call) -> Any:
+            standing = votes.standing_document(votes.whole({1: 1, 2: 1}, 2, Rules()))
+            quorate = self.document.get("have-quorum") == "1"
+            return {"standing": standing, "names": {"1": "n1", "2": "n2"}, "members": [1, 2], "quorate": quorate}
+
+        for name, handler in {"resource.cleanup": record, "node.fence": record, "messaging.query": quorum}.items():
+            self._server.method(name, handler)
+        self.on_wait = settle
+        self.certificate = self.user("alice")
+        self._users = deepcopy(self.document.find("configuration/crm_config"))
+
+    def begin(self, state: str) -> None:
+        cib = deepcopy(cluster_in(state))
+        cib.find("configuration/crm_config").extend(deepcopy(self._users))
+        self.document[:] = list(cib)
+        self.document.attrib.update(cib.attrib)
+        self.requests = []
+
+    def effect(self) -> tuple[object, ...]:
+        """Return the CIB and the requests, without owners and times."""
+        cib = xml.parse(xml.to_text(self.document), comments=False)
+        text = xml.configuration_bytes(cib).decode()
+        tickets = [(each.get("granted"), each.get("standby")) for each in cib.iter("ticket_state")]
+        calls = sorted(each.get("call-id") for each in cib.iter("lrm_rsc_op"))
+        return re.sub(r' end="[^"]+"', ' end=""', text), tickets, calls, list(self.requests)
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
+    with Site(tmp_path_factory.mktemp("clients")) as made:
+        made.serve_more()
+        yield made
+
+
+@dataclass(frozen=True)
+class Shared:
+    """A command, and its form for `crm` and the console, for the tools, and for the network API."""
+
+    value: Command[object]
+    words: str
+    tool: str = ""
+    call: Callable[[network.Cluster], Any] | None = None
+
+
+META = "crm_resource -r db --meta -p"
+MOVE = Shared(
+    resources.Move("db", "n2"), "resource move db n2", "crm_resource -M -r db -N n2", lambda c: c.move("db", "n2")
+)
+BACK = Shared(
+    resources.Move("db", "n1"), "resource move db n1", "crm_resource -M -r db -N n1", lambda c: c.move("db", "n1")
+)
+BAN = Shared(
+    resources.Ban("db", "n1"), "resource ban db n1", "crm_resource -B -r db -N n1", lambda c: c.ban("db", "n1")
+)
+RESTART = Shared(resources.Restart("db"), "resource restart db", "crm_resource --restart -r db")
+STANDBY = Shared(nodes.Standby(("n1",)), "node standby n1", "crm_standby -N n1 -v on", lambda c: c.standby("n1"))
+FENCE = Shared(nodes.Fence("n1"), "node fence n1", "stonith_admin -B n1", lambda c: c.fence("n1"))
+UNMANAGE = Shared(
+    resources.unmanage("db"), "resource unmanage db", f"{META} is-managed -v false", lambda c: c.unmanage("db")
+)
+CLEANUP = Shared(resources.Cleanup("db"), "resource cleanup db", "crm_resource -C -r db", lambda c: c.cleanup("db"))
+SHARED = (
+    *(MOVE, BAN, RESTART, STANDBY, FENCE, UNMANAGE, CLEANUP),
+    Shared(
+        resources.Ban("db", "n2", "1h"),
+        "resource ban db n2 1h",
+        "crm_resource -B -r db -N n2 -u PT1H",
+        lambda c: c.ban("db", "n2", lifetime="1h"),
+    ),
+    Shared(resources.Clear("db"), "resource clear db", "crm_resource -U -r db", lambda c: c.clear("db")),
+    Shared(resources.start("db"), "resource start db", f"{META} target-role -v Started", lambda c: c.start("db")),
+    Shared(resources.stop("db"), "resource stop db", f"{META} target-role -v Stopped", lambda c: c.stop("db")),
+    Shared(resources.manage("db"), "resource manage db", f"{META} is-managed -v true", lambda c: c.manage("db")),
+    Shared(nodes.Online(("n1",)), "node online n1", "crm_standby -N n1 -D", lambda c: c.online("n1")),
+    Shared(
+        nodes.Maintain(("n1",)),
+        "node maintenance n1",
+        "crm_attribute -N n1 -n maintenance -v true",
+        lambda c: c.maintenance("n1"),
+    ),
+    Shared(nodes.Ready(("n1",)), "node ready n1", "crm_attribute -N n1 -n maintenance -v off", lambda c: c.ready("n1")),
+    Shared(BeginMaintenance(), "maintenance on", "crm_attribute -n maintenance-mode -v true"),
+    Shared(
+        ChangeTicket("standby", "t"), "site ticket standby t", "crm_ticket -t t -s", lambda c: c.standby_ticket("t")
+    ),
+)
+ROLES = (
+    Shared(
+        resources.promote("db"), "resource promote db", f"{META} target-role -v Promoted", lambda c: c.promote("db")
+    ),
+    Shared(resources.demote("db"), "resource demote db", f"{META} target-role -v Unpromoted", lambda c: c.demote("db")),
+)
+CASES = [
+    *((state, each) for state in STATES if state not in ("default lifetime", "arriving") for each in SHARED),
+    *(("standby behind", each) for each in ROLES),
+    *((state, BACK) for state in MIGRATIONS),
+]
+
+
+class Terminal(io.StringIO):
+    def isatty(self) -> bool:
+        return True
+
+
+def typed(site: Site, line: str, answer: str | None) -> tuple[bool, str]:
+    """Run a program, at a terminal if there is an `answer`. Return whether it succeeded, and its output."""
+    program, *words = line.split()
+    stream = io.StringIO if answer is None else Terminal
+    output = stream()
+    with pytest.MonkeyPatch.context() as patch, contextlib.closing(Shell()) as shell, contextlib.ExitStack() as opened:
+        # A tool leaves its connection to the end of its process.
+        patch.setattr("crm.verbs.target.Cluster", lambda **how: opened.enter_context(Cluster(**how)))
+        patch.setenv("VIGIL_RUN_DIR", str(site.folder))
+        for name, value in (("stdin", stream(f"{answer}\n")), ("stdout", output), ("stderr", output)):
+            patch.setattr(sys, name, value)
+        code = tree.run(words, shell) if program == "crm" else import_module(f"crm.tools.{program}").main(words)
+    return code == 0, output.getvalue()
+
+
+def send(site: Site, client: Client, shared: Shared, *, agrees: bool = True) -> tuple[bool, str]:
+    """Send a command through a client. Return whether it succeeded, and what the user was told."""
+    answer = "y" if agrees else "n"
+    if client in (Client.SHELL, Client.SHELL_IN_SCRIPT):
+        return typed(site, f"crm {shared.words}", answer if client is Client.SHELL else None)
+    if client in (Client.TOOL, Client.TOOL_IN_SCRIPT):
+        return typed(site, shared.tool, answer if client is Client.TOOL else None)
+    try:
+        if client is Client.CAREFUL_API:
+            with network.Cluster(site.host, site.certificate, careful=True) as cluster:
+                return True, " ".join(each.message for each in shared.call(cluster) or ())
+        with Cluster(str(site.folder)) as target:
+            button = understand(shared.words)
+            page = PlanPage(pages(), button, "").parts(SimpleNamespace(may_change=True), target)["plan"]
+            button.run(target, "alice", lose=agrees)
+            return True, html.unescape(page)
+    except ApiError as error:
+        return False, error.message
+
+
+pages = cache(Html)
+
+
+def clients_of(shared: Shared) -> list[Client]:
+    """Return the clients that have a command, and follow the table for it."""
+    left_out = {Client.CAREFUL_API} if shared.call is None else set()
+    if shared is FENCE:  # `crm` asks about it in any case, and handlers of DRBD are never refused.
+        left_out |= {Client.SHELL, Client.SHELL_IN_SCRIPT, Client.TOOL_IN_SCRIPT}
+    return [each for each in Client if each not in left_out]
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("state", "shared"), CASES, ids=[f"{state}: {each.words}" for state, each in CASES])
+def test_all_clients_agree(site: Site, state: str, shared: Shared) -> None:
+    site.begin(state)
+    untouched = site.effect()
+    with Cluster(str(site.folder)) as target:
+        found = review(shared.value, target)
+    previewed, _ = typed(site, f"crm --preview {shared.words}", None)
+    assert site.effect() == untouched
+    done, told = typed(site, f"crm --force {shared.words}", None)
+    assert done, told
+    assert all(each.text in told for each in found.costs(Client.SHELL_IN_SCRIPT.kinds(Stance.REFUSES)))
+    changed = site.effect()
+    for client in clients_of(shared):
+        site.begin(state)
+        refused = found.costs(client.kinds(Stance.REFUSES))
+        if found.costs(client.kinds(Stance.ASKS)):
+            assert not send(site, client, shared, agrees=False)[0], client
+            assert site.effect() == untouched, client
+        done, told = send(site, client, shared)
+        assert done == (not refused), (client, told)
+        assert site.effect() == (untouched if refused else changed), client
+        for each in refused or found.costs(client.kinds(Stance.WARNS, Stance.ASKS)):
+            assert each.text in told, client
+        assert not [each for each in found.costs(client.kinds(Stance.SILENT)) if each.text in told], client
+        assert client is not Client.SHELL_IN_SCRIPT or previewed == done
+
+
+@pytest.mark.parametrize(
+    ("state", "shared", "kinds"),
+    [
+        ("healthy", CLEANUP, set()),
+        ("healthy", RESTART, {Kind.OTHERS}),
+        ("healthy", UNMANAGE, {Kind.UNPROTECTED}),
+        ("failed", UNMANAGE, {Kind.UNRECOVERED}),
+        ("one possible node", BAN, {Kind.NO_NODE, Kind.OTHERS, Kind.OTHERS_DOWN}),
+        ("one possible node", STANDBY, {Kind.STRANDED, Kind.OTHERS}),
+        ("standby behind", STANDBY, {Kind.DATA}),
+        ("standby behind", FENCE, {Kind.DATA, Kind.QUORUM}),
+    ],
+)
+def test_the_states_have_these_costs(site: Site, state: str, shared: Shared, kinds: set[Kind]) -> None:
+    site.begin(state)
+    with Cluster(str(site.folder)) as target:
+        assert {each.kind for each in review(shared.value, target).costs()} == kinds
+
+
+def test_the_plan_of_a_restart_has_both_halves_for_dependents_too() -> None:
+    steps = review(RESTART.value, DocumentTarget(cluster_in("healthy"))).steps
+    assert [(each.change, each.what, each.origin, each.destination) for each in steps] == [
+        ("Stop", "db", "n1", ""),
+        ("Stop", "web", "n2", ""),
+        ("Start", "db", "", "n1"),
+        ("Start", "web", "", "n2"),
+    ]
+
+
+def test_a_move_back_migrates_live() -> None:
+    steps = review(BACK.value, DocumentTarget(cluster_in("migrating"))).steps
+    assert [(each.change, each.origin, each.destination) for each in steps if each.what == "db"] == [
+        ("Migrate", "n2", "n1")
+    ]
+
+
+@pytest.mark.parametrize("client", [Client.SHELL_IN_SCRIPT, Client.CONSOLE, Client.CAREFUL_API])
+def test_a_move_to_the_present_node_has_the_default_lifetime_and_an_owner(site: Site, client: Client) -> None:
+    site.begin("default lifetime")
+    assert send(site, client, BACK)[0]
+    (now,), (later,) = (read_bans(site.document, int(time.time()) + ahead_s) for ahead_s in (0, 3700))
+    assert (bool(now.owner), now.expired, later.expired) == (True, False, True)
+
+
+def test_crm_resource_moves_as_in_pacemaker(site: Site) -> None:
+    site.begin("default lifetime")
+    assert not send(site, Client.TOOL_IN_SCRIPT, BACK)[0]
+    assert send(site, Client.TOOL_IN_SCRIPT, MOVE)[0]
+    assert len(site.document.find(".//rsc_location[@id='cli-prefer-db']")) == 0, "it has neither an end nor an owner"
+
+
+def test_a_cost_that_appears_during_the_question_is_not_accepted(site: Site, monkeypatch: pytest.MonkeyPatch) -> None:
+    site.begin("healthy")
+    monkeypatch.setattr("builtins.input", lambda _: site.begin("standby behind") or "y")
+    done, told = send(site, Client.SHELL, STANDBY)
+    assert not done
+    assert "n2 is not connected" in told
+    assert site.document.find(".//nvpair[@name='standby']") is None
