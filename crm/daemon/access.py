@@ -34,6 +34,7 @@ CHECKED: Final = frozenset(
         *(
             "cib.query",
             "cib.apply",
+            "cib.check",
             "cib.history",
             "cib.version",
             "cib.brief",

@@ -13,11 +13,11 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
-from copy import deepcopy
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from lxml import etree
 
+from crm.api.errors import UNKNOWN_METHOD, ApiError
 from crm.cib import difference
 from crm.cib.report import ReportItem, errors
 from crm.commands.apply import apply, fresh_review
@@ -111,6 +111,7 @@ def dry_run(shell: Shell, configuration: Configuration) -> None:
     _check(shell, configuration, force=shell.force)
     if shell.session.live:
         found = Review(configuration.base, configuration.root)
+        _let_the_daemon_check(shell, found)
         tell_steps(shell, found)
         _tell_no_effect(shell, found)
         _weigh(shell, found, ask=False)
@@ -189,12 +190,24 @@ def consent(shell: Shell, found: Review, *, safe: bool = False, live: bool = Tru
 def _preview(shell: Shell, found: Review, *, live: bool) -> None:
     from crm.editing.review import preview
 
-    if live and (steps := difference.steps(found.before, found.after)):
-        # This copy makes the checks of the daemon.
-        DocumentTarget(deepcopy(found.before)).call("cib.apply", operation="transaction", steps=steps)
+    if live:
+        _let_the_daemon_check(shell, found)
     for line in preview.report(found.after, masked=not live, later=found.later):
         shell.say(line)
     _tell_no_effect(shell, found)
+
+
+def _let_the_daemon_check(shell: Shell, found: Review) -> None:
+    """Raise ApiError if the daemon would refuse the change. Only it knows the user's rights and `vigil.toml`."""
+    if not (steps := difference.steps(found.before, found.after)):
+        return
+    try:
+        shell.session.call("cib.check", steps=steps)
+    except ApiError as error:
+        if error.code != UNKNOWN_METHOD:
+            raise
+        # The daemon is of an earlier version. A copy makes those of its checks that need only the CIB.
+        DocumentTarget(found.before).call("cib.check", steps=steps)
 
 
 def _tell_no_effect(shell: Shell, found: Review) -> None:

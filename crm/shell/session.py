@@ -45,7 +45,7 @@ class Done(Exception):
 
 READING: Final = frozenset(
     {
-        *("cib.query", "cib.history", "cib.version", "status", "membership", "attribute.query"),
+        *("cib.query", "cib.check", "cib.history", "cib.version", "status", "membership", "attribute.query"),
         *("events.recent", "events.query", "metrics", "wait", "messaging.query", "maintenance.check", "secret.get"),
     }
 )

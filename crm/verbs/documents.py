@@ -11,6 +11,7 @@ changes nothing.
 from __future__ import annotations
 
 import os
+from copy import deepcopy
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -63,6 +64,9 @@ class DocumentTarget:
                 return self._query(**given)
             case "cib.apply":
                 return self._apply(**given)
+            case "cib.check":
+                DocumentTarget(deepcopy(self.load())).call("cib.apply", operation="transaction", **given)
+                return {}
             case "attribute.query":
                 return self._attributes(**given)
             # A document has no delayed changes, and only the status section can hold attributes.

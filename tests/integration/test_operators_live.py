@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 from harness import Cluster, wait_for
 
+from crm.api.errors import ApiError
 from crm.daemon.supervisor import start_time
 from crm.lab.configuration import check
 
@@ -240,6 +241,15 @@ def test_a_node_that_was_shut_down_gets_its_resources_back(cluster: Cluster) -> 
     crm(cluster, "n1", "configure property shutdown-lock=false")
 
 
+def test_a_preview_gets_the_refusal_of_the_daemon(cluster: Cluster) -> None:
+    before = cluster.cib("n1", "/cib").get("epoch")
+    crm(cluster, "n1", "--preview resource stop web")
+    step = {"operation": "modify", "scope": "nodes", "xml": '<node id="2" uname="other"/>'}
+    with pytest.raises(ApiError, match=r"vigil\.toml"):
+        cluster.call("n1", "cib.check", steps=[step])
+    assert cluster.cib("n1", "/cib").get("epoch") == before
+
+
 def test_acls_limit_what_another_user_sees_and_does(cluster: Cluster) -> None:
     """The commands run as the user `nobody`, whose group has access.
 
@@ -270,7 +280,9 @@ def test_acls_limit_what_another_user_sees_and_does(cluster: Cluster) -> None:
         change = {"operation": "modify", "xml": f'<nvpair id="{pair}" value="Stopped"/>'}
         calls = [
             ["cib.query", {}],
+            ["cib.check", {"steps": [change]}],
             ["cib.apply", change],
+            ["cib.check", {"steps": [{"operation": "delete", "xpath": "//acl_target"}]}],
             ["cib.apply", {"operation": "bump"}],
             ["attribute.update", {"name": "x", "value": "1"}],
             ["node.fence", {"node": "n2"}],
@@ -282,10 +294,10 @@ def test_acls_limit_what_another_user_sees_and_does(cluster: Cluster) -> None:
             text=True,
             check=True,
         )
-        seen, changed, *refused = json.loads(ran.stdout)
+        seen, checked, changed, *refused = json.loads(ran.stdout)
         assert "target-role" in seen["xml"] and "hidden" not in seen["xml"]
-        assert "version" in changed
-        assert refused == ["permission-denied"] * 4
+        assert checked == {} and "version" in changed
+        assert refused == ["permission-denied"] * 5
         wait_for(lambda: cluster.running("web") == [], "web to be stopped on his word")
         assert " nobody on n1: web" in crm(cluster, "n1", "cib history -n 1")
     crm(cluster, "n1", "configure property enable-acl=false")

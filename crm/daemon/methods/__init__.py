@@ -44,6 +44,7 @@ def register(node: Node) -> None:
     table: dict[str, Callable[[Call], Any]] = {
         "cib.query": cib.query,
         "cib.apply": cib.apply,
+        "cib.check": cib.check,
         "cib.history": cib.history,
         "cib.version": cib.version,
         "status": cluster.status,

@@ -23,6 +23,7 @@ from crm.cib.saved_copy import with_present_certificates, without_status
 from crm.cib.settling import Settled, settled
 from crm.cib.store import StoreError
 from crm.cib.upgrade_for_clients import resolved
+from crm.cib.verify import check_changes
 from crm.cib.xml import Version
 from crm.daemon.access import name_of, user_of
 from crm.daemon.clock import epoch_s
@@ -71,6 +72,17 @@ class CibMethods(NodeMethods):
             "version": str(done.version),
             "items": [item._asdict() for item in (*map(_told, notes), *done.warnings)],
         }
+
+    async def check(self, call: Call) -> dict[str, Any]:
+        """Raise the error that a transaction with these steps would get from `apply`. Change nothing."""
+        call.only("steps")
+        change, _ = await self._admitted(_operation({**call.params, "operation": "transaction"}, ()))
+        user, groups = user_of(call)
+        wanted, text = replace(change.operation, user=user, groups=groups), durable_bytes(self.node.cib.document)
+        result = await in_own_thread(lambda: operations.apply(xml.parse(text), wanted, check=check_changes))
+        if isinstance(result, Refusal):
+            raise ApiError(str(result.code), result.message, map(_told, result.items))
+        return {}
 
     def _without_effect(self, change: Settled, call: Call) -> tuple[ReportItem, ...]:
         """Return warnings about the values of a change that are overridden. Their reasons may name hidden objects."""
