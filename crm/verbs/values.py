@@ -200,6 +200,8 @@ def delete(
             path = f"{owner.path()}/{SETS[kind]}/nvpair[@id={quoted(pair.get('id', ''))}]"
             target.call("cib.apply", operation="delete", xpath=path, client=CLIENT)
             gone.append(Value(owner.id, pair.get("id", ""), "", name, pair.get("value", ""), instead_of))
+        if gone and gone[-1].owner == own.id:
+            break  # As in Pacemaker, the value of its clone counts again.
     return gone
 
 
