@@ -244,7 +244,8 @@ def test_several_large_objects_may_be_under_way(monkeypatch: pytest.MonkeyPatch)
             for number in range(5):
                 stream.send({"text": LARGE, "number": number})
             for number in range(5):
-                frame = await stream.receive()
+                while (frame := await stream.receive()) is not None and "text" not in frame:
+                    pass  # A slow transfer causes pings.
                 assert frame is not None and frame["number"] == number, stream.problem
 
     run(story)

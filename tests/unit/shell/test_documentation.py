@@ -104,6 +104,7 @@ CONFIGURED = sorted(
 
 
 @pytest.mark.parametrize(("page", "line"), CONFIGURED)
+@pytest.mark.needs("ocf:heartbeat:IPaddr2", "ocf:pacemaker:remote", "fence_ipmilan")
 def test_a_configuration_that_is_shown_is_accepted(
     page: str, line: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

@@ -95,7 +95,7 @@ def test_a_reused_input_number_does_not_match_the_earlier_decision() -> None:
 
 
 def test_a_replay_has_the_safeguards_of_the_dc() -> None:
-    """The DC repeats a running stop in its graph. Pacemaker's graph, which crm_simulate shows, lacks it."""
+    """The DC repeats a running stop in its graph. Pacemaker's graph lacks it."""
     cib = etree.fromstring(CIB)
     inject.node_up(cib, "n1")
     execute(cib, schedule(cib, NOW), NOW, realistic=True)
@@ -104,5 +104,5 @@ def test_a_replay_has_the_safeguards_of_the_dc() -> None:
     started.addnext(etree.Element("lrm_rsc_op", {**started.attrib, **stop, "last-rc-change": str(NOW + 1)}))
     _, text = worker.decide(etree.tostring(cib), NOW, Documents())
     recorded = tuple(plan(graph.parse(text)))
-    assert recorded != tuple(plan(graph.parse(schedule(cib, NOW).to_xml())))
+    assert recorded == ("restart web on n1",)
     assert replay.replay("pe-input-1.bz2", cib, NOW, recorded) is None

@@ -80,6 +80,7 @@ ERRORS = ["5", "-X 105 64", "-n 5 201", "-r 5", "-r -- -1005", "-X -l -n", "-n -
 
 
 @pytest.mark.parametrize("calls", TICKETS, ids=lambda calls: calls[0])
+@pytest.mark.needs("/usr/sbin/cibadmin")
 def test_tickets_as_pacemaker_has_them(bench: Bench, beside: Path, calls: list[str]) -> None:
     for path in (bench.path, beside):
         ticket = '<constraints><rsc_ticket id="t" rsc="d1" ticket="T" loss-policy="stop"/></constraints>'
@@ -93,12 +94,14 @@ def test_tickets_as_pacemaker_has_them(bench: Bench, beside: Path, calls: list[s
 
 
 @pytest.mark.parametrize("call", TIMES)
+@pytest.mark.needs("/usr/sbin/cibadmin")
 def test_times_as_pacemaker_reads_them(bench: Bench, beside: Path, call: str) -> None:
     expected = run_theirs(f"iso8601 {call}", beside)
     ran = bench.run("iso8601", *call.split())
     assert (ran.code, ran.out) == (expected.returncode, expected.stdout)
 
 
+@pytest.mark.needs("/usr/sbin/cibadmin")
 def test_times_without_an_offset_are_shown_in_the_local_time_zone(
     bench: Bench, beside: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -115,6 +118,7 @@ def test_times_without_an_offset_are_shown_in_the_local_time_zone(
 
 
 @pytest.mark.parametrize("call", ERRORS)
+@pytest.mark.needs("/usr/sbin/cibadmin")
 def test_errors_as_pacemaker_calls_them(bench: Bench, beside: Path, call: str) -> None:
     expected = run_theirs(f"crm_error {call}", beside)
     ran = bench.run("crm_error", *call.split())
@@ -122,6 +126,7 @@ def test_errors_as_pacemaker_calls_them(bench: Bench, beside: Path, call: str) -
 
 
 @pytest.mark.parametrize("rule", ["past", "future", "now", "who", "years", "over", "nope"])
+@pytest.mark.needs("/usr/sbin/cibadmin")
 def test_rules_as_pacemaker_judges_them(bench: Bench, beside: Path, rule: str) -> None:
     texts = {
         "past": '<date_expression id="e1" operation="lt" end="2020-01-01"/>',
@@ -163,6 +168,7 @@ def test_a_difference_becomes_a_patch_that_reproduces_it(bench: Bench, tmp_path:
     assert bench.run("crm_diff", "-c", "-u", "-o", str(old), "-n", str(new)).code == 64
 
 
+@pytest.mark.needs("/usr/sbin/cibadmin")
 def test_pacemakers_commands_apply_our_patch(bench: Bench, beside: Path, tmp_path: Path) -> None:
     new = tmp_path / "new.xml"
     new.write_text(CIB.replace('value="x"', 'value="y"'))
