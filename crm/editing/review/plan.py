@@ -14,7 +14,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Collection, Mapping, Sequence
 from copy import deepcopy
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from lxml import etree
@@ -200,9 +200,18 @@ def _changes(transitions: list[Transition]) -> dict[tuple[str, str, str], Change
     """Return each change once. A change may be blocked at first, so its last transition counts."""
     ended = power_cuts.stops(transitions)
     gone = {(each.resource.id, _step(each).origin) for each in ended}
-    planned = (each for one in transitions for each in one.summary.changes)
+    planned = (each for one in transitions for each in _as_executed(one))
     kept = (each for each in planned if not each.blocked or (each.resource.id, _step(each).origin) not in gone)
     return {(each.change, each.resource.id, each.details): each for each in (*kept, *ended)}
+
+
+def _as_executed(transition: Transition) -> list[Change]:
+    """Return the changes of a transition. A stop that the graph leaves out is blocked, whatever the summary says."""
+    stopped = {action.rsc for action in transition.synapses if action.task == "stop"}
+    return [
+        replace(each, blocked=True) if each.change == "Stop" and each.resource not in stopped else each
+        for each in transition.summary.changes
+    ]
 
 
 def _new_fencing(transitions: list[Transition], anyway: list[Transition]) -> dict[str, str]:

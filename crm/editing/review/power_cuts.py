@@ -22,7 +22,9 @@ def nodes(transitions: Sequence[Transition]) -> set[str]:
     first, last = transitions[0].state.nodes, transitions[-1].state.nodes
     on = {node.name for node in first if (node.online or node.unclean) and not (node.shutdown or node.is_remote)}
     off = {node.name for node in last if not (node.online or node.unclean or node.running)}
-    return {node.name for node in fenced if not node.is_guest} | (on & off)
+    # The DC does not fence a remote node that nobody was ever connected to (`crm.controller.remote.Newcomers`).
+    new = {node.name for node in first if node.is_remote and not (node.seen or node.running)}
+    return {node.name for node in fenced if not node.is_guest} - new | (on & off)
 
 
 def stops(transitions: Sequence[Transition]) -> list[Change]:
