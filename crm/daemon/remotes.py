@@ -294,7 +294,8 @@ class Remotes:
         match frame:
             case {"do": "over", "by": member, **rest} if member != self._node.settings.node_name:
                 _log.info("%s has taken over the connection to %s", member, line.core.name)
-                self._handle(line, events.TakenOver(rest.get("open")))
+                orders = rest.get("open")
+                self._handle(line, events.TakenOver(orders if isinstance(orders, list) else None))
             case None | {"do": "over" | "left"}:
                 self._handle(line, events.Closed(stream.problem))
             case {"do": "report"}:

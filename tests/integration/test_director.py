@@ -140,7 +140,7 @@ def test_each_server_may_have_checks_of_its_own(monkeypatch: pytest.MonkeyPatch)
         ("10.9.0.13 check=tcp", "'10.9.0.13' is none of the real servers"),
         ("10.9.0.12 check=tcp", "'10.9.0.12' is none of the real servers"),  # it has another port
         ("10.9.0.11 check=http path=/", "'path' is unknown, expected check, check_port"),
-        ("10.9.0.11 check=smpt", "check is 'smpt', expected tcp or http"),
+        ("10.9.0.11 check=smpt", "check is 'smpt', expected tcp, http, https"),
         ("10.9.0.11 check=script", "check=script needs check_script"),
         ("10.9.0.11 check_text='(' check=http", "'(' is no regular expression"),
         ("10.9.0.11 check_path='", "no closing quotation"),
