@@ -18,8 +18,7 @@ import time
 from collections.abc import Callable
 
 import labs
-from labs import cpu_s
-from start_many import processes
+from labs import cpu_s, processes
 
 from crm.lab import cluster
 from crm.lab.layout import Isolation, Lab, TieBreaker
@@ -57,7 +56,7 @@ def changes(lab: Lab, clients: int, seconds: float) -> None:
                 client.call("cib.apply", operation="modify", scope="nodes", xml=xml)
                 took.append(time.monotonic() - began)
 
-    pids = [pid for each in processes(lab).values() for pid in each]
+    pids = [pid for each in processes(lab, lab.nodes).values() for pid in each]
     before = sum(cpu_s(pids))
     elapsed = at_once(clients, work)
     cpu_ms = (sum(cpu_s(pids)) - before) * 1000 / len(took)
@@ -99,7 +98,7 @@ def updates(lab: Lab, clients: int, count: int) -> None:
                 name, value = f"burst-{number}-{each % 50}", str(each)
                 client.call("attribute.update", node=node, name=name, value=value, lifetime="reboot")
 
-    pids = [pid for each in processes(lab).values() for pid in each]
+    pids = [pid for each in processes(lab, lab.nodes).values() for pid in each]
     before = sum(cpu_s(pids))
     watchers = [threading.Thread(target=look), threading.Thread(target=command)]
     for watcher in watchers:

@@ -52,7 +52,8 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--records", type=int, default=20_000)
     options = parser.parse_args()
-    with tempfile.TemporaryDirectory() as folder:
+    # The thread of the log may still write, and create its file again.
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as folder:
         logs.start("crm", Path(folder) / "log", "info")
         print(f"{asyncio.run(measure(Path(folder), options.records)):.1f} microseconds a record")
     return 0
