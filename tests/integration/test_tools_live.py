@@ -221,7 +221,7 @@ def test_a_person_is_asked_before_the_only_node_of_a_service_goes(cluster: Clust
         os.close(person)
         os.close(terminal)
         say(cluster, "n1", "crm_resource --clear -r web")
-    assert b"node can run web: it stops." in shown
+    assert (b"No node can run web then: it stops." if "--ban" in line else b"node can run web: it stops.") in shown
     assert cluster.running("web") == ["n2"]
 
 
