@@ -94,6 +94,13 @@ def test_a_frozen_side_keeps_its_services_unless_watchdogs_reset_it(resets: bool
     assert single(found, "a and b cut off from the others").down() == down
 
 
+@pytest.mark.parametrize(("ban", "down"), [("", ("web",)), ("location l power -inf: b", ())])
+def test_the_last_member_fences_itself_only_with_a_device_that_it_may_use(ban: str, down: tuple[str, ...]) -> None:
+    cib = site("a b c", POWER, WEB, AT_B, ban, "property no-quorum-policy=fence")
+    inject.node_down(cib, "c")
+    assert single(ask(cib), "node a dies").down() == down
+
+
 def test_either_of_two_nodes_may_win_a_split() -> None:
     split = single(ask(site("a b", POWER, WEB, "location l web -inf: b")), "a cut off from the others")
     assert (split.down(), split.depends_on) == (("web",), (RACE,))
