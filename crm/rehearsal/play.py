@@ -111,6 +111,8 @@ def begin(cib: _Element, now: int, votes: Votes, without_watchdog: Names = froze
     lost = frozenset(node.name for node in state.nodes if node.unclean and not (node.online or node.is_remote))
     defects = Defects(fence_reach.broken_devices(state), without_watchdog)
     present = Stage(deepcopy(cib), _online(state).intersection(votes.ids), {}, unfenced=lost, defects=defects)
+    if not state.quorate and any(node.online and node.running for node in state.nodes):
+        forecast.lose_quorum(present.cib)  # Only the DC remembers that. But these resources have needed quorum.
     return _settle(present, now, votes, Times(), 0)
 
 
@@ -296,8 +298,12 @@ def placement_of(state: ClusterState, *, failed: bool = True) -> dict[str, tuple
 
 
 def _is_up(node: Node) -> bool:
-    """Return whether a node is online. A remote node only seems so while its connection is on a lost member."""
-    return node.online and (node.connection is None or any(each.online for each in node.connection.active_nodes))
+    """Return whether services can count on a node.
+
+    The cluster keeps trying to fence an unclean member. A remote node is only as good as the member that holds it.
+    """
+    members = [node] if node.connection is None else node.connection.active_nodes
+    return node.online and any(each.online and not each.unclean for each in members)
 
 
 def _sorted(places: Sequence[Place]) -> tuple[Place, ...]:

@@ -87,9 +87,7 @@ def beyond_reach(cib: etree._Element, now: int, present: Collection[str], defect
     if not configuration.enabled:
         return []
     absent = configuration.members.difference(present)
-    # The last member may fence itself, but only with a device that it may use.
-    usable = (each for each in configuration.devices if not each.barred.issuperset(present))
-    working = replace(configuration, devices=tuple(each for each in usable if each.id not in defects.devices))
+    working = replace(configuration, devices=tuple(d for d in configuration.devices if d.id not in defects.devices))
     without_devices = out_of_reach(replace(working, watchdog=False), absent)
     return sorted(defects.watchdogs.intersection(without_devices).union(out_of_reach(working, absent)))
 

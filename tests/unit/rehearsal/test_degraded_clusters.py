@@ -94,11 +94,10 @@ def test_a_frozen_side_keeps_its_services_unless_watchdogs_reset_it(resets: bool
     assert single(found, "a and b cut off from the others").down() == down
 
 
-@pytest.mark.parametrize(("ban", "down"), [("", ("web",)), ("location l power -inf: b", ())])
-def test_the_last_member_fences_itself_only_with_a_device_that_it_may_use(ban: str, down: tuple[str, ...]) -> None:
-    cib = site("a b c", POWER, WEB, AT_B, ban, "property no-quorum-policy=fence")
-    inject.node_down(cib, "c")
-    assert single(ask(cib), "node a dies").down() == down
+def test_no_service_counts_on_a_member_that_waits_for_its_own_fencing() -> None:
+    cib = site("a b c d", POWER, WEB, AT_B, "location l power -inf: c", "property no-quorum-policy=fence")
+    inject.node_down(cib, "d")
+    assert single(ask(cib), "node a dies").down() == ("web",)
 
 
 def test_either_of_two_nodes_may_win_a_split() -> None:

@@ -31,7 +31,8 @@ def check(world: ClusterWorld, terminal: Terminal, rng: random.Random, kind: str
     said = services.keys() & result.down()
     world.note(f"rehearsal: {fault}: DOWN: {truth.listed(said)} {dict(result.reasons)}")
     world.watch.newly_scored.clear()
-    before = truth.running(truth.in_reach(world, truth.members(world)))
+    world.watch.not_fenced.clear()
+    before = truth.running(truth.in_reach(world, _leading(world)))
     _cause(world, fault)
     at_rest = truth.come_to_rest(world)
     missed = _down(services, before, truth.running(world.places)) - said
@@ -73,9 +74,13 @@ def _cause(world: ClusterWorld, fault: Fault) -> None:
 
 
 def _leading(world: ClusterWorld) -> list[Box]:
-    """Return the members that have quorum, or all if none has. A rehearsal does not count on those that are cut off."""
-    alive = [box for box in truth.members(world) if box.storage]
-    return [box for box in truth.quorate(world) if box in alive] or alive
+    """Return the members on which a rehearsal counts: those with quorum, or all if none has it.
+
+    It does not count on a member that the cluster tries to fence.
+    """
+    alive = [box for box in truth.members(world) if box.storage and box.name not in world.watch.not_fenced]
+    doomed = world.configuration.options.get("no-quorum-policy") == "suicide"
+    return [box for box in truth.quorate(world) if box in alive] or ([] if doomed else alive)
 
 
 def _down(services: Mapping[str, set[str]], before: Collection[Instance], after: Collection[Instance]) -> set[str]:
