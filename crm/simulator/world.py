@@ -102,6 +102,7 @@ class World:
         self._trace = trace
         self._chance = random.Random(sum(swarm.weights) + swarm.size)
         """Random numbers that are used only for the witnesses."""
+        self.late_witnesses = True
         self._token = 0
         self._session = 0
 
@@ -329,7 +330,8 @@ class World:
     def _look_around(self, machine: Machine) -> None:
         """Ask the witnesses of a node. They answer at once or never, and sometimes the node is late with the answer."""
         limit_ms = look_ms(self.swarm.timers.deadtime_ms)
-        delay_ms = self._chance.choice([0, 1, 1, 3, 3 * limit_ms]) if machine.outside else limit_ms
+        slowest_ms = 3 * limit_ms if self.late_witnesses else 3
+        delay_ms = self._chance.choice([0, 1, 1, 3, slowest_ms]) if machine.outside else limit_ms
         self.clock.after(delay_ms, self._glance, machine, machine.life)
 
     # --- running the cores

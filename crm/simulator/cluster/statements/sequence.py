@@ -35,6 +35,7 @@ def check(world: ClusterWorld) -> None:
 def prepare(world: ClusterWorld) -> None:
     """Let the daemons serve clients. Keep each machine off that loses its power, as forecasts assume."""
     world.watch.faults_expected = True
+    world.late_witnesses = False  # That would be a second fault. It costs half of a cluster its quorum for a moment.
     for box in world.places:
         box.burnt_out = box.name not in world.configuration.guests.values()
         if box.node is not None:
