@@ -162,7 +162,8 @@ def _divided(stage: Stage, sides: Sequence[Names], now: int, votes: Votes, times
     """Return the state after the members have lost all nodes but those of their own side."""
     quorate = votes.winners([side for side in sides if side], tie_breaker=stage.tie_breaker)
     acting = list(quorate)
-    if len(sides) > 1 and not votes.resets and unpack(stage.cib, now).options.no_quorum_policy == "ignore":
+    if len(sides) > 1 and unpack(stage.cib, now).options.no_quorum_policy == "ignore":
+        # A side without quorum may fence the other one even before its own watchdogs reset it.
         acting += [side for side in sides if side not in quorate]
     results = []
     for side in acting or sides:

@@ -100,6 +100,12 @@ def test_no_service_counts_on_a_member_that_waits_for_its_own_fencing() -> None:
     assert single(ask(cib), "node a dies").down() == ("web",)
 
 
+def test_a_node_that_ignores_quorum_may_fence_the_others_before_its_watchdog_resets_it() -> None:
+    cib = site("a b c", POWER, WEB, AT_B, "property no-quorum-policy=ignore")
+    found = ask(cib, votes=Votes({"a": 1, "b": 2, "c": 3}, resets=True))
+    assert single(found, "a cut off from the others").down() == ("web",)
+
+
 def test_either_of_two_nodes_may_win_a_split() -> None:
     split = single(ask(site("a b", POWER, WEB, "location l web -inf: b")), "a cut off from the others")
     assert (split.down(), split.depends_on) == (("web",), (RACE,))
