@@ -370,7 +370,8 @@ def _steps(order: Order) -> Iterator[Step]:
         case "migrate_to":
             target = action.meta("migrate_target") or ""
             limit = 1 if action.meta("clone") is None else sys.maxsize  # Other instances have the same name.
-            yield Step(key, _arrival(what), target, limit, shared_with=action.node)
+            # This only notes the target. The note of an earlier migration stays while its source is lost.
+            yield Step(key, _arrival(what), target, sys.maxsize, shared_with=action.node)
             yield Step(key, what, target, limit, shared_with=action.node)
             yield Step(key, what, action.node, limit, shared_with=target)
         case "promote":
