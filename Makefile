@@ -33,19 +33,20 @@ basic: setup
 test-all:
 	@$(MAKE) --no-print-directory --keep-going --jobs 1 test test-rest
 
-# Tests with machines wait half of the time, so the simulations run beside them at the lowest priority. Tests that are
-# sensitive to delays run afterwards. The logs of a failed lab are long, so all failures are repeated at the end.
+# Tests with machines wait much, so other tests run beside them. Beside those that are sensitive to delays, only the
+# lowest priority is allowed. The logs of a failed lab are long, so all failures are repeated at the end.
+SIDE_BY_SIDE := --no-print-directory --keep-going --jobs 2 --output-sync PART=--part=rest
 test-rest: setup
 	@export VIGIL_TEST_FAILURES=$$(mktemp); failed=0; \
-	$(MAKE) --no-print-directory --keep-going --jobs 3 --output-sync machines units computed PART=--part=rest || failed=1; \
-	$(MAKE) --no-print-directory undisturbed || failed=1; \
+	$(MAKE) $(SIDE_BY_SIDE) machines units || failed=1; \
+	$(MAKE) $(SIDE_BY_SIDE) undisturbed computed || failed=1; \
 	cat "$$VIGIL_TEST_FAILURES"; rm "$$VIGIL_TEST_FAILURES"; exit $$failed
 
 units: setup
 	$(PYTEST) -q $(PART) tests/unit
 
 computed: setup
-	$(BIN)/python tests/spare_time.py $(PYTEST) -q $(PART) -n 2 --dist worksteal --timeout 2400 tests/scenarios tests/properties tests/simulation
+	$(BIN)/python tests/spare_time.py $(PYTEST) -q $(PART) -n 2 --dist worksteal --timeout 1800 tests/scenarios tests/properties tests/simulation
 
 machines: setup
 	$(PYTEST) -q $(PART) -n 4 --dist loadfile --no-loadscope-reorder -m "not undisturbed" tests/integration tests/contracts
