@@ -15,8 +15,8 @@ from crm.simulator.cluster.course import run
 
 LIMIT = 200
 FOUND = {
-    "fence-on-request": 5,
-    "believe-failed-fencing": 5,
+    "fence-on-request": 12,
+    "believe-failed-fencing": 21,
     "never-fence": 24,
     "let-go-of-lost": 71,
     "presume-at-once": 42,
