@@ -140,6 +140,9 @@ def _after_failure(stage: Stage, fault: Fault, now: int, votes: Votes, times: Ti
     node, cib = fault.node if fault.node in nodes else nodes[0], deepcopy(stage.cib)
     fail(cib, OperationSpec(fault.what, "monitor", fault.interval_ms, node, FAILED), now)
     after, _ = _settle(replace(stage, cib=cib), now, votes, times, fault.interval_ms)
+    if node not in after.nodes and after.nodes and _has_quorum(stage.cib) and not _has_quorum(after.cib):
+        # The fencing has cost the quorum. It may end before anything has started elsewhere, as after a death.
+        return _divided(stage, [after.nodes], now, votes, times)
     if name in after.touched:
         return after
     # With `on-fail=ignore` the cluster takes the resource for active, but nobody has repaired it.

@@ -106,6 +106,12 @@ def test_a_node_that_ignores_quorum_may_fence_the_others_before_its_watchdog_res
     assert single(found, "a cut off from the others").down() == ("web",)
 
 
+def test_a_fencing_that_freezes_the_rest_recovers_nothing() -> None:
+    cib = site("a b c", POWER, f"{WEB} on-fail=fence", AT_B, "property no-quorum-policy=freeze")
+    inject.node_down(cib, "c")
+    assert single(ask(cib), "web fails on b").down() == ("web",)
+
+
 def test_either_of_two_nodes_may_win_a_split() -> None:
     split = single(ask(site("a b", POWER, WEB, "location l web -inf: b")), "a cut off from the others")
     assert (split.down(), split.depends_on) == (("web",), (RACE,))
