@@ -15,11 +15,11 @@ from typing import Final
 from lxml.etree import _Element
 
 from crm.policy.actions.model import PSEUDO, Action
-from crm.policy.model import Clone, Primitive
+from crm.policy.model import Clone, NodeKind, Primitive
 from crm.policy.rounds import MAX_ROUNDS as MAX_ROUNDS
 from crm.policy.rounds import Rounds
 from crm.policy.schedule import Transition, schedule
-from crm.policy.simulate import execute
+from crm.policy.simulate import StatusSection, execute
 
 LOST_QUORUM: Final = "no-quorum-panic"
 
@@ -50,11 +50,20 @@ def rounds(
             yield Round(transition, (), at_rest=False)
             return
         execution = execute(cib, transition, now, realistic=True, unfenceable=unfenceable)
+        _keep_off(cib, execution.executed, now)
         at_rest = first is None and not execution.had_effect
         yield Round(transition, execution.executed, at_rest)
         if at_rest:
             return
         first = None
+
+
+def _keep_off(cib: _Element, executed: Iterable[Action], now: int) -> None:
+    """Place nothing on a remote machine that was fenced with a healthy connection. Its history still shows that."""
+    for node in (each.node for each in executed if each.task == "stonith" and each.get_meta("stonith_action") != "on"):
+        connection = node.connection if node is not None and node.kind is NodeKind.REMOTE else None
+        if node is not None and connection is not None and connection.active_nodes and not connection.failed:
+            StatusSection(cib, now).set_attributes(node.name, node.id, {"standby": "on"})
 
 
 def until_idle(cib: _Element, first: Transition, now: int, *, masked: bool = True) -> Iterator[Transition]:

@@ -75,7 +75,7 @@ class _Simulation:
         self.now = now
         self.failures = failures
         self.result = Execution()
-        self.status = _StatusSection(cib, now)
+        self.status = StatusSection(cib, now)
         self.known_names = transition.known_names()
         self._known: dict[tuple[object, ...], tuple[Mapping[str, str], str]] = {}  # by the kind of action
 
@@ -302,7 +302,7 @@ def operation_digest(attributes: Mapping[str, str], interval_ms: int) -> str:
     return attribute_digest(digested_parameters(attributes, interval_ms))
 
 
-class _StatusSection:
+class StatusSection:
     """The status section of a CIB, indexed for writing results."""
 
     def __init__(self, cib: _Element, now: int) -> None:

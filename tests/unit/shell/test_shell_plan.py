@@ -322,3 +322,15 @@ def test_no_fencing_is_announced_for_a_new_remote_node(setting: str) -> None:
     configuration = Configuration(deepcopy(before))
     configuration.apply(parse(f"primitive r1 ocf:pacemaker:remote meta {setting}"), Mode.CREATE)
     assert plan.of(before, configuration.root) == plan.Plan((), ())
+
+
+def test_no_start_is_announced_on_a_remote_machine_that_the_change_gets_fenced() -> None:
+    before = started(
+        "node n1\nprimitive power stonith:fence_dummy\nprimitive r1 ocf:pacemaker:remote\n"
+        "primitive web ocf:vigil:Dummy\nlocation there web 100: r1\nprimitive log ocf:vigil:Dummy\nclone logs log"
+    )
+    configuration = Configuration(deepcopy(before))
+    configuration.apply(parse("rsc_ticket needed site: web loss-policy=fence"), Mode.CREATE)
+    found = plan.of(before, configuration.root)
+    assert found.fenced == ("r1",)
+    assert [step for step in found.steps if step.change == "Start"] == []
