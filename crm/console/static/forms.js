@@ -1,0 +1,2 @@
+// Helps with the forms that change the configuration. They work without it.
+"use strict";
