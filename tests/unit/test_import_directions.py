@@ -48,6 +48,7 @@ ALLOWED: dict[str, set[str]] = {
         ),
     },
     "crm.console": {
+        "crm.wizards",
         "crm.commands",
         *("crm.api", "crm.cib", "crm.editing", "crm.events", "crm.policy", "crm.rehearsal", "crm.verbs"),
         *("crm.why", "agents", "agents.durations"),
@@ -115,12 +116,14 @@ ALLOWED: dict[str, set[str]] = {
     "crm.why": {"agents", "crm.api", "crm.cib", "crm.policy", "crm.rehearsal", "crm.verbs"},
     "crm.editing": {"crm.cib", "crm.policy", "crm.rehearsal", "crm.verbs", "agents", "agents.durations"},
     "crm.commands": {"crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.verbs"},
+    "crm.wizards": {"agents", "crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.verbs"},
     "crm.tools": {
         "crm.commands",
         *("crm.verbs", "crm.editing", "crm.api", "crm.cib", "crm.policy", "crm.config"),
         *("agents", "agents.durations"),
     },
     "crm.shell": {
+        "crm.wizards",
         "crm.commands",
         *(
             "crm.api",

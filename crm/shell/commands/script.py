@@ -9,10 +9,11 @@ from typing import Annotated, Any, Final
 import typer
 
 from crm.editing.configuration import Mode
-from crm.shell import loading, recipes
+from crm.shell import loading
 from crm.shell.commandline.level import make_level
 from crm.shell.session import LiveSession, ShellError
 from crm.shell.shell import Shell, shell_of
+from crm.wizards import recipes
 
 app = make_level("script", "Wizards: set up common services from a few parameters.")
 

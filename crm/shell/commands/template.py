@@ -12,10 +12,11 @@ from typing import Annotated, Final
 import typer
 
 from crm.editing.configuration import Mode
-from crm.shell import loading, recipes, text_editor
+from crm.shell import loading, text_editor
 from crm.shell.commandline.level import make_level
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
+from crm.wizards import recipes
 
 app = make_level("template", "Fill in wizards with an editor, keep them, apply them.")
 

@@ -17,11 +17,12 @@ from crm.cib.verify import verify
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar.statements import READERS, parse
 from crm.editing.review.dependencies import Dependencies
-from crm.shell import recipes, textfile
+from crm.shell import textfile
 from crm.shell.commandline import shorthand
 from crm.shell.main import start
 from crm.shell.session import ShellError
 from crm.tools.cibadmin import main as cibadmin
+from crm.wizards import recipes
 
 BASE = """
 node 1: n1
@@ -374,7 +375,7 @@ def test_each_wizard_makes_a_valid_configuration(name: str) -> None:
     configuration.apply(parse(statements), Mode.CREATE)
     wrong = [item for item in verify(configuration.root) if item.severity == "error"]
     assert wrong == []
-    with pytest.raises(ShellError, match="no such parameter"):
+    with pytest.raises(recipes.WizardError, match="no such parameter"):
         recipe.fill({"nonsense": "1"})
 
 
