@@ -133,10 +133,26 @@ class Authority:
         self._key = ec.derive_private_key(int.from_bytes(derived, "big") % (_ORDER - 1) + 1, ec.SECP256R1())
         self._id = x509.SubjectKeyIdentifier.from_public_key(self._key.public_key())
         self._name = _name(f"vigil cluster {self._id.digest.hex()[:16]}")
+        self.certificate = _pem(self._own().sign(self._key, hashes.SHA256()))
+
+    def _own(self) -> x509.CertificateBuilder:
         builder = _builder(self._name, self._name, self._key.public_key(), END)
         builder = builder.add_extension(x509.BasicConstraints(True, 0), critical=True)
-        builder = builder.add_extension(_usage(signs=True), critical=True)
-        self.certificate = _pem(builder.sign(self._key, hashes.SHA256()))
+        return builder.add_extension(_usage(signs=True), critical=True)
+
+    def for_browsers(self, hosts: Sequence[str]) -> bytes:
+        """Return the authority's certificate, limited to these hosts and the names below them (RFC 5280, 4.2.1.10).
+
+        A browser that trusts `certificate` would let the owner of the cluster's key pose as any web site.
+        """
+        given = [_host(each) for each in (server_name(Role.CONSOLE), *hosts)]
+        names = [each for each in given if isinstance(each, x509.DNSName)]
+        addresses = [x509.IPAddress(ipaddress.ip_network(each.value)) for each in given if each not in names]
+        # A kind of name without any constraint is permitted.
+        excluded = None if addresses else [x509.IPAddress(ipaddress.ip_network(each)) for each in ("0.0.0.0/0", "::/0")]
+        builder = self._own().add_extension(x509.NameConstraints([*names, *addresses], excluded), critical=True)
+        builder = builder.add_extension(x509.ExtendedKeyUsage(_PURPOSES[Role.CONSOLE]), critical=False)
+        return _pem(builder.sign(self._key, hashes.SHA256()))
 
     def issue(self, name: str, role: Role, until: datetime.datetime = END, hosts: Sequence[str] = ()) -> Credentials:
         """Return a new key and its certificate.
@@ -175,6 +191,9 @@ class Authorities:
     def issue(self, name: str, role: Role, until: datetime.datetime = END, hosts: Sequence[str] = ()) -> Credentials:
         made = self._all[0].issue(name, role, until, hosts)
         return Credentials(made.certificate, made.key, self.trusted)
+
+    def for_browsers(self, hosts: Sequence[str]) -> bytes:
+        return self._all[0].for_browsers(hosts)
 
 
 def server_name(role: Role, name: str = "") -> str:

@@ -6,7 +6,7 @@ Such a file has a key, its certificate and the cluster's authorities (PEM). Only
     crm --host n1 --certificate alice.pem status         whoever has it uses it (`load`)
 
 `python -m crm.credentials KEY_FILE ROLE NAME [HOST]...` prints one. Other processes can run this command instead of
-loading the libraries for certificates.
+loading the libraries for certificates. The ROLE `authority` prints the certificate with which browsers trust the hosts.
 """
 
 from __future__ import annotations
@@ -80,8 +80,11 @@ def main(arguments: list[str]) -> int:
     key_file, role, name, *hosts = arguments
     until = datetime.datetime.now(datetime.UTC) + BROWSER_LIMIT if hosts else END
     try:
-        sys.stdout.write(issue(Path(key_file), name, Role(role), until, hosts).text())
-    except CredentialsError as error:
+        if role == "authority":
+            sys.stdout.write(Authorities(keyring.load(Path(key_file))).for_browsers(hosts).decode("ascii"))
+        else:
+            sys.stdout.write(issue(Path(key_file), name, Role(role), until, hosts).text())
+    except (CredentialsError, SetupError) as error:
         sys.stderr.write(f"{error}\n")
         return 1
     return 0

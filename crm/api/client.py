@@ -36,6 +36,8 @@ DEFAULT_TIMEOUT_S: Final = 60.0
 """Time that a call waits for its answer. It is longer than the default timeout of a fencing action."""
 ENV_REASON: Final = "VIGIL_REASON"
 """Environment variable with the reason of all changes that a command makes: `crm --reason`."""
+MAX_REASON: Final = 200
+"""Maximum number of characters in a reason. It is part of the line that says who changed the configuration."""
 _REMARKED: Final = frozenset(
     (
         *("attribute.update", "resource.cleanup", "resource.refresh", "resource.fail", "node.fence", "shutdown"),
@@ -79,6 +81,8 @@ class Client:
     def __init__(self, run_dir: str | None = None, *, timeout_s: float | None = DEFAULT_TIMEOUT_S) -> None:
         self.path = socket_path(run_dir)
         self.timeout_s = timeout_s
+        self.reason = ""
+        """Reason of the changes on this connection. It takes precedence over that in the environment."""
         self._socket: socket.socket | None = None
         self._decoder = wire.Decoder(wire.MAX_ANSWER_BYTES)
         self._received: list[dict[str, Any]] = []
@@ -95,7 +99,7 @@ class Client:
 
     def call(self, method: str, /, **params: Any) -> Any:
         """Return the result of one request. Parameters that are None are left out."""
-        if reason := os.environ.get(ENV_REASON):
+        if reason := self.reason or os.environ.get(ENV_REASON):
             if method == "cib.apply":
                 params["client"] = f"{params.get('client') or 'crm'} ({reason})"
             elif method in _REMARKED:

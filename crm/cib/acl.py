@@ -129,6 +129,11 @@ class Permissions:
                 if known is None or _RANK[access] > _RANK[known]:
                     self._found[element] = access
 
+    @property
+    def grants_write(self) -> bool:
+        """True if any permission is to write, even one for an element that does not exist yet."""
+        return any(each.get("kind", str(each.tag)) == Access.WRITE for each in self._permissions)
+
     def own(self, element: etree._Element) -> Access | None:
         """Return the permission on just this element."""
         return self._found.get(element)

@@ -21,6 +21,7 @@ from aiohttp import web
 
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.console import configuring
 from crm.console.commands import understand
 from crm.console.live import Page, Viewer, event
 from crm.console.pages.overview import Overview
@@ -48,6 +49,7 @@ MAX_FORM_BYTES: Final = 4 * 1024 * 1024
 ENDED: Final = {
     "get": "your session has ended. Log in to continue",
     "post": "your session has ended, and your last entry was not accepted. Log in, and repeat it",
+    "kept": "your session has ended. Your entries are kept: log in to continue with them",
 }
 """Messages on the login page after the end of a session, by the method of the refused request."""
 
@@ -98,6 +100,7 @@ def application(console: Console) -> web.Application:
 
     app = web.Application(client_max_size=MAX_FORM_BYTES, middlewares=[explain_faults])
     app[COOKIE] = cookie_of(console.cluster)
+    configuring.install(app, console, at)
     app.add_routes(
         [
             web.get("/login", pages.login_page),
@@ -108,7 +111,6 @@ def application(console: Console) -> web.Application:
             web.get("/live{path:/.*}", for_users(console, pages.live)),
             web.get("/", for_users(console, pages.show)),
             web.get("/resource/{name}", for_users(console, pages.show)),
-            web.get("/resource/{name}/parameters", at("parameters")),
             web.get("/node/{name}", for_users(console, pages.show)),
             web.get("/ticket/{name}", for_users(console, pages.show)),
             web.get("/progress/{id}", for_users(console, pages.show)),
@@ -120,11 +122,6 @@ def application(console: Console) -> web.Application:
             web.post("/what-if", at("what_if")),
             web.get("/clusters", at("clusters")),
             web.get("/summary", at("clusters", "summary")),
-            web.get("/configuration", at("configuration")),
-            web.get("/configuration/new", at("configuration", "new")),
-            web.get("/review", at("configuration", "review")),
-            web.post("/review", at("configuration", "review")),
-            web.post("/apply", at("configuration", "apply")),
             web.static("/static", STATIC),
             web.get("/{path:.*}", for_users(console, nowhere)),
         ]

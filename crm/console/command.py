@@ -18,6 +18,7 @@ import sys
 import tempfile
 from collections.abc import Sequence
 from typing import Any, Final
+from urllib.parse import urlsplit
 
 from aiohttp import web
 
@@ -42,8 +43,9 @@ _log = logging.getLogger("vigil.console")
 async def serve(options: argparse.Namespace) -> None:
     """Serve until SIGTERM or SIGINT. Raise ApiError if the daemon refuses, or OSError if a port is taken."""
     host, port = _endpoint(options.listen) if options.listen else ("", 0)
-    names = list(dict.fromkeys((socket.gethostname(), socket.getfqdn(), "localhost", *options.name)))
-    url = options.url or f"https://{socket.getfqdn()}:{port or PORT}"
+    url = (options.url or f"https://{socket.getfqdn()}:{port or PORT}").rstrip("/")
+    own = (socket.gethostname(), socket.getfqdn(), "localhost", urlsplit(url).hostname)
+    names = list(dict.fromkeys(filter(None, (*own, *options.name))))
     daemon = Daemon(options.run_dir)
     answer = await _first_answer(daemon, names, url)
     runner = web.AppRunner(

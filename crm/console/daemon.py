@@ -103,12 +103,16 @@ class Daemon:
         """Run a long computation in a thread. It must not send requests to the daemon."""
         return await asyncio.get_running_loop().run_in_executor(self._threads, work)
 
-    async def job(self, session: str, verb: Callable[[Target], T], warn: Callable[[str], object]) -> T:
+    async def job(
+        self, session: str, verb: Callable[[Target], T], warn: Callable[[str], object], reason: str = ""
+    ) -> T:
         """Run an action that waits for the cluster, such as a restart. It has no time limit.
 
         `warn` gets the warnings of the daemon about accepted changes.
         """
-        return await asyncio.get_running_loop().run_in_executor(self._jobs, self._ask, session, verb, None, warn)
+        return await asyncio.get_running_loop().run_in_executor(
+            self._jobs, self._ask, session, verb, None, warn, reason
+        )
 
     def _ask(
         self,
@@ -116,8 +120,9 @@ class Daemon:
         verb: Callable[[Target], T],
         timeout_s: float | None,
         warn: Callable[[str], object] = lambda _: None,
+        reason: str = "",
     ) -> T:
-        target = UserTarget(self._run_dir, session, timeout_s, warn)
+        target = UserTarget(self._run_dir, session, timeout_s, warn, reason)
         try:
             return verb(target)
         finally:
@@ -128,9 +133,15 @@ class UserTarget:
     """The live cluster as a target of `crm.verbs`, for one user. Nothing is connected before the first call."""
 
     def __init__(
-        self, run_dir: str | None, session: str, timeout_s: float | None, warn: Callable[[str], object]
+        self,
+        run_dir: str | None,
+        session: str,
+        timeout_s: float | None,
+        warn: Callable[[str], object],
+        reason: str = "",
     ) -> None:
         self._client = Cluster(run_dir, timeout_s=timeout_s, warn=lambda item: warn(item["message"]), goes_on=True)
+        self._client.reason = reason
         self._session = session
         self._known = False
 

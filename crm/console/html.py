@@ -10,6 +10,7 @@ from typing import Any, Final
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup, escape
 
+from crm.api.client import MAX_REASON
 from crm.console.advice import advice, offer_of
 from crm.verbs.status.headline import Health
 
@@ -63,7 +64,9 @@ class Html:
             auto_reload=False,
         )
         self._environment.filters.update(clock=clock, code=code, doing=doing, span=span, state=state)
-        self._environment.globals.update(Health=Health, symbols=SYMBOLS, advice=advice, offer_of=offer_of)
+        self._environment.globals.update(
+            Health=Health, symbols=SYMBOLS, advice=advice, offer_of=offer_of, MAX_REASON=MAX_REASON
+        )
 
     def render(self, name: str, **values: Any) -> Markup:
         """Return the HTML of a template with these values."""

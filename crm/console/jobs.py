@@ -10,6 +10,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
+from crm.api import errors
+from crm.api.client import MAX_REASON
 from crm.api.errors import ApiError
 from crm.verbs.lifecycle import settle
 
@@ -39,6 +41,7 @@ class Job:
     ended_ms: int = 0
     problem: ApiError | None = None
     warnings: list[str] = field(default_factory=list)
+    reason: str = ""
 
 
 @dataclass(slots=True)
@@ -57,13 +60,16 @@ class Jobs:
         return found if found is not None and found.user == user else None
 
     async def begin(
-        self, session: str, user: str, title: str, verb: Callable[[Target], object], about: str = ""
+        self, session: str, user: str, title: str, verb: Callable[[Target], object], about: str = "", reason: str = ""
     ) -> Job:
         """Run a verb, and return its job when it is accepted. Raise ApiError if it is refused at once.
 
         `about`: a resource or node.
         """
-        job = Job(secrets.token_hex(8), user, title, about, int(time.time() * 1000))
+        reason, now_ms = " ".join(reason.split()), int(time.time() * 1000)
+        if len(reason) > MAX_REASON or not reason.isprintable():
+            raise ApiError(errors.BAD_REQUEST, f"reason: expected at most {MAX_REASON} printable characters")
+        job = Job(f"{secrets.token_hex(8)}-{now_ms}-{about.encode().hex()}", user, title, about, now_ms, reason=reason)
         self._known[job.id] = job
         while len(self._known) > MAX_JOBS:
             self._known.pop(next(iter(self._known)))
@@ -87,7 +93,7 @@ class Jobs:
             settle(target)
 
         try:
-            await self.daemon.job(session, work, job.warnings.append)
+            await self.daemon.job(session, work, job.warnings.append, job.reason)
         except ApiError as error:
             job.problem = error
         accepted.set()

@@ -45,7 +45,7 @@ CHECKED: Final = frozenset(
             "node.ping",
             "wait",
         ),
-        *(LOGIN, *FOR_GATEWAY, "console.link"),
+        *(LOGIN, *FOR_GATEWAY, "console.link", "console.authority"),
         *("attribute.query", "attribute.update", "resource.cleanup", "resource.refresh", "resource.fail"),
     }
 )
@@ -77,6 +77,14 @@ class Visitor:
     @property
     def reads_everything(self) -> bool:
         return self._of(self._document) in (Access.READ, Access.WRITE)
+
+    def writes(self) -> list[str] | None:
+        """Return which of `cib`, `status` and `parts` (any at all) the client may change; None: it has no limits."""
+        if self._permissions is None:
+            return None
+        places = (self._document, *self._document.iterchildren(xml.STATUS))
+        found = [str(each.tag) for each in places if self._of(each) is Access.WRITE]
+        return [*found, "parts"] if self._permissions.grants_write else found
 
     def readable(self, document: etree._Element | None = None) -> etree._Element:
         """Return the CIB, or an earlier version of it, without the parts that the client may not read.

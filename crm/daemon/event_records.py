@@ -54,5 +54,7 @@ def record_change(journal: Journal, changed: Changed, document: etree._Element, 
         "by": by or "the cluster",
         "on": document.get("update-origin", "") if by else name_of(changed.origin),
     }
+    if by:
+        fields["user"] = document.get("update-user", "")
     journal.record("cib_changed", fields, cause)
     return cause

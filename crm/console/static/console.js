@@ -196,23 +196,6 @@ if (form && location.hash.length > 20) {
     });
 }
 
-// --- the configuration as text is checked while somebody types --------------------------------------------------------
-
-const editor = document.querySelector("[data-check]");
-if (editor) {
-  let pause, asked = 0;
-  editor.addEventListener("input", () => {
-    clearTimeout(pause);
-    pause = setTimeout(async () => {
-      const number = ++asked;
-      const answer = await fetch(editor.dataset.check, {
-        method: "POST", headers: { accept: "text/fragment" }, body: new URLSearchParams(new FormData(editor)),
-      });
-      if (answer.ok && number === asked) document.getElementById("findings").replaceChildren(fragment(await answer.text()));
-    }, 400);
-  });
-}
-
 // --- login with a certificate: the key signs a text of the cluster, and never leaves this browser ----------------------
 
 const certificate = document.getElementById("certificate");

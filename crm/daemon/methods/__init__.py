@@ -80,6 +80,7 @@ def register(node: Node) -> None:
         "report.files": report.files,
         GATEWAY_START: GatewayMethods(node).start,
         "console.link": console.link,
+        "console.authority": console.authority,
         "cib.brief": console.brief,
         CONSOLE_START: console.start,
         CONSOLE_OPEN: console.open,
@@ -98,4 +99,5 @@ def register(node: Node) -> None:
     node.peers.handler("fence", fencing.dc_fence)
     node.peers.handler("secret.put", secrets.peer_put)
     node.peers.handler("console.end", console.peer_end)
+    node.peers.handler("console.hosts", console.peer_hosts)
     node.peers.handler("console.url", console.peer_url)

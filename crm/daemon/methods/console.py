@@ -18,7 +18,7 @@ from crm.api.users import groups_of
 from crm.cib import xml
 from crm.cib.brief import brief
 from crm.controller.status import ForgetOperation, ForgetResource, Lock, Operation, Update
-from crm.daemon import access, accounts, proofs
+from crm.daemon import access, accounts, console_certificate, proofs
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.methods.gateway import issue_certificate
 from crm.daemon.node import Node
@@ -50,7 +50,7 @@ def resources_of(updates: Iterable[Update]) -> list[str]:
 class ConsoleMethods(NodeMethods):
     """Logins of the web console.
 
-    `link` and `brief` are for every client of the daemon, the others only for `vigil-console`.
+    `link`, `authority` and `brief` are for every client of the daemon, the others only for `vigil-console`.
     """
 
     def __init__(self, node: Node) -> None:
@@ -72,8 +72,35 @@ class ConsoleMethods(NodeMethods):
             raise ApiError(errors.BAD_REQUEST, "console.start: parameter hosts: expected a list of names")
         settings = self.node.settings
         self._place.write_text(call.text("url", "") or "", encoding="utf-8")
-        text = await issue_certificate(str(settings.key_file), "console", settings.node_name, *hosts)
+        text = await self._certificate(hosts)
         return {"node": settings.node_name, "cluster": settings.cluster, "credentials": text}
+
+    async def _certificate(self, hosts: list[str]) -> str:
+        settings, now = self.node.settings, int(time.time())
+        signer = self._ring().sending.derive(b"name of the console's signer").hex()
+        kept = await asyncio.to_thread(console_certificate.load, settings.state_dir)
+        if kept is None or not kept.serves(hosts, signer, now):
+            text = await issue_certificate(str(settings.key_file), "console", settings.node_name, *hosts)
+            kept = console_certificate.Kept(hosts, signer, now, text)
+            with contextlib.suppress(OSError):  # The console is needed with a full disk, too.
+                await asyncio.to_thread(console_certificate.save, settings.state_dir, kept)
+        return kept.credentials
+
+    async def authority(self, call: Call) -> dict[str, Any]:
+        """Return the certificate with which a browser trusts the consoles. `missing`: nodes that it does not cover."""
+        call.only()
+        settings, members = self.node.settings, self._others()
+        answers = await asyncio.gather(*(self._ask(number, "console.hosts", {}) for number, _ in members))
+        found = {name: hosts for (_, name), hosts in zip(members, answers, strict=True)}
+        found[settings.node_name] = await self.peer_hosts({})
+        hosts = sorted({host for each in found.values() for host in each})
+        text = await issue_certificate(str(settings.key_file), "authority", settings.node_name, *hosts)
+        return {"certificate": text, "missing": [name for _, name in settings.nodes if not found.get(name)]}
+
+    async def peer_hosts(self, params: dict[str, Any]) -> list[str]:
+        """Return the names in the certificate of this node's console."""
+        kept = await asyncio.to_thread(console_certificate.load, self.node.settings.state_dir)
+        return [] if kept is None else kept.hosts
 
     async def link(self, call: Call) -> dict[str, Any]:
         """Return a one-time token that opens a session for the caller, and the console's address on each member."""
@@ -169,7 +196,8 @@ class ConsoleMethods(NodeMethods):
         names = call.params.get("resources") or []
         if not isinstance(names, list) or not all(isinstance(name, str) for name in names):
             raise ApiError(errors.BAD_REQUEST, "cib.brief: parameter resources: expected a list of names")
-        return {"xml": xml.to_text(brief(self.visitor(call).readable(), frozenset(names)))}
+        visitor = self.visitor(call)
+        return {"xml": xml.to_text(brief(visitor.readable(), frozenset(names))), "writes": visitor.writes()}
 
     async def changes(self, call: Call, feed: Feed) -> None:
         """Send the names of the resources whose state has changed, on any node. An empty list: anything may have

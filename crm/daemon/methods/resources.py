@@ -23,8 +23,11 @@ from crm.daemon.methods.base import NodeMethods
 
 class ResourceMethods(NodeMethods):
     async def cleanup(self, call: Call) -> dict[str, Any]:
-        """Clear the history where there are failures (of this operation and interval, if given)."""
-        call.only("resource", "node", "operation", "interval_ms", "alone")
+        """Clear the history where there are failures (of this operation and interval, if given).
+
+        `check`: only raise the errors.
+        """
+        call.only("resource", "node", "operation", "interval_ms", "alone", "check")
         return await self._clear(call, only_failed=True)
 
     async def refresh(self, call: Call) -> dict[str, Any]:
@@ -50,7 +53,7 @@ class ResourceMethods(NodeMethods):
             visitor.need_write(each.history, *_pairs(each.state, each.counts))
             cleared.append([each.history.get("id", ""), each.state.get("uname", "")])
             updates += each.updates
-        if updates:
+        if updates and not call.boolean("check"):
             what = resource or "all resources"
             verb = "cleaned up" if only_failed else "refreshed"
             await self.publish(Changes(tuple(updates), (), f"{what} {verb}"))

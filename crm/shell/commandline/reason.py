@@ -7,14 +7,11 @@ programs that the command starts.
 from __future__ import annotations
 
 import os
-from typing import Annotated, Any, Final
+from typing import Annotated, Any
 
 import typer
 
-from crm.api.client import ENV_REASON
-
-MAX_LENGTH: Final = 200
-"""Maximum number of characters in a reason. It is part of the line that says who changed the configuration."""
+from crm.api.client import ENV_REASON, MAX_REASON
 
 
 def accepted_by(command: Any) -> Any:
@@ -43,8 +40,8 @@ def take(context: Any, _: Any, given: str) -> None:
     given = " ".join(given.split())  # It is part of one line.
     if not given:
         return
-    if len(given) > MAX_LENGTH:
-        raise typer.BadParameter(f"expected at most {MAX_LENGTH} characters, got {len(given)}")
+    if len(given) > MAX_REASON:
+        raise typer.BadParameter(f"expected at most {MAX_REASON} characters, got {len(given)}")
     before = os.environ.get(ENV_REASON)
     os.environ[ENV_REASON] = given
 
