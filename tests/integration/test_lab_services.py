@@ -103,6 +103,8 @@ group site ip ip6 disk web www front
 primitive cache ocf:heartbeat:redis params config=/etc/redis/vigil.conf \
   op monitor interval=5s role=Promoted op monitor interval=6s role=Unpromoted
 clone caches cache meta promotable=true notify=true
+primitive delay ocf:vigil:Replication params resource=cache service=redis op monitor interval=10s
+clone delays delay
 primitive cacheip ocf:heartbeat:IPaddr2 params ip={cache} cidr_netmask=24 op monitor interval=10s
 colocation cacheip-with-primary inf: cacheip caches:Promoted
 order cache-first inf: caches:promote cacheip:start
@@ -215,7 +217,9 @@ def test_written_data_survives_a_standby_and_power_cuts(site: Site) -> None:
         site.wait(lambda: site.where("front") == first and site.pages() == everything, "the site did not go", limit_s)
         site.on(primary, f"{BIN}/crm resource clear site")
 
-    # Standby: everything moves, nothing is lost.
+    # Standby: everything moves, nothing is lost. That includes the primary of Redis, wherever it began.
+    if site.where("caches") != first:
+        site.on(first, f"{BIN}/crm resource switchover caches {first}")
     other = primary
     site.on(first, f"{BIN}/crm node standby {first}")
     site.wait(lambda: site.where("front") == other and site.pages() == everything, "the site did not move", limit_s)
