@@ -26,7 +26,7 @@ static volatile pid_t command; /* the process that runs the command */
 
 static void pass_on(int number) {
     int kept = errno;
-    kill(command, number);
+    kill(-command, number); /* its children have left our process group, too */
     errno = kept;
 }
 
@@ -141,6 +141,9 @@ static void ask(int count, char **words) {
     struct sockaddr_un address = {0};
     size_t used = 0;
     uint32_t number = 0;
+    for (int stream = 0; stream < 3; stream++)
+        if (fcntl(stream, F_GETFD) < 0) /* the socket would take its number, and be passed on in its place */
+            return;
     int connection = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (connection < 0 || !find_socket(words[0], &address) || connect(connection, (struct sockaddr *)&address, sizeof address))
         return;
@@ -160,6 +163,7 @@ static void ask(int count, char **words) {
     handle(SIGTSTP, stop);
     switch (answer(connection, &number)) {
     case 'X':
+        send_all(connection, "D", 1);
         _exit((int)number);
     case 'S':
         signal((int)number, SIG_DFL);

@@ -14,7 +14,7 @@ waits until the client sends `G`. So no command runs twice.
               then strings that end with NUL: installation, umask, number of words, words, environment
     answers   a letter and a number of 4 bytes
               P, process id   the warm process is ready, and waits for G
-              X, exit code    the command has ended
+              X, exit code    the command has ended; the client confirms with D
               S, signal       a signal has ended the command
               no answer       the client runs the command itself
 """
@@ -36,6 +36,7 @@ PASSED_ON: Final = ("SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM", "SIGUSR1", "SIGUSR
 ANSWER_BYTES: Final = 5
 STREAMS: Final = 3
 GO: Final = b"G"
+DONE: Final = b"D"
 PATIENCE_S: Final = 2
 """Time limit in seconds until the warm process is ready. It may have to start first."""
 NEVER_WARM: Final = "VIGIL_COLD"
@@ -72,6 +73,9 @@ def request_of(words: list[str]) -> bytes:
 def ask(words: list[str]) -> int | None:
     """Run a command in the warm process and return its exit code. None if the command must run in this process."""
     connection = _socket.socket(_socket.AF_UNIX, _socket.SOCK_STREAM)
+    if connection.fileno() < STREAMS:  # It has the number of a closed stream, and would be passed on in its place.
+        connection.close()
+        return None
     here = -1
     try:
         connection.connect(socket_path())
@@ -86,7 +90,7 @@ def ask(words: list[str]) -> int | None:
             return None
         connection.settimeout(None)
         connection.sendall(GO)
-    except OSError:  # no listener, no permission, or a closed standard stream
+    except OSError:  # no listener, or no permission
         return None
     finally:
         if here >= 0:
@@ -99,7 +103,7 @@ def _wait(connection: _socket.socket, pid: int) -> int:
 
     def pass_on(number: int, _: object) -> None:
         try:  # noqa: SIM105 - contextlib costs an import
-            os.kill(pid, number)
+            os.killpg(pid, number)  # Its children have left our process group, too.
         except OSError:
             pass
 
@@ -120,6 +124,10 @@ def _wait(connection: _socket.socket, pid: int) -> int:
     if kind != b"X":
         os.write(2, b"the process that ran this command is gone; whether it has ended is not known\n")
         return 1
+    try:  # noqa: SIM105
+        connection.send(DONE)
+    except OSError:  # The warm process has already seen the command end.
+        pass
     return number
 
 

@@ -32,7 +32,7 @@ from typing import Any, Final, NoReturn
 
 from agents.dataclass_cache import Methods
 from crm.warm.caller import Surroundings, adopt
-from crm.warm.client import GO, MAGIC, STREAMS
+from crm.warm.client import DONE, GO, MAGIC, STREAMS
 from crm.warm.commands import run, suits
 from crm.warm.sources import Sources
 
@@ -121,8 +121,8 @@ class _Warm:
                 names = self.learnt.recv(LEARNT_BYTES).decode().split()
                 self.wanted += [name for name in names if name not in sys.modules]
             for pid, connection in self.commands.items():
-                if connection.fileno() in events:  # the client was killed
-                    os.kill(pid, signal.SIGKILL)
+                if connection.fileno() in events:
+                    _end(pid, connection)
                     self.poll.unregister(connection)
             if self.listener.fileno() in events:
                 self._accept()
@@ -171,6 +171,14 @@ class _Warm:
             self.methods.store(add=True)
             gc.collect()
             gc.freeze()  # a collection in a child would touch, and so copy, everything
+
+
+def _end(pid: int, connection: socket.socket) -> None:
+    """End a command whose client has gone. If the client was killed, end the command's children, too."""
+    os.kill(pid, signal.SIGKILL)
+    with contextlib.suppress(OSError):  # A command that has not begun has no process group yet.
+        if connection.recv(1, socket.MSG_DONTWAIT) != DONE:
+            os.killpg(pid, signal.SIGKILL)
 
 
 class _Command:

@@ -182,6 +182,34 @@ def test_a_signal_ends_a_warm_command_like_a_cold_one(run_dir: Path, number: sig
         pass
 
 
+@pytest.mark.parametrize("stream", [0, 1, 2])
+@pytest.mark.parametrize("client", ["installed", "python"])
+def test_a_closed_stream_has_the_same_effect_as_in_a_cold_command(run_dir, client, stream):
+    main = "import sys; del sys.argv[0]; from crm.warm.client import main; main()"
+    program = [INSTALLATION / "cibadmin"] if client == "installed" else [sys.executable, "-c", main, "cibadmin"]
+    command = ["sh", "-c", f'exec "$@" --modify -p {stream}>&-', "sh", *program]
+    environment = {**os.environ, "VIGIL_RUN_DIR": str(run_dir)}
+    warm_one, cold_one = (
+        subprocess.run(command, env=environment | more, input=b"", capture_output=True, timeout=120)
+        for more in ({}, {"VIGIL_COLD": "1"})
+    )
+    assert (warm_one.returncode, warm_one.stderr) == (cold_one.returncode, cold_one.stderr)
+
+
+@pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGKILL])
+def test_a_time_limit_also_ends_the_children_of_a_command(run_dir, tmp_path, number):
+    cib = tmp_path / "cib.xml"
+    cib.write_text(subprocess.check_output([INSTALLATION / "cibadmin", "--empty"], text=True))
+    os.mkfifo(alive := tmp_path / "alive")
+    words = ("crm", "configure", "filter", f"exec tail -f /dev/null > {alive}")
+    environment = {**os.environ, "VIGIL_RUN_DIR": str(run_dir), "CIB_file": str(cib)}
+    with subprocess.Popen([INSTALLATION / words[0], *words[1:]], env=environment, start_new_session=True) as process:
+        with alive.open() as from_the_child:
+            os.killpg(process.pid, number)
+            assert from_the_child.read() == ""
+        assert process.wait() != 0
+
+
 def test_calls_that_need_a_terminal_are_recognized() -> None:
     assert commands.suits("crm", ["status"], terminal=True)
     assert commands.suits("crm", ["resource", "cleanup", "web"], terminal=False)
