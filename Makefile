@@ -1,4 +1,4 @@
-# make setup | demo | quick | test | test-all | soak | check | format | proto | deb
+# make setup | demo | quick | test | test-all | test-storage | soak | check | format | proto | deb
 # Distributions compile Python with optimizations, version managers often do not: then everything takes a third longer.
 PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo /usr/bin/)python3
 VENV := .venv
@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: setup demo quick test test-all test-rest basic units computed machines undisturbed soak check format proto deb clean
+.PHONY: setup demo quick test test-all test-rest test-storage basic units computed machines undisturbed soak check format proto deb clean
 
 setup: $(STAMP)
 
@@ -53,6 +53,10 @@ machines: setup
 
 undisturbed: setup
 	$(PYTEST) -q -m undisturbed tests/integration
+
+# DRBD, NFS and shared disks in emulated machines (docs/guide/storage.md).
+test-storage: setup
+	$(PYTEST) -v --durations 0 tests/storage
 
 # Further seeds of all scopes on all cores, each for a third of MINUTES, from SEED on; fails when a checker did.
 MINUTES ?= 10
