@@ -23,6 +23,8 @@ SHIPPED_OCF: Final = HERE / "ocf"
 SHIPPED_PROVIDER: Final = "vigil"
 SHIPPED_ALERTS: Final = HERE / "alerts"
 SHIPPED_FENCE: Final = HERE.parent / "fencing" / "plugins"
+STAND_INS: Final = {("pacemaker", "controld"): "DLM"}
+"""Agents that come only with Pacemaker's daemons, and our agents that run if they are not installed."""
 
 ENV_OCF_PATH: Final = "VIGIL_OCF_PATH"
 """Environment variable with colon-separated folders of the layout PROVIDER/TYPE.
@@ -97,7 +99,8 @@ class AgentPaths:
     def ocf_candidates(self, provider: str, name: str) -> tuple[Path, ...]:
         """Return every possible path of an agent, in the order of the search."""
         found = tuple(folder / provider / name for folder in self.provider_folders())
-        return (*found, SHIPPED_OCF / name) if provider == SHIPPED_PROVIDER else found
+        shipped = name if provider == SHIPPED_PROVIDER else STAND_INS.get((provider, name))
+        return found if shipped is None else (*found, SHIPPED_OCF / shipped)
 
     def fence_candidates(self, name: str) -> tuple[Path, ...]:
         return tuple(folder / name for folder in self.fence_search)

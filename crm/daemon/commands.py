@@ -40,6 +40,8 @@ COMMANDS: Final = (
     "pacemakerd",
     "stonith_admin",
 )
+RENAMED: Final = {"dlm_stonith": "vigil-dlm-fence"}
+"""Programs of other packages that would ask Pacemaker's daemons, with the commands that take their place."""
 
 _log = logging.getLogger("vigil")
 
@@ -56,11 +58,11 @@ def provide(run_dir: Path, installed: Path | None = None) -> Path | None:
     folder = run_dir / COMMANDS_FOLDER
     try:
         folder.mkdir(parents=True, exist_ok=True)
-        for name in COMMANDS:
-            link = folder / name
-            if not (link.is_symlink() and link.readlink() == source / name):
+        for name in (*COMMANDS, *RENAMED):
+            link, program = folder / name, source / RENAMED.get(name, name)
+            if not (link.is_symlink() and link.readlink() == program):
                 link.unlink(missing_ok=True)
-                link.symlink_to(source / name)
+                link.symlink_to(program)
     except OSError as error:
         _log.warning("cannot link the commands for agents in %s: %s", folder, error)
         return None

@@ -241,7 +241,7 @@ def _deaf(target: Target, configuration: FenceConfiguration) -> dict[str, tuple[
 
     With corosync the result is empty, because SBD's own daemon reads the mailboxes.
     """
-    if _on_corosync():
+    if on_corosync():
         return {}
     members = {str(member["name"]) for member in target.call("membership")["members"]}
     found = {}
@@ -288,9 +288,10 @@ def _deadtime_ms() -> int | None:
     return None if known is None else known.timers.deadtime_ms
 
 
-def _on_corosync() -> bool:
+def on_corosync() -> bool | None:
+    """Return whether corosync does this node's messaging. None on a machine that is no node."""
     known = _resolved()
-    return known is not None and known.corosync
+    return None if known is None else known.corosync
 
 
 def _duel(target: Target) -> tuple[bool, bool]:

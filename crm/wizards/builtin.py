@@ -23,11 +23,13 @@ primitive {id} ocf:heartbeat:Filesystem \\
   params device={device} directory={directory} fstype={fstype} [[options={options}]] \\
   op start timeout=60s op stop timeout=60s op monitor interval=20s timeout=40s
 """,
-        "lvm": """A volume group that is active on one node
+        "lvm": """A volume group that is active on one node, or shared by all
 %% id=vg: the resource
 %% vgname: the volume group
+%% vg_access_mode=system_id: what protects it; lvmlockd for a shared group
+%% activation_mode? shared: with lvmlockd, for a clone below GFS2
 primitive {id} ocf:heartbeat:LVM-activate \\
-  params vgname={vgname} vg_access_mode=system_id \\
+  params vgname={vgname} vg_access_mode={vg_access_mode} [[activation_mode={activation_mode}]] \\
   op start timeout=90s op stop timeout=90s op monitor interval=30s timeout=90s
 """,
         "service": """Any unit of systemd

@@ -69,6 +69,7 @@ fi
 /usr/lib/vigil
 /usr/bin/vigil*
 %{_unitdir}/vigil*.service
+%{_unitdir}/dlm.service.d
 /usr/share/bash-completion/completions/vigil
 /usr/share/zsh/site-functions/_vigil
 /usr/share/man/man*/vigil*

@@ -200,6 +200,7 @@ class Fencing:
         """
         loop = asyncio.get_running_loop()
         self.news.see(view)
+        self.news.see_departures(view)
         for target in self.watchdogs.on_view(view):
             loop.call_soon(self._watchdog_void, target)
         for member in view.members:

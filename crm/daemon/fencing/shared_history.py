@@ -23,6 +23,7 @@ from crm.daemon.clock import epoch_s, now_ms
 from crm.daemon.fencing.evidence import Evidence
 from crm.daemon.fencing.host import FencingHost, rest_of_group
 from crm.daemon.peers import Peers
+from fencing import failures
 from fencing.budget import Budget
 from fencing.history import LOST, History
 from fencing.types import Event, FenceAction, Outcome
@@ -55,6 +56,8 @@ class FenceNews:
         """Whether this node resets itself when it learns that it was fenced. Otherwise it leaves the cluster."""
         self.lives: dict[str, tuple[int, int]] = {}
         """Last seen incarnation of each node, and the time at which it was first seen."""
+        self._departures: dict[str, tuple[int, int]] = {}
+        """Incarnation with which each node last left the view, and the time."""
         self.storage_devices: frozenset[str] = frozenset()
         """The names of the devices that only cut nodes off from their storage."""
         self._host = host
@@ -89,6 +92,14 @@ class FenceNews:
         for name, _ in group - self._group:
             self._past.returned(name, now_ms())
         self._group = group
+
+    def see_departures(self, view: View) -> None:
+        """Note who has left. Call this once for each view."""
+        self._departures |= {member.name: (member.incarnation, now_ms()) for member in view.left}
+
+    def answer_to_failure(self, target: str, failed_ms: int) -> Event | None:
+        """Return the fencing that answers a failure which another program has seen, or None."""
+        return failures.answer(self._past, target, failed_ms, self.lives.get(target), self._departures.get(target))
 
     def meet(self) -> bool:
         """Note the members of a synchronised view, and ask new ones for their history. Return whether there are any."""

@@ -53,6 +53,7 @@ def register(node: Node) -> None:
         "node.ping": cluster.ping,
         MEASURE: measuring.measure,
         "node.fence": fencing.node_fence,
+        "node.await_fenced": fencing.node_await_fenced,
         "node.confirm_fenced": fencing.node_confirm_fenced,
         "fencing.history": fencing.history,
         "fencing.forget": fencing.forget,

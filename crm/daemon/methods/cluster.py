@@ -8,6 +8,7 @@ from typing import Any, Final
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.api.server import Call
+from crm.daemon import lock_manager
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.overview import membership, overview
 from crm.daemon.replication import DISK_HANGS
@@ -52,6 +53,11 @@ class ClusterMethods(NodeMethods):
             # Messaging on corosync refuses questions that it has no answer to.
             if not (isinstance(error, ApiError) and error.code == errors.REFUSED):
                 found["unanswered"].append("messaging")
+        if self.node.settings.corosync:
+            awaited = await lock_manager.awaited_nodes()
+            names = dict(self.node.settings.nodes)
+            found["dlm_awaits"] = [names.get(each, str(each)) for each in awaited or ()]
+            found["unanswered"] += ["DLM"] if awaited is None else []
         return found
 
     def _advice(self, unsaved: str) -> str:

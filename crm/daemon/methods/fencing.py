@@ -14,16 +14,21 @@ from typing import Any, Final
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.api.server import Call
+from crm.controller import properties
 from crm.daemon.access import name_of
 from crm.daemon.clock import epoch_s, now_ms
 from crm.daemon.methods.base import NodeMethods
 from fencing.cluster.registered import Stamp
 from fencing.core import parse_list
 from fencing.devices import Device, HostCheck
+from fencing.failures import PRECISION_MS
 from fencing.topology import MAX_LEVEL
 from fencing.types import FenceAction
 
 FENCE_LIMIT_MS: Final = 300_000
+DECISION_MS: Final = 5_000
+"""Time that the cluster gets to decide on a fencing by itself, in addition to `deadtime`."""
+LOOK_S: Final = 0.1
 QUESTIONS: Final = ("monitor", "list", "status")
 
 
@@ -52,6 +57,40 @@ class FencingMethods(NodeMethods):
         except TimeoutError:
             raise ApiError(errors.TIMEOUT, f"fencing of {target} is not confirmed yet") from None
         return answer
+
+    async def node_await_fenced(self, call: Call) -> dict[str, Any]:
+        """Return when a node that has failed at the time `failed` is fenced. DLM asks this.
+
+        The cluster's own fencing comes first, because its delays decide which half of a split survives. This call
+        requests one only if the cluster has quorum and sees no reason for it.
+        """
+        call.only("node", "failed")
+        node, target = self.node, self.known_node(call.need_text("node"))
+        failed_s = call.integer("failed", 0) or 0
+        if failed_s <= 0:
+            raise ApiError(errors.BAD_REQUEST, "failed: expected the time of the failure in seconds since 1970")
+        # Both times are in whole seconds. This is the earliest moment that they allow.
+        failed_ms = now_ms() - max(0, epoch_s() - failed_s) * 1000 - PRECISION_MS // 2
+        # Two nodes may accuse each other at the same moment. One of them has to be first.
+        patience_ms = (node.settings.deadtime_ms + DECISION_MS) * (1 if node.settings.node_name < target else 2)
+        calm_since_ms = now_ms()
+        while (done := node.fencing.news.answer_to_failure(target, failed_ms)) is None:
+            if not self._may_request(target):
+                calm_since_ms = now_ms()
+            elif now_ms() - calm_since_ms >= patience_ms:
+                off = properties.option(node.cib.document, "fencing-action") in ("off", "poweroff")
+                params = {"node": target, "action": "off" if off else "reboot"}
+                return dict(await self.ask_dc("fence", params, self.dc_fence))
+            await asyncio.sleep(LOOK_S)
+        return {"node": target, "action": str(done.action), "text": done.text}
+
+    def _may_request(self, target: str) -> bool:
+        """Return whether the cluster could fence now, and fences neither the target nor this node."""
+        node = self.node
+        view = node.controller.view
+        quorate = view is not None and (view.quorate or properties.ignores_quorum(node.cib.document))
+        busy = any(each.target in (target, node.settings.node_name) for each in node.fencing.core.past.pending())
+        return quorate and node.controller.synced and not busy
 
     async def dc_fence(self, params: dict[str, Any]) -> dict[str, Any]:
         node = self.node

@@ -12,6 +12,7 @@ from typing import Final
 from lxml import etree
 
 from crm import config as configuration
+from crm.editing.review import lock_manager
 from crm.policy.model import Primitive
 from crm.policy.render.summary import Summary
 from crm.policy.schedule import schedule
@@ -23,10 +24,6 @@ from crm.shell.takeover import carried, guard, pacemaker, remotes, sbd
 from crm.shell.takeover.carried import Carried
 from fencing.poison import settings
 
-NEED_COROSYNC: Final = frozenset(("controld", "lvmlockd", "clvm", "o2cb"))
-"""Agents whose daemons need corosync itself."""
-SHARED_FILESYSTEMS: Final = frozenset(("gfs", "gfs2", "ocfs2"))
-SHARED_VOLUMES: Final = frozenset(("lvmlockd", "clvmd"))
 OF_PACEMAKER: Final = frozenset(("cluster-infrastructure", "dc-version", "have-watchdog", "last-lrm-refresh"))
 
 
@@ -123,24 +120,7 @@ def named(nodes: Sequence[FoundNode], cib: etree._Element) -> tuple[FoundNode, .
 def obstacles(cib: etree._Element) -> Iterator[str]:
     """Yield everything that Vigil cannot take over while it is running."""
     yield from remotes.obstacles(cib)
-    for primitive in cib.iterfind("configuration/resources//primitive"):
-        name, kind = str(primitive.get("id")), str(primitive.get("type"))
-        values = {
-            pair.get("name"): str(pair.get("value", "")).lower()
-            for pair in primitive.iterfind("instance_attributes/nvpair")
-        }
-        if kind in NEED_COROSYNC:
-            yield f"{name} ({kind}) needs corosync itself, which would be stopped"
-        elif kind == "Filesystem" and values.get("fstype") in SHARED_FILESYSTEMS:
-            yield (
-                f"{name} is a {values['fstype']} file system: it needs DLM, and DLM needs corosync, "
-                f"which would be stopped"
-            )
-        elif kind == "LVM-activate" and values.get("vg_access_mode") in SHARED_VOLUMES:
-            yield (
-                f"{name} is a shared volume group ({values['vg_access_mode']}): it needs DLM, and DLM needs corosync, "
-                f"which would be stopped"
-            )
+    yield from (f"{why}, which would be stopped" for _, why in lock_manager.users(cib))
 
 
 def changes(cib: etree._Element) -> dict[str, str]:

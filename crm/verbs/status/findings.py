@@ -73,6 +73,7 @@ class Code(StrEnum):
     FENCING_DISABLED = "fencing-disabled"
     FENCING_REQUIRED = "fencing-required"
     FENCING_WAITS = "fencing-waits"
+    DLM_WAITS = "dlm-waits"
     FENCING_CHECK = "fencing-check"
     NO_FENCE_DEVICE = "no-fence-device"
     FENCE_DEVICE_FAILED = "fence-device-failed"
@@ -92,7 +93,7 @@ class Code(StrEnum):
 
 
 _DOWN: Final = frozenset(
-    (Code.SERVICE_DOWN, Code.NO_QUORUM, Code.NO_FENCE_DEVICE, Code.FENCING_REQUIRED, Code.CIB_LOST)
+    (Code.SERVICE_DOWN, Code.NO_QUORUM, Code.NO_FENCE_DEVICE, Code.FENCING_REQUIRED, Code.CIB_LOST, Code.DLM_WAITS)
 )
 """A service is down, or the cluster starts nothing."""
 UNCERTAIN: Final = frozenset((Code.RESTRICTED, Code.NO_DC, Code.NO_ANSWER))

@@ -45,6 +45,7 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     found.extend(_risks(about))
     found.extend(_silence(about))
     found.extend(map(_crashing, about.get("crashing") or ()))
+    found.extend(map(_dlm_waits, about.get("dlm_awaits") or ()))
     found.extend(_never_joined(state, about))
     found.extend(_without_crm(about))
     found.extend(_misnamed(state, about))
@@ -232,6 +233,15 @@ def _silence(about: Mapping[str, Any]) -> list[Notice]:
 def _crashing(node: str) -> Notice:
     text = f"A crm keeps crashing on {node}, so failures of its services may go unnoticed."
     return Notice(Level.ERROR, text, f"Look on {node}:  journalctl -u vigild", about=(node,), code=Code.CRM_CRASHING)
+
+
+def _dlm_waits(node: str) -> Notice:
+    text = f"DLM waits for the fencing of {node}. Until then, GFS2 and shared volume groups hang."
+    hint = (
+        "Whether it is fenced:  crm fencing history\n"
+        "If it is, and DLM still waits:  journalctl -t dlm_controld -t vigil-dlm-fence"
+    )
+    return Notice(Level.ERROR, text, hint, about=(node,), code=Code.DLM_WAITS)
 
 
 def _never_joined(state: ClusterState, about: Mapping[str, Any]) -> list[Notice]:

@@ -40,7 +40,7 @@ def installed(tmp_path: Path) -> Path:
 def test_agents_find_the_commands_first_and_nothing_else_of_that_folder(tmp_path: Path, installed: Path) -> None:
     folder = commands.provide(tmp_path / "run", installed)
     assert folder is not None
-    assert sorted(path.name for path in folder.iterdir()) == sorted(commands.COMMANDS)
+    assert sorted(path.name for path in folder.iterdir()) == sorted((*commands.COMMANDS, "dlm_stonith"))
     environment = base_environment(AgentPaths(tools=folder), {"PATH": "/usr/bin"})
     assert environment["HA_SBIN_DIR"] == str(folder)
     assert environment["PATH"].split(":")[0] == str(folder)

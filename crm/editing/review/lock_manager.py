@@ -1,0 +1,51 @@
+"""Find resources that need DLM. DLM takes its members from corosync, and cannot use Vigil's own messaging."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from typing import Final
+
+from lxml import etree
+
+from crm.cib import xml
+from crm.cib.report import ReportItem, Severity
+
+DAEMONS: Final = frozenset(("DLM", "controld", "dlm", "dlm.service", "lvmlockd", "clvm", "o2cb"))
+"""Agents and units whose daemons need corosync itself."""
+SHARED_FILESYSTEMS: Final = frozenset(("gfs", "gfs2", "ocfs2"))
+SHARED_VOLUMES: Final = frozenset(("lvmlockd", "clvmd"))
+
+
+def users(root: etree._Element) -> Iterator[tuple[etree._Element, str]]:
+    """Yield each primitive that needs corosync, with a sentence that says why."""
+    templates = {each.get("id"): each for each in root.iterfind("configuration/resources/template")}
+    for primitive in root.iterfind("configuration/resources//primitive"):
+        source = templates.get(primitive.get("template"), primitive)
+        name, kind = primitive.get("id"), source.get("type")
+        values = {
+            pair.get("name"): pair.get("value", "").lower()
+            for holder in (source, primitive)
+            for pair in holder.iterfind("instance_attributes/nvpair")
+        }
+        needs = "it needs DLM, and DLM needs corosync"
+        if kind in DAEMONS:
+            yield primitive, f"{name} ({kind}) needs corosync itself"
+        elif kind == "Filesystem" and values.get("fstype") in SHARED_FILESYSTEMS:
+            yield primitive, f"{name} is a {values['fstype']} file system: {needs}"
+        elif kind == "LVM-activate" and values.get("vg_access_mode") in SHARED_VOLUMES:
+            yield primitive, f"{name} is a shared volume group ({values['vg_access_mode']}): {needs}"
+
+
+def without_corosync(root: etree._Element, only: Collection[str] | None = None) -> Iterator[ReportItem]:
+    """Yield a warning for each user of DLM if this node has Vigil's own messaging. `only`: check only these ids."""
+    found = [primitive for primitive, _ in users(root) if only is None or primitive.get("id") in only]
+    if not found:
+        return
+    from crm.verbs.fencing import on_corosync
+
+    message = (
+        "DLM needs corosync, and this cluster uses Vigil's own messaging; "
+        'set up corosync, and set messaging = "corosync" in vigil.toml'
+    )
+    if on_corosync() is False:
+        yield from (ReportItem(Severity.WARNING, "needs-corosync", xml.describe(each), message) for each in found)
