@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from crm.api.client import socket_path
+from crm.api.client import COMMANDS_FOLDER, socket_path
 from crm.api.errors import PERMISSION_DENIED, ApiError
-from crm.shell.cluster import usable
+from crm.shell.cluster import drbd_handlers, usable
 from crm.shell.cluster.daemons import lack_vigild
 from crm.shell.cluster.level import program
 from crm.shell.shell import Shell
@@ -84,6 +84,8 @@ def _of_this_machine(shell: Shell, status: ClusterStatus) -> Iterator[Finding]:
         yield Finding(Code.DAEMON_DOWN, Level.ERROR, "vigild", cause, f"Start it:  {program()} cluster start")
     for text in wrong_files(shell):
         yield Finding(Code.LOCAL_FILES, Level.WARNING, status.here, text, "Correct it before this node restarts.")
+    for text in drbd_handlers.problems(Path(socket_path(shell.run_dir)).with_name(COMMANDS_FOLDER)):
+        yield Finding(Code.LOCAL_FILES, Level.WARNING, status.here, text, "It needs no restart: docs/recipes/drbd.md")
 
 
 def _fencing(shell: Shell, named: set[str]) -> Iterator[Finding]:
