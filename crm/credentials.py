@@ -54,6 +54,8 @@ def write(path: Path, credentials: Credentials) -> None:
         descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
         with os.fdopen(descriptor, "w", encoding="ascii") as file:
             file.write(credentials.text())
+            file.flush()
+            os.fsync(descriptor)
     except FileExistsError:
         raise CredentialsError(f"{path} exists already; remove it, or name another file with --output") from None
     except OSError as error:

@@ -41,6 +41,14 @@ def write_atomically(path: Path, data: bytes, *, recycle: bool = False, name: st
             spare.replace(fresh)
 
 
+def make_folder(folder: Path) -> None:
+    """Create a folder for its owner alone, with its parents. Return when their names are on the disk."""
+    missing = [each for each in (folder, *folder.parents) if not each.exists()]
+    folder.mkdir(parents=True, exist_ok=True, mode=0o700)
+    for each in missing:
+        sync_folder(each.parent)
+
+
 def sync_folder(folder: Path) -> None:
     """Return when the file names in a folder are on the disk, for example after a file was replaced."""
     descriptor = os.open(folder, os.O_RDONLY | os.O_DIRECTORY)

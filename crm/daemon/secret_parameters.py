@@ -11,15 +11,16 @@ failed stop gets the node fenced.
 
 from __future__ import annotations
 
+import contextlib
 import hashlib
 import logging
-import os
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
 from agents.secrecy import STASHED
 from agents.types import Operation
+from messaging.durable import make_folder, sync_folder, write_atomically
 
 FOLDER: Final = Path("/var/lib/pacemaker/lrm/secrets")
 MARK: Final = STASHED
@@ -71,20 +72,23 @@ def sum_of(value: str) -> str:
 
 
 def write_value(file: Path, value: str | None) -> None:
-    """Write a value and its sum, readable only for the owner. With None, delete both. Raise OSError if that fails."""
+    """Write a value and its sum, readable only for the owner. With None, delete both. Raise OSError if that fails.
+
+    Return when the disk has the change. A power cut before that leaves the old or the new value, with a sum that fits.
+    """
     sign = file.with_name(file.name + SIGN)
     if value is None:
         file.unlink(missing_ok=True)
         sign.unlink(missing_ok=True)
+        with contextlib.suppress(FileNotFoundError):
+            sync_folder(file.parent)
         return
-    file.parent.mkdir(parents=True, exist_ok=True, mode=0o700)
-    for path, text in ((file, value), (sign, sum_of(value))):
-        fresh = path.with_name(f".{path.name}.new")
-        with os.fdopen(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w", encoding="utf-8") as out:
-            out.write(f"{text}\n")
-            out.flush()
-            os.fsync(out.fileno())
-        fresh.replace(path)
+    make_folder(file.parent)
+    new_sum, old_sums = f"{sum_of(value)}\n".encode(), sign.read_bytes() if sign.exists() else b""
+    write_atomically(sign, new_sum + old_sums)
+    write_atomically(file, f"{value}\n".encode())
+    if old_sums:
+        write_atomically(sign, new_sum)
 
 
 def read_value(file: Path, name: str) -> str:
@@ -96,6 +100,6 @@ def read_value(file: Path, name: str) -> str:
         raise SecretError(f"the secret value of {name} cannot be read from {file}: {error}") from None
     # Some tools make the sum from the value, others from the file with its line feed.
     sums = {hashlib.md5(part, usedforsecurity=False).hexdigest() for part in (value.encode(), content)}
-    if not sign or sign[0] not in sums:
+    if sums.isdisjoint(sign):
         raise SecretError(f"the secret value of {name} in {file} does not fit its sum in {file.name}.sign")
     return value

@@ -25,6 +25,7 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
+from messaging.durable import write_atomically
 from messaging.errors import SetupError
 
 BEGIN = datetime.datetime(2000, 1, 1, tzinfo=datetime.UTC)
@@ -198,8 +199,4 @@ def _key_text(key: ec.EllipticCurvePrivateKey) -> str:
 
 
 def _write(path: Path, text: str) -> None:
-    temporary = path.with_name(f".{path.name}.new")
-    descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
-    with os.fdopen(descriptor, "w", encoding="ascii") as file:
-        file.write(text)
-    temporary.replace(path)
+    write_atomically(path, text.encode("ascii"))

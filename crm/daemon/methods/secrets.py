@@ -44,7 +44,7 @@ class SecretMethods(NodeMethods):
             value, sign = await asyncio.to_thread(_read, file)
         except OSError:
             raise ApiError(errors.NOT_FOUND, f"this node has no secret value for it ({file})") from None
-        return {"value": value, "fits": sign == secret_parameters.sum_of(value)}
+        return {"value": value, "fits": secret_parameters.sum_of(value) in sign.split()}
 
     async def sync(self, call: Call) -> dict[str, Any]:
         """Send all secret values of this node to the other members."""

@@ -7,6 +7,7 @@ that somebody else wrote is not changed.
 
 from __future__ import annotations
 
+import contextlib
 import importlib.resources
 import os
 import re
@@ -91,7 +92,19 @@ def register() -> Before:
     except ShellError:
         withdraw(before)
         raise
+    _save()
     return before
+
+
+def _save() -> None:
+    """Return when the unit and its link are on the disk. systemctl does not wait for that."""
+    for path in (PLACE, PLACE.parent / "multi-user.target.wants", PLACE.parent):
+        with contextlib.suppress(OSError):  # A package has its unit elsewhere.
+            descriptor = os.open(path, os.O_RDONLY)
+            try:
+                os.fsync(descriptor)
+            finally:
+                os.close(descriptor)
 
 
 def withdraw(before: Before) -> None:
@@ -155,6 +168,7 @@ def enable() -> None:
 def disable() -> None:
     _wanted()
     _demand("disable", NAME)
+    _save()
 
 
 def last_words() -> tuple[str, ...]:
