@@ -135,6 +135,8 @@ class FrameCodec:
         self.keyring = keyring
         self.listed = frozenset(listed)
         self.rejected: Counter[Rejection] = Counter()
+        self.repeated = 0
+        """The sender of the last packet, if it was authentic but had arrived before."""
         self.stranger = 0
         """Set if the last packet was authentic, but its sender is not listed, or another machine has the same node id.
         The value is the sender's node id.
@@ -195,7 +197,7 @@ class FrameCodec:
 
         `source`: the sender's address, if known.
         """
-        self.stranger, self.outlived, self._source = 0, None, source
+        self.stranger, self.repeated, self.outlived, self._source = 0, 0, None, source
         outcome = self._judge(link, data)
         if isinstance(outcome, Packet):
             return outcome
@@ -262,6 +264,7 @@ class FrameCodec:
         if window is None:
             window = self._windows[sender, link] = _Window()
         if not window.admit(incarnation, sequence):
+            self.repeated = sender
             return Rejection.REPLAY
         if sealer is not None:
             self._sealers[sender, link] = (

@@ -189,7 +189,7 @@ class Network:
     def _new_link(self, config: MessagingConfig, link: LinkConfig) -> UdpLink:
         def take(number: int, data: bytes, by_group: bool, address: Address) -> None:
             sender = self._on_datagram(number, data, by_group, address)
-            if sender and number == (made.number if made.also is None else made.also):
+            if sender and made.is_coming(number, address):
                 made.heard.add(sender)
 
         made = UdpLink(config, link, take)
@@ -288,7 +288,11 @@ class Network:
         return self.frames.seen(peer, link)[1] * 1000 // LOSS_SPAN
 
     def _on_datagram(self, link: int, data: bytes, by_group: bool, address: Address) -> int:
-        """Handle a packet. Return the sender's id if it is a heartbeat of a node of this cluster, else 0."""
+        """Handle a packet. Return the sender's id if it is a heartbeat of a node of this cluster, else 0.
+
+        While this node has an old and a new socket on a link, a heartbeat arrives at both. The second copy is dropped,
+        but it proves that its socket is reached.
+        """
         if len(data) > LINK_AT and data[LINK_AT] == REFUSAL:
             self._on_refusal(data)
             return 0
@@ -301,7 +305,7 @@ class Network:
         elif self.frames.outlived is not None:
             sender, newest = self.frames.outlived
             self._refuse(sender, link, address, newest)
-        return 0
+        return self.frames.repeated
 
     def _refuse(self, sender: int, link: int, address: Address, newest: int = 0) -> None:
         """Answer a sender that is not a node of this cluster.

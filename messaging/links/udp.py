@@ -80,6 +80,7 @@ class UdpLink:
         """
         self.heard: set[int] = set()
         """Nodes that were heard here since the introduction of the next configuration began."""
+        self._going: set[Address] = set()
         self.on_probe: OnProbe = ignore
         self.config = self._link = link
         self._own = config.node(config.node_id).endpoints[link.number]
@@ -133,7 +134,14 @@ class UdpLink:
         """
         targets = UdpLink.targets_of(config, link)
         self.also = link.number
+        self._going = set(self._targets) - set(targets)
         self._targets += [address for address in targets if address not in self._targets]
+
+    def is_coming(self, number: int, source: Address) -> bool:
+        """Return whether a packet came over a link of the next configuration, and not from an address that goes."""
+        if self.also is None:
+            return number == self.number
+        return number == self.also and source[:2] not in self._going
 
     def settle(self, config: MessagingConfig, link: LinkConfig) -> None:
         """Serve only this link, with its options. Raise SetupError if a name does not resolve, or a socket cannot be

@@ -326,6 +326,37 @@ def test_running_daemons_change_their_timers_in_steps(tmp_path: Path) -> None:
     run(scenario())
 
 
+def test_one_node_changes_its_address_and_is_heard_only_there(tmp_path: Path) -> None:
+    async def scenario() -> None:
+        async with RealCluster(tmp_path, 2) as cluster:
+            await cluster.start(1, 2)
+            await cluster.crms[1].until_together(2)
+            one, two = cluster.crms[1].client, cluster.crms[2].client
+            for node in cluster.nodes.values():
+                stays, moves = node.config.nodes
+                ends = tuple(dataclasses.replace(each, host="127.0.9.22") for each in moves.endpoints)
+                wanted = dataclasses.replace(node.config, nodes=(stays, dataclasses.replace(moves, endpoints=ends)))
+                (node.config.run_dir / reload.NEXT).write_text(wanted.to_resolved_json())
+
+            async def received() -> int:
+                return int((await one.query("links"))["links"][0]["received"])
+
+            async with asyncio.timeout(LIMIT_S):
+                for step in ("check", "announce", "widen"):
+                    await one.query("settings.step", step=step)
+                before = await received()
+                while await received() == before:  # noqa: ASYNC110
+                    await asyncio.sleep(0.05)
+                assert (await one.query("settings.step", step="heard"))["silent"] == ["n2"]
+                for step in ("check", "announce", "widen"):
+                    await two.query("settings.step", step=step)
+                for client in (one, two):
+                    while (await client.query("settings.step", step="heard"))["silent"]:  # noqa: ASYNC110
+                        await asyncio.sleep(0.05)
+
+    run(scenario())
+
+
 def test_a_reinstalled_node_whose_clock_had_been_ahead_joins_again(tmp_path: Path) -> None:
     """Its peers know an incarnation of it that begins in ten years, and its own state is lost."""
 
