@@ -155,7 +155,7 @@ class ClusterService:
 
     async def ActOnResource(self, asked: pb.ActOnResourceRequest, context: Any) -> pb.ActOnResourceResponse:
         async with _refusing(context):
-            command = _known(_RESOURCE_ACTIONS, asked.action)(asked)
+            command = _known(_RESOURCE_ACTIONS, asked)(asked)
         return pb.ActOnResourceResponse(items=await self._carry_out(context, command, careful=asked.careful))
 
     async def ActOnNode(self, asked: pb.ActOnNodeRequest, context: Any) -> pb.ActOnNodeResponse:
@@ -167,12 +167,12 @@ class ClusterService:
                 await client.call("node.fence", **fence.request)
             return pb.ActOnNodeResponse(items=items)
         async with _refusing(context):
-            command = _known(_NODE_ACTIONS, asked.action)((asked.node,))
+            command = _known(_NODE_ACTIONS, asked)((asked.node,))
         return pb.ActOnNodeResponse(items=await self._carry_out(context, command, careful=asked.careful))
 
     async def ActOnTicket(self, asked: pb.ActOnTicketRequest, context: Any) -> pb.ActOnTicketResponse:
         async with _refusing(context):
-            command = ChangeTicket(_known(_TICKET_ACTIONS, asked.action), asked.ticket)
+            command = ChangeTicket(_known(_TICKET_ACTIONS, asked), asked.ticket)
         return pb.ActOnTicketResponse(items=await self._carry_out(context, command, careful=False))
 
     async def Wait(self, asked: pb.WaitRequest, context: Any) -> pb.WaitResponse:
@@ -233,8 +233,13 @@ class ClusterService:
         return faults.items(items)
 
 
-def _known(table: Mapping[int, T], action: int) -> T:
-    """Return the entry of an action. Raise ApiError if a newer client asks for an unknown one."""
+def _known(table: Mapping[int, T], asked: pb.ActOnResourceRequest | pb.ActOnNodeRequest | pb.ActOnTicketRequest) -> T:
+    """Return the entry of a request's action. Raise ApiError if it has none, or one that only a newer client knows."""
+    action = asked.action
+    if not action:
+        values = asked.DESCRIPTOR.fields_by_name["action"].enum_type.values
+        names = ", ".join(each.name.partition("_ACTION_")[2] for each in values if each.number)
+        raise ApiError(errors.BAD_REQUEST, f"action: missing; expected one of {names}")
     verb = table.get(action)
     if verb is None:
         raise ApiError(errors.BAD_REQUEST, f"this server knows no action {action}; it may be older than the client")

@@ -85,6 +85,13 @@ def test_invalid_messages_are_refused(node: Node, alice: Path) -> None:
         with pytest.raises(grpc.RpcError) as refused:
             method(channel, "ActOnNode")(pb.ActOnNodeRequest(node="n1", action=77), timeout=LIMIT_S)  # type: ignore[arg-type]
         assert "knows no action 77" in str(refused.value)
+        for name, request, one in (
+            ("ActOnResource", pb.ActOnResourceRequest(resource="web"), "START"),
+            ("ActOnNode", pb.ActOnNodeRequest(node="n1"), "FENCE_OFF"),
+            ("ActOnTicket", pb.ActOnTicketRequest(ticket="T"), "GRANT"),
+        ):
+            with pytest.raises(grpc.RpcError, match=f"action: missing; expected one of .*{one}"):
+                method(channel, name)(request, timeout=LIMIT_S)
     well(node, alice)
 
 
