@@ -62,6 +62,7 @@ def base_environment(paths: AgentPaths, inherited: Mapping[str, str] | None = No
     )
     if paths.run_dir is not None:
         environment["VIGIL_RUN_DIR"] = str(paths.run_dir)
+        environment.pop("VIGIL_HOST", None)
     return environment
 
 

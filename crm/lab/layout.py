@@ -226,6 +226,7 @@ class Lab:
         """Return the environment variables of all programs on the node."""
         found = {
             "VIGIL_RUN_DIR": str(self.run_dir(node)),
+            "VIGIL_HOST": "",  # The user may have set it for a real cluster.
             "VIGIL_CONFIG": str(self.config(node)),
             "VIGIL_LAB_SHARED": str(self.shared),
         }

@@ -21,4 +21,5 @@ def reach(hosts: str, certificate: str = "") -> str:
     tunnel = Tunnel(names, credentials(Path(certificate) if certificate else None))
     atexit.register(tunnel.close)
     os.environ["VIGIL_RUN_DIR"] = str(tunnel.run_dir)
+    os.environ.pop("VIGIL_HOST", None)
     return str(tunnel.run_dir)

@@ -13,6 +13,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, NoReturn, TextIO
 
+from crm.api.errors import BAD_REQUEST, ApiError
 from crm.shell.session import Done, FileSession, LiveSession, Session, ShellError, open_session
 
 if TYPE_CHECKING:
@@ -96,10 +97,14 @@ class Shell:
     def reach(self) -> None:
         """Connect to the remote cluster, if the options name one.
 
-        Call this after parsing the options. Raise ApiError if no host answers.
+        Call this after parsing the options. Raise ApiError if no host answers, or if the environment names two
+        clusters.
         """
-        hosts = self.host or ("" if os.environ.get("VIGIL_RUN_DIR") else os.environ.get("VIGIL_HOST", ""))
+        hosts = self.host or os.environ.get("VIGIL_HOST", "")
         if hosts and self.run_dir is None:
+            if not self.host and os.environ.get("VIGIL_RUN_DIR"):
+                text = "VIGIL_HOST and VIGIL_RUN_DIR are both set; unset one, or choose with --host or --run-dir"
+                raise ApiError(BAD_REQUEST, text)
             from crm.shell import remote_host
 
             self.host = hosts

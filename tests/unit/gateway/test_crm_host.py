@@ -69,6 +69,14 @@ def test_a_script_goes_through_one_tunnel(node: Node, alice: str) -> None:
     assert said == "n2 is on standby\nn2 may run resources\n"
 
 
+def test_an_environment_that_names_two_clusters_needs_a_choice(node: Node, alice: str) -> None:
+    both = {"VIGIL_HOST": node.host, "VIGIL_CERTIFICATE": alice, "VIGIL_RUN_DIR": str(node.folder)}
+    code, said, fault = crm("node", "standby", "n2", **both)
+    assert (code, said) == (1, "")
+    assert "VIGIL_HOST and VIGIL_RUN_DIR are both set" in fault
+    assert crm("--run-dir", str(node.folder), "node", "list", **both)[0] == 0
+
+
 def test_without_a_certificate_or_a_host_it_says_what_to_do(node: Node, alice: str, tmp_path: Path) -> None:
     code, said, fault = crm("--host", node.host, "status", HOME=str(tmp_path), XDG_CONFIG_HOME="")
     assert (code, said) == (1, "")
