@@ -112,14 +112,13 @@ def unset_until_restart(target: Target, node: str, name: str) -> None:
 def for_pcs(cib: _Element) -> str:
     """Return the nodes as a `corosync.conf`, where pcs reads them before it creates a constraint.
 
-    The file has a transport with which corosync itself refuses to start.
+    corosync 3.1 refuses to start with the version in the file. pcs 0.11 ignores it, but needs a real transport.
     """
     options = xml.elements(xml.section(cib, "crm_config"), "cluster_property_set")
     pairs = {pair.get("name"): pair.get("value") for each in options for pair in each.iterchildren("nvpair")}
     lines = [
-        "# Read by pcs alone: Vigil has its own messaging. corosync must not start, "
-        "and refuses to with this transport.",
-        f"totem {{\n    version: 2\n    cluster_name: {pairs.get('cluster-name') or 'vigil'}\n    transport: none\n}}",
+        "# Read by pcs alone: Vigil has its own messaging. corosync must not start, and refuses to with this version.",
+        f"totem {{\n    version: 0\n    cluster_name: {pairs.get('cluster-name') or 'vigil'}\n    transport: knet\n}}",
         "nodelist {",
     ]
     for node in xml.elements(xml.section(cib, "nodes"), "node"):

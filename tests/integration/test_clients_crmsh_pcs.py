@@ -136,6 +136,7 @@ def test_crmsh_and_pcs_drive_a_node(make_lab: MakeLab) -> None:
 
     listed = on_node(made, f"sh -c '{BIN}/crm node list --for-pcs > /etc/corosync/corosync.conf'")
     assert listed.returncode == 0, listed.stderr
+    assert '"name": "n1"' in on_node(made, f"{PLAIN} /usr/sbin/pcs cluster config --output-format=json").stdout
     wrong = []
     for line in PCS.strip().splitlines():
         ran = on_node(made, f"{PLAIN} /usr/sbin/pcs {line.replace('#', chr(92) + '#')}")

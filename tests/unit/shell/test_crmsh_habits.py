@@ -530,7 +530,7 @@ def test_pcs_finds_the_nodes_where_it_looks_for_them(cib: Path, capsys: pytest.C
         ("n1", "1", "n1"),
         ("n2", "2", "n2"),
     ]
-    assert "transport: none" in text, "corosync must not start with it"
+    assert "version: 0" in text, "corosync must not start with it"
 
 
 def test_set_accepts_the_name_of_a_node(cib: Path) -> None:
