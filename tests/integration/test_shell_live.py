@@ -117,7 +117,11 @@ def test_the_doctor_asks_the_daemons_that_run(node: Node) -> None:
 
 
 def test_the_key_of_a_cluster_is_replaced(node: Node) -> None:
-    assert "all nodes use key 2, and it alone" in node.good("cluster", "rotate-key")
+    node.good("cluster", "certificate", "alice", "-o", f"{node.folder}/a.pem", "--config", f"{node.folder}/vigil.toml")
+    said = node.good("cluster", "rotate-key")
+    assert "all nodes use key 2, and it alone" in said
+    assert "alice needs a new certificate" in said
+    assert "no certificates" in node.good("cluster", "certificate", "--list")
     assert "sending with key 2, accepting 2" in node.good("cluster", "links")
 
 

@@ -6,14 +6,14 @@ be made. The cluster fences a machine to which it cannot connect again, so the c
 
 from __future__ import annotations
 
-from itertools import chain
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from crm.cib import connections
+from crm.cib import certificates, connections
 from crm.shell.cluster.level import app, program
 from crm.shell.shell import shell_of
+from crm.verbs.target import edit
 
 if TYPE_CHECKING:
     from lxml import etree
@@ -34,7 +34,13 @@ def rotate_key(
     lost = cost(cib)
     if lost and not shell.sure(f"{lost} Replace the key all the same?", force, cost=lost):
         return
-    for line in chain(links.follow_rotation(shell.live), renewals(cib)):
+    for line in links.follow_rotation(shell.live):
+        shell.say(line)
+    if old := certificates.listed(cib):
+        edit(shell.live.target, lambda document: certificates.take_away(document, {each.number for each in old}))
+    for user in dict.fromkeys(each.user for each in old):
+        shell.say(f"{user} needs a new certificate:  {program()} cluster certificate {user}")
+    for line in renewals(cib):
         shell.say(line)
 
 
