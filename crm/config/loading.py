@@ -15,13 +15,20 @@ from crm.config.places import key_lines, long_key
 from crm.config.problems import ConfigError, Problem
 from crm.config.syntax import not_utf8, syntax_problem
 
+MAX_BYTES = 16 * 1024 * 1024
+"""Maximum size of a vigil.toml. That of the largest cluster has some KiB."""
+
 
 def load(path: Path | str) -> Config:
     """Read and check a vigil.toml. Raise ConfigError with all problems."""
     try:
-        data = Path(path).read_bytes().removeprefix(codecs.BOM_UTF8)
+        with Path(path).open("rb") as file:
+            data = file.read(MAX_BYTES + 1)
     except OSError as error:
         raise ConfigError(str(path), [Problem(0, "", f"cannot be read: {error.strerror}")]) from None
+    if len(data) > MAX_BYTES:
+        raise ConfigError(str(path), [Problem(0, "", f"is larger than {MAX_BYTES >> 20} MiB; expected a vigil.toml")])
+    data = data.removeprefix(codecs.BOM_UTF8)
     try:
         text = data.decode().replace("\r\n", "\n").replace("\r", "\n")
     except UnicodeDecodeError as error:
@@ -64,6 +71,7 @@ def example(
     ocf_root: str = "/usr/lib/ocf",
     encryption: str = "none",
     timers: Mapping[str, int] | None = None,
+    metrics: str = "",
 ) -> Config:
     """Return a checked configuration from names and addresses. Nodes get their ids in order.
 
@@ -78,6 +86,7 @@ def example(
         ],
         "timers": {"failover_ms": failover_ms} if failover_ms else {"deadtime_ms": deadtime_ms},
         "agents": {"ocf_root": ocf_root},
+        "metrics": {"listen": metrics},
     }
     if timers is not None:
         document["timers"] = dict(timers)

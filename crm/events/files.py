@@ -16,6 +16,8 @@ from crm.events.select import Selection, from_params
 
 NEEDED: Final = {"event": str, "node": str, "time_ms": int, "order": int}
 """Fields that every record has, and their types."""
+MAX_LINE_BYTES: Final = 16 * 1024 * 1024
+"""A longer line is no record. It is read in pieces, and skipped like other damaged lines."""
 
 
 def query(paths: Iterable[str], params: Mapping[str, Any]) -> list[follow.Record]:
@@ -41,9 +43,9 @@ def _last(records: Iterable[follow.Record], limit: int) -> list[follow.Record]:
 def _records(files: Iterable[str], selection: Selection, nodes: frozenset[str]) -> Iterator[follow.Record]:
     hint = selection.hint()
     for path in files:
-        with open(path, "rb") as lines:  # noqa: PTH123
-            for line in lines:
-                if not hint.may_be(line):
+        with open(path, "rb") as file:  # noqa: PTH123
+            while line := file.readline(MAX_LINE_BYTES):
+                if len(line) == MAX_LINE_BYTES or not hint.may_be(line):
                     continue
                 try:
                     record = json.loads(line.decode(errors="replace"))

@@ -8,6 +8,7 @@ from __future__ import annotations
 import codecs
 import os
 import sys
+from pathlib import Path
 from typing import Final
 
 from crm.cib import compressed, xml
@@ -51,6 +52,15 @@ def read(path: str) -> str:
     if len(data) > MAX_BYTES:
         raise ShellError(f"{source} is larger than {MAX_BYTES // 1024**2} MiB; that is no configuration of a cluster")
     return decode(data, source)
+
+
+def limited(path: str | Path, limit: int = MAX_BYTES) -> bytes:
+    """Return the bytes of a file. Raise ShellError if there are more than `limit`, and OSError as `open` does."""
+    with Path(path).open("rb") as file:
+        data = file.read(limit + 1)
+    if len(data) > limit:
+        raise ShellError(f"{path} is larger than {limit // 1024**2} MiB; is it the right file?")
+    return data
 
 
 def decode(data: bytes, source: str) -> str:

@@ -18,7 +18,8 @@ from typing import TYPE_CHECKING, Annotated, Any
 import typer
 
 from crm.cib import xml
-from crm.shell.cluster.init_and_join import RUNS, OnlyFiles, check_replaceable, run_afterwards
+from crm.shell import textfile
+from crm.shell.cluster.init_and_join import RUNS, OnlyFiles, check_replaceable, run_afterwards, warn_of_addresses
 from crm.shell.cluster.level import CONFIG, ConfigPath, Force, app, program
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
@@ -132,11 +133,11 @@ def restore(
     force: Force = False,
 ) -> None:
     """Create the cluster of a backup on new machines. Run this on each of them. If it fails, nothing is changed."""
-    from crm.shell.cluster import backup_file, secret_files, setup
+    from crm.shell.cluster import backup_file, first_cib, secret_files, setup
 
     shell = shell_of(context)
     try:
-        data = file.read_bytes()
+        data = textfile.limited(file, backup_file.MAX_BYTES)
     except OSError as error:
         raise ShellError(f"cannot read {file}: {error.strerror}") from None
     check_replaceable(to, force=True, restarts=False)  # Otherwise the advice below would be for a node at work.
@@ -146,7 +147,8 @@ def restore(
     accepted = _accepted_certificates(str(document["cib"]))
     running = run_afterwards(shell, to, only_files)
     secrets = secret_files.files(document.get("secrets") or {})
-    setup.write_all(files, force=force or shell.force, then=running, over=secrets)
+    setup.write_all(files, force=force or shell.force, then=first_cib.signed(made, running), over=secrets)
+    warn_of_addresses(shell, made)
     when = time.strftime("%Y-%m-%d %H:%M", time.localtime(document.get("made_s", 0)))
     shell.say(f"{made.node.name} is part of cluster {made.cluster_name}, with the configuration of {when}")
     for line in accepted:
@@ -208,7 +210,7 @@ def _files(document: dict[str, Any], made: Config, place: Path) -> list[setup.Fi
     files = [
         setup.File(place, configuration.render(made), 0o644),
         setup.File(Path(made.key_file), str(document["keys"]), 0o600),
-        setup.File(cib, str(document["cib"]), 0o600),
+        setup.File(cib, str(document["cib"]), 0o600, cib.parent),
     ]
     if document.get("certificate"):
         files.append(setup.File(Path(made.quorum.tie_breaker.certificate), str(document["certificate"]), 0o600))
@@ -219,7 +221,7 @@ def _password(file: str, *, new: bool) -> str:
     """Return the password, from a file or from the terminal. Raise ShellError if there is neither."""
     if file:
         try:
-            text = sys.stdin.readline() if file == "-" else Path(file).read_text(encoding="utf-8-sig")
+            text = sys.stdin.readline() if file == "-" else textfile.limited(file).decode("utf-8-sig")
         except OSError as error:
             raise ShellError(f"cannot read the password from {file}: {error.strerror}") from None
         except UnicodeDecodeError:

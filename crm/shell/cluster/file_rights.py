@@ -40,8 +40,16 @@ def problems(config: Config, user: int, secrets: Path = secret_files.FOLDER) -> 
             yield f"{path} belongs to {owner}, who can read and change it; expected {right}: chown -R {right}: {path}"
         if found.st_mode & _OTHERS_WRITE:
             yield f"every user of this machine can change {path}: chmod o-rwx {path}"
-        elif path in private and found.st_mode & _OTHERS_READ:
+        elif path in private and found.st_mode & _OTHERS_READ and not _has_only_private_files(path):
             yield f"every user of this machine can read the passwords in {path}: chmod o-rwx {path}"
+
+
+def _has_only_private_files(folder: Path) -> bool:
+    """Return whether the files of an open folder protect themselves. Earlier versions made such folders."""
+    try:
+        return {each.stat().st_mode & _OTHERS_READ for each in folder.iterdir()} == {0}
+    except OSError:
+        return False
 
 
 def _name(user: int) -> str:

@@ -1,4 +1,4 @@
-"""Writes the first configuration (`crm.cib.first`) as a step of `crm cluster init` that can be undone."""
+"""Writes the first configuration of a node, as a step of `crm cluster init` or `restore` that can be undone."""
 
 from __future__ import annotations
 
@@ -32,3 +32,24 @@ def written(config: Config, then: Callable[[], None] | None) -> Callable[[], Non
             raise
 
     return write
+
+
+def signed(config: Config, then: Callable[[], None] | None) -> Callable[[], None]:
+    """Return a function that signs a restored configuration, and then calls `then`.
+
+    Without a signature, the daemon would warn of a file that somebody has put there by hand.
+    """
+    folder = config.state_dir / "cib"
+
+    def sign() -> None:
+        signature = folder / "cib.xml.sig"
+        try:
+            signature.unlink(missing_ok=True)  # It would belong to a document that is gone.
+            CibStore(folder).load()
+            if then is not None:
+                then()
+        except BaseException:
+            signature.unlink(missing_ok=True)
+            raise
+
+    return sign

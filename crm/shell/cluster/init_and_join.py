@@ -102,12 +102,13 @@ def init(
     run_dir: options.RunDir = "",
     only_files: OnlyFiles = False,
     force: Force = False,
+    metrics: options.Metrics = "",
 ) -> None:
     """Create a new cluster: write this node's configuration and keys, and start its service.
 
-    If it fails, nothing is changed.
+    If it fails, nothing is changed. If the node has all this already, it says "unchanged".
     """
-    from crm.shell.cluster import setup
+    from crm.shell.cluster import repeated, setup
 
     shell = shell_of(context)
     place = Path(config).absolute()
@@ -127,14 +128,37 @@ def init(
         group=group,
         state_dir=state_dir,
         run_dir=run_dir,
+        metrics=metrics,
         failover_ms=failover_ms or 0,
         **{key: value for key, value in (("port", port), ("deadtime_ms", deadtime_ms)) if value is not None},
     )
     running = run_afterwards(shell, config, only_files)
+    if not (force or shell.force) and repeated.is_made(setup.build(wanted), place):
+        _say_unchanged(shell, starts=running is not None)
+        return
     check_replaceable(config, force=force or shell.force, restarts=running is not None)
     with _service_kept():
         made = setup.init(wanted, force=force or shell.force, then=running, defaults=config == CONFIG)
+    warn_of_addresses(shell, made)
     _say_made(shell, made, place, running=running is not None)
+
+
+def warn_of_addresses(shell: Shell, made: Config) -> None:
+    """Warn of own addresses that this machine lacks. The daemons accept them, because an address may come later."""
+    from crm.shell.cluster import setup
+
+    for address in setup.absent_addresses(made):
+        shell.warn(
+            f"warning: this machine has no address {address}, so no node reaches {made.node.name} there. "
+            "Add the address, or correct it in vigil.toml"
+        )
+
+
+def _say_unchanged(shell: Shell, *, starts: bool) -> None:
+    """Print the result of a repeated command. A stopped node stays so, because somebody may have stopped it."""
+    shell.say("unchanged")
+    if starts and not service.is_active():
+        shell.warn(f"the daemons of this node do not run; start them:  {program()} cluster start")
 
 
 def _say_made(shell: Shell, made: Config, place: Path, *, running: bool) -> None:
@@ -165,31 +189,46 @@ def join(
 ) -> None:
     """Join a cluster, with a member's token or with another node's configuration and keys, and start the service.
 
-    If it fails, nothing is changed.
+    If it fails, nothing is changed. If the node has all this already, it says "unchanged".
     """
-    from crm.shell.cluster import setup
+    from crm.shell.cluster import repeated, setup
 
     shell = shell_of(context)
     place = Path(to).absolute()
     keys = Path(key_file).absolute() if key_file else None
     running = run_afterwards(shell, to, only_files)
-    check_replaceable(to, force=force or shell.force, restarts=running is not None)
+    force = force or shell.force
+
+    def write(found: setup.Joining, *more: setup.File) -> Config | None:
+        if not force and repeated.has_joined(found, place):
+            setup.write_all(more, force=True)
+            return None
+        with _service_kept():
+            setup.write_all(found.files, force=force, then=running, over=(*found.over, *more))
+        return found.config
+
     if token:
         from crm.shell.cluster import handover, secret_files
 
         if config or key:
             raise ShellError("--token brings the configuration and the keys; leave --config and --key out")
         given = handover.Token.parse(sys.stdin.readline() if token == "-" else token)
-        with _service_kept(), handover.received(given) as files, setup.laid_out(files) as (config, key, extra):
-            name = node or files["node"]
-            secrets = secret_files.files(files.get("secrets") or {})
-            along = setup.Extra(extra, secrets, files.get("electorate"))
-            made = setup.join(config, key, name, place, keys, extra=along, force=force or shell.force, then=running)
+        made = None
+        if not repeated.has_used(given, place, node, keys):
+            check_replaceable(to, force=force, restarts=running is not None)
+            with handover.received(given) as files, setup.laid_out(files) as (config, key, extra):
+                along = setup.Extra(extra, secret_files.files(files.get("secrets") or {}), files.get("electorate"))
+                found = setup.joining(config, key, node or files["node"], place, keys, along)
+                made = write(found, repeated.receipt(given, place))
     elif config and key:
-        with _service_kept():
-            made = setup.join(config, key, node, place, keys, force=force or shell.force, then=running)
+        check_replaceable(to, force=force, restarts=running is not None)
+        made = write(setup.joining(config, key, node, place, keys))
     else:
         raise ShellError("expected --token TOKEN, or --config FILE and --key FILE of another node")
+    if made is None:
+        _say_unchanged(shell, starts=running is not None)
+        return
+    warn_of_addresses(shell, made)
     shell.say(f"{made.node.name} is part of cluster {made.cluster_name}: wrote {place}")
     shell.say(RUNS if running else "start it:  crm cluster start")
 

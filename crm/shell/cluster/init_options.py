@@ -36,3 +36,6 @@ FailoverMs = Annotated[
 
 StateDir = Annotated[str, typer.Option("--state-dir", help="Folder for data that must survive a reboot.")]
 RunDir = Annotated[str, typer.Option("--run-dir", help="Folder for sockets.")]
+Metrics = Annotated[
+    str, typer.Option("--metrics", help="ADDRESS[:PORT] for Prometheus. Nodes that join copy it, so use 0.0.0.0.")
+]

@@ -62,5 +62,6 @@ def files(secrets: Mapping[str, Mapping[str, str]], folder: Path = FOLDER) -> li
                 raise ShellError(f"{resource} {name} cannot be the names of a resource and a parameter")
             place = folder / resource / name
             checksum = hashlib.md5(value.encode(), usedforsecurity=False).hexdigest()
-            made += [File(place, f"{value}\n", 0o600), File(place.with_name(f"{name}.sign"), f"{checksum}\n", 0o600)]
+            made.append(File(place, f"{value}\n", 0o600, folder))
+            made.append(File(place.with_name(f"{name}.sign"), f"{checksum}\n", 0o600, folder))
     return made

@@ -18,6 +18,8 @@ from typing import Any, Final
 
 from crm import config as configuration
 from crm.config import hosts
+from crm.config.ports import link_port
+from crm.shell import textfile
 from crm.shell.session import ShellError
 from messaging import keyring
 from messaging.config import from_document
@@ -32,11 +34,16 @@ CONFIG: Final = "/etc/vigil/vigil.toml"
 
 @dataclass(frozen=True, slots=True)
 class File:
-    """A file to be written, with its mode."""
+    """A file to be written, with its mode. `private`: a folder above it that others must not enter."""
 
     path: Path
     text: str | bytes
     mode: int
+    private: Path | None = None
+
+    @property
+    def data(self) -> bytes:
+        return self.text.encode() if isinstance(self.text, str) else self.text
 
 
 def write_all(
@@ -55,10 +62,10 @@ def write_all(
     made: list[Path] = []
     try:
         for file in (*files, *over):
-            made.extend(_make_folder(file.path.parent))
+            made.extend(_make_folder(file.path.parent, file.private))
             old = file.path.read_bytes() if file.path.exists() else None
             mode = file.path.stat().st_mode & 0o777 if old is not None else file.mode
-            _write(file.path, file.text.encode() if isinstance(file.text, str) else file.text, file.mode)
+            _write(file.path, file.data, file.mode)
             before.append((file.path, old, mode))
         if then is not None:
             then()
@@ -75,12 +82,13 @@ def write_all(
         ) from None
 
 
-def _make_folder(folder: Path) -> list[Path]:
+def _make_folder(folder: Path, private: Path | None) -> list[Path]:
     missing = [folder, *folder.parents]
     missing = [path for path in missing if not path.exists()]
     for path in reversed(missing):
         path.mkdir()
-        path.chmod(0o755)  # root's umask may be 077, and users have to read vigil.toml.
+        # root's umask may be 077, and users have to read vigil.toml.
+        path.chmod(0o700 if private is not None and path.is_relative_to(private) else 0o755)
     return list(reversed(missing))
 
 
@@ -148,7 +156,7 @@ def with_new_key(path: Path) -> str:
 def read_keys(path: str) -> str:
     """Check a key file and return its text. Raise ShellError if it is invalid."""
     try:
-        text = Path(path).read_text(encoding="utf-8-sig")
+        text = textfile.limited(path).decode("utf-8-sig").replace("\r\n", "\n")
     except OSError as error:
         raise ShellError(f"cannot read the key file {path}: {error.strerror}") from None
     except UnicodeDecodeError:
@@ -185,6 +193,7 @@ class Wanted:
     failover_ms: int = 0
     state_dir: str = ""
     run_dir: str = ""
+    metrics: str = ""
 
 
 def build(wanted: Wanted) -> configuration.Config:
@@ -203,7 +212,7 @@ def build(wanted: Wanted) -> configuration.Config:
         raise ShellError(f"{len(problems)} problem{'' if len(problems) == 1 else 's'}", tuple(problems))
     this_node = wanted.this_node or own_name([name for name, _ in nodes])
     links = [
-        configuration.Link(wanted.mode, wanted.port + 2 * number, wanted.group if number == 0 else "", "", 1)
+        configuration.Link(wanted.mode, link_port(number, wanted.port), wanted.group if number == 0 else "", "", 1)
         for number in range(max(len(addresses) for _, addresses in nodes))
     ]
     given = [kind for kind in ("ping", "qdisk", "arbiter") if getattr(wanted, kind)]
@@ -230,6 +239,7 @@ def build(wanted: Wanted) -> configuration.Config:
             watchdog=configuration.Watchdog(wanted.watchdog),
             key_file=str(wanted.keys),
             paths=paths,
+            metrics=wanted.metrics,
         )
     except configuration.ConfigError as error:
         raise ShellError("the cluster cannot be made so", tuple(str(error).splitlines())) from None
@@ -305,6 +315,15 @@ class Extra:
 NOTHING: Final = Extra()
 
 
+@dataclass(frozen=True, slots=True)
+class Joining:
+    """What a node writes to join. `files` and `over` are the same as in write_all."""
+
+    config: configuration.Config
+    files: tuple[File, ...]
+    over: tuple[File, ...]
+
+
 def join(
     source: str,
     keys: str,
@@ -320,12 +339,14 @@ def join(
 
     `extra`: additional data from an invitation.
     """
-    try:
-        text = Path(source).read_text(encoding="utf-8-sig")
-    except OSError as error:
-        raise ShellError(f"cannot read {source}: {error.strerror}") from None
-    except UnicodeDecodeError:
-        raise ShellError(f"{source} is not UTF-8 text") from None
+    found = joining(source, keys, node, to, key_path, extra)
+    write_all(found.files, force=force, then=then, over=found.over)
+    return found.config
+
+
+def joining(source: str, keys: str, node: str, to: Path, key_path: Path | None, extra: Extra = NOTHING) -> Joining:
+    """Return what `join` writes. Raise ShellError if this machine cannot join with these files."""
+    text = textfile.read(source)
     try:
         given = configuration.loads(text, source)
         names = [entry.name for entry in given.nodes]
@@ -338,13 +359,12 @@ def join(
     config = _with_own_settings(config, to)
     key_text = read_keys(keys)
     place = key_path or Path(config.key_file)
-    rendered = configuration.render(_with_keys(config, place))
+    config = replace(config, key_file=str(place))
     check_address(config)
-    files = [File(to, rendered, 0o644), File(place, key_text, 0o600)]
+    files = [File(to, configuration.render(config), 0o644), File(place, key_text, 0o600)]
     if extra.certificate:
         files.append(File(Path(config.quorum.tie_breaker.certificate), extra.certificate, 0o600))
-    write_all(files, force=force, then=then, over=[*extra.secrets, *_first_state(config, extra.electorate)])
-    return config
+    return Joining(config, tuple(files), (*extra.secrets, *_first_state(config, extra.electorate)))
 
 
 def _with_own_settings(config: configuration.Config, to: Path) -> configuration.Config:
@@ -404,10 +424,6 @@ def laid_out(files: Mapping[str, object]) -> Iterator[tuple[str, str, str]]:
         yield str(config), str(keys), str(texts[2])
 
 
-def _with_keys(config: configuration.Config, place: Path) -> configuration.Config:
-    return replace(config, key_file=str(place))
-
-
 def with_addresses(config: configuration.Config, moved: Mapping[str, Sequence[str]]) -> str:
     """Return a vigil.toml in which these nodes have new addresses, one for each link.
 
@@ -442,6 +458,12 @@ def check_address(config: configuration.Config) -> None:
             return
     addresses = ", ".join(endpoint.host for endpoint in config.node.endpoints)
     raise ShellError(f"this machine has no address of {config.node.name} ({addresses}); is it the right machine?")
+
+
+def absent_addresses(config: configuration.Config) -> list[str]:
+    """Return the addresses of this node that the machine does not have now."""
+    ends = zip(config.links, config.node.endpoints, strict=True)
+    return [end.host for link, end in ends if link.mode != "serial" and not _is_local(end.host)]
 
 
 def _is_local(host: str) -> bool:

@@ -9,6 +9,7 @@ from dataclasses import replace
 from typing import Any
 
 from crm import config as configuration
+from crm.config.ports import link_port
 from crm.shell.importing.found import Found, FoundNode, Note, NotUnderstoodError, Place, is_address
 
 
@@ -132,7 +133,7 @@ def vigil_toml(found: Found, name: str, this_node: str) -> configuration.Config:
         values: dict[str, Any] = {"name": node.name, "id": node.id or next(free), "addresses": list(node.addresses)}
         lines += _table("[[nodes]]", values | ({"votes": node.votes} if node.votes != 1 else {}))
     for number, link in enumerate(found.links):
-        lines += _table("[[links]]", {**link, "port": configuration.DEFAULT_PORT + 2 * number})
+        lines += _table("[[links]]", {**link, "port": link_port(number)})
     for section, section_values in sorted(found.settings.items()):
         if section != "cluster":
             lines += _table(

@@ -56,3 +56,11 @@ def test_files_of_another_user_are_named_with_both_users(node: vigil_toml.Config
     found = problems(node, user=54321)
     assert len(found) == 4
     assert all(text.partition(": chown -R 54321: ")[2].startswith(str(tmp_path)) for text in found)
+
+
+def test_an_open_folder_gives_away_only_open_files(node: vigil_toml.Config, tmp_path: Path) -> None:
+    (tmp_path / "secrets/db").chmod(0o755)
+    for mode, expected in ((0o600, 0), (0o644, 1)):
+        (tmp_path / "secrets/db/password").touch()
+        (tmp_path / "secrets/db/password").chmod(mode)
+        assert len(problems(node)) == expected

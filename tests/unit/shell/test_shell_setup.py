@@ -49,7 +49,7 @@ def test_all_timers_follow_from_one_wanted_failover_time(tmp_path: Path) -> None
 def test_init_does_not_overwrite_unless_forced(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert init(tmp_path) == 0
     keys = (tmp_path / "keys").read_bytes()
-    assert init(tmp_path) == 1
+    assert init(tmp_path, "--port", "6000") == 1
     assert "exists already (--force replaces)" in capsys.readouterr().err
     assert init(tmp_path, "--force") == 0
     assert (tmp_path / "keys").read_bytes() == keys
