@@ -48,6 +48,8 @@ class Agent:
         self.instance = os.environ.get("OCF_RESOURCE_INSTANCE", "default")
         self.node = meta("on_node") or os.uname().nodename
         self.timeout_s = int(meta("timeout") or 20_000) / 1000
+        self.ocf_action = ""
+        """The OCF action of this run. `validate` and `monitor` are also called as parts of other actions."""
         self.begun: list[tuple[str, subprocess.Popen[bytes], str]] = []
         """Processes that this run has started in the background, with the files of their output."""
 

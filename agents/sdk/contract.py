@@ -60,6 +60,7 @@ class _Performance:
 
     def perform(self, action: str, method: str) -> int:
         agent = self._agent
+        agent.ocf_action = action
         try:
             for each in agent.parameters():
                 each.read()

@@ -1,0 +1,138 @@
+"""Reads and writes the record and the node attributes of one database, through the local API.
+
+The command-line tools cannot replace a value only if it is unchanged, and each call would start a process.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, Final, NamedTuple
+from xml.etree import ElementTree
+
+from agents import measurement
+from agents.postgresql import facts, record, rules
+from agents.postgresql.account import privileged
+from agents.postgresql.facts import Report
+from agents.postgresql.parameters import Parameters
+from agents.postgresql.record import Condition, Record
+from agents.sdk import AgentFailure
+from crm.api.client import Client
+from crm.api.errors import ApiError
+
+TIMEOUT_S: Final = 10.0
+
+
+class NotNow(AgentFailure):
+    """The cluster does not answer, or cannot agree on a change at present."""
+
+
+class NoQuorum(NotNow):
+    """It is of no use to wait for this: the cluster wants to stop the resources of this node."""
+
+
+class View(NamedTuple):
+    """The cluster at one moment. `version`: that of the CIB. `own`: the transient attributes of this node."""
+
+    nodes: tuple[str, ...]
+    present: frozenset[str]
+    stored: Record | None
+    version: str
+    reports: Mapping[str, Report]
+    own: Mapping[str, str]
+
+
+class Cluster:
+    """Each method can raise NotNow."""
+
+    def __init__(self, given: Parameters) -> None:
+        self._given = given
+        self._client = Client(timeout_s=TIMEOUT_S)
+        self._property = record.PROPERTY.format(given.instance)
+        self._set = record.PROPERTY_SET.format(given.instance)
+        self._report = f"{given.instance}-report"
+
+    def view(self) -> View:
+        membership = self._call("membership")
+        # The reports come first, so that none is newer than an intact CIB.
+        values = self._call("attribute.query", lifetime="reboot", held=True)["values"]
+        stored, version = self._stored()
+        texts = {node: values.get(node, {}).get(self._report, "") for node in membership["group"]}
+        reports = {node: report for node, text in texts.items() if (report := facts.parse_report(text))}
+        return View(_nodes(membership), frozenset(texts), stored, version, reports, values.get(self._given.node, {}))
+
+    def addresses(self) -> dict[str, str]:
+        """Return the address for replication of each node."""
+        with privileged():
+            nodes = json.loads(Path(self._client.path).with_name("resolved.json").read_bytes())["nodes"]
+        links = {node["name"]: node["endpoints"][0]["host"] for node in nodes if node["endpoints"]}
+        return links | self._given.given_addresses
+
+    def store(self, new: Record, view: View) -> None:
+        """Replace the record of a view. Return only if it is on the disk of each node that could go on."""
+        before = self._bound()
+        holder = ElementTree.Element("cluster_property_set", id=self._set)
+        ElementTree.SubElement(
+            holder, "nvpair", id=f"{self._set}-{self._property}", name=self._property, value=new.text()
+        )
+        answer = self._call(
+            "cib.apply",
+            operation="modify",
+            scope="crm_config",
+            xml=ElementTree.tostring(holder, encoding="unicode"),
+            allow_create=True,
+            if_version=view.version,
+            client="ocf:vigil:PostgreSQL",
+        )
+        doubted = any(item["code"] == "no-quorum" for item in answer["items"])
+        if doubted or self._bound() != before or self._stored()[0] != new:
+            raise NotNow("the members have changed while the record was stored")
+
+    def publish(
+        self, view: View, report: Report, condition: Condition | None = None, score: str = "", details: str = ""
+    ) -> None:
+        """Set the attributes of this node that differ from the view. Empty values delete them."""
+        name = self._given.instance
+        self.set(view, self._report, facts.text_of(report), private=True)
+        self.set(view, f"{measurement.PREFIX}{name}", details, private=True)
+        self.set(view, f"master-{name}", score)
+        self.set(view, f"replication-{name}", condition or "")
+
+    def set(self, view: View, name: str, value: str, *, private: bool = False) -> None:
+        if view.own.get(name, "") != value:
+            self._call("attribute.update", node=self._given.node, name=name, value=value or None, private=private)
+
+    def _stored(self) -> tuple[Record | None, str]:
+        answer = self._call("cib.query", scope="crm_config")
+        pair = ElementTree.fromstring(answer["xml"]).find(f"*[@id='{self._set}']/nvpair[@name='{self._property}']")
+        return None if pair is None else record.parse(pair.get("value", "")), answer["version"]
+
+    def _bound(self) -> str:
+        """Return the id of the present membership, if a change binds all nodes."""
+        membership = self._call("membership")
+        nodes, present = _nodes(membership), membership["group"]
+        if not membership["quorate"]:
+            raise NoQuorum("this node has no quorum")
+        if not rules.binds(nodes, present, ()) and not rules.binds(nodes, present, self._off()):
+            raise NotNow(f"the fencing of {', '.join(sorted(set(nodes) - set(present)))} is not confirmed")
+        return str(membership["view"])
+
+    def _off(self) -> list[str]:
+        """Return the nodes that are fenced, or have left cleanly."""
+        # The first part keeps the query from failing if there are none.
+        xpath = "/cib/configuration/nodes | /cib/status/node_state[@expected='down'][@crmd='offline']"
+        found = ElementTree.fromstring(self._call("cib.query", xpath=xpath)["xml"])
+        return [each.get("uname", "") for each in found.iter("node_state")]
+
+    def _call(self, method: str, **parameters: Any) -> Any:
+        try:
+            with privileged():
+                return self._client.call(method, **parameters)
+        except ApiError as error:
+            raise NotNow(error.message) from None
+
+
+def _nodes(membership: Any) -> tuple[str, ...]:
+    """Return all nodes but the remote ones, whose id is their name."""
+    return tuple(node["name"] for node in membership["nodes"] if node["id"].isdecimal())

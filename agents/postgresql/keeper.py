@@ -1,0 +1,259 @@
+"""The background process of one instance. It runs the server, and carries out `rules`.
+
+Theory of operation. Each round reads the cluster and then the server, does the work of the role, publishes the node's
+attributes, and writes the verdict for the monitor. Between two rounds the keeper serves the agent's `promote` and
+`demote`, so nothing happens at the same time. It never changes the role by itself, and does not restart a server that
+has failed: the cluster decides that. It may be killed at any moment. The server runs on, and the next monitor starts
+another keeper.
+"""
+
+from __future__ import annotations
+
+import os
+import select
+import socket
+import time
+from contextlib import chdir, closing, suppress
+from pathlib import Path
+from typing import Final
+
+from agents.measurement import Measurement
+from agents.postgresql import rules, verdict
+from agents.postgresql.account import privileged
+from agents.postgresql.cluster import Cluster, NoQuorum, NotNow, View
+from agents.postgresql.facts import Report
+from agents.postgresql.instance import Instance
+from agents.postgresql.parameters import Parameters
+from agents.postgresql.primary import REPORT_S, Primary, keep_slots
+from agents.postgresql.record import MEANINGS, TAKE_OVER, Condition
+from agents.postgresql.rules import Knowledge, Mode
+from agents.postgresql.server import Server
+from agents.postgresql.verdict import Verdict
+from agents.sdk import AgentFailure, Misconfigured, NotInstalled, State
+
+CALM_S: Final = 0.5
+BUSY_S: Final = 0.1
+"""Time between two rounds: usually, and for `EAGER_S` after a change."""
+EAGER_S: Final = 2.0
+ROUND_LIMIT_S: Final = 30.0
+"""Time for a round, besides `server_timeout`. After it, the monitor replaces the keeper."""
+PRIMARY_SCORE: Final = "1001"
+STANDBY_SCORE: Final = "1000"
+NEVER: Final = "-INFINITY"
+"""No constraint outweighs this promotion score."""
+
+
+class Keeper:
+    def __init__(self, server: Server) -> None:
+        self._given = server.given
+        self._me = server.given.node
+        self._server = server
+        self._cluster = Cluster(server.given)
+        self._instance = Instance(server)
+        self._primary: Primary | None = None
+        self._refusal: Verdict | None = None
+        self._trouble = ""
+        self._admitted: object = None
+        self._situation: object = None
+        self._changed_s = time.monotonic()
+
+    def run(self, requests: socket.socket) -> None:
+        while True:
+            self._round()
+            pause_s = BUSY_S if time.monotonic() < self._changed_s + EAGER_S else CALM_S
+            # The connection becomes readable when the server ends.
+            watched = [each.fileno() for each in (requests, self._server.connection) if each is not None]
+            if requests.fileno() in select.select(watched, [], [], pause_s)[0]:
+                with suppress(ConnectionError), requests.accept()[0] as agent:
+                    if request := agent.recv(256).decode():
+                        agent.sendall(f"{self._serve(*request.split())}\n".encode(errors="replace"))
+
+    # --- a round
+
+    def _round(self) -> None:
+        trouble = ""
+        try:
+            view, known = self._look()
+            try:
+                self._work(view, known)
+            finally:
+                self._publish(view, known)
+        except (AgentFailure, OSError) as error:
+            trouble = str(error)
+        if trouble and trouble != self._trouble:
+            self._server.log(trouble)
+        self._trouble = trouble
+        if self._refusal or not self._instance.is_starting:
+            self._give_verdict()
+
+    def _look(self) -> tuple[View, Knowledge]:
+        try:
+            view = self._cluster.view()
+        finally:
+            self._instance.look()  # It comes second, so that the copy is not older than the floor.
+        if not self._instance.is_writable:
+            self._end_term()
+        folder = self._server.folder
+        notes = rules.learn(folder.notes, view.reports.values())
+        with suppress(OSError):  # A node with a full disk still has to withdraw its score.
+            folder.note(notes)
+        return view, rules.know(self._me, view.stored, notes, view.reports, len(view.nodes))
+
+    def _work(self, view: View, known: Knowledge) -> None:
+        instance, chosen = self._instance, self._is_chosen(view, known)
+        self._refusal = self._objection(view, known, chosen)
+        if self._refusal or instance.failure:
+            return
+        addresses = self._cluster.addresses()
+        if not instance.is_writable:
+            instance.follow(known, addresses, chosen=chosen)
+        elif instance.copy.position is not None:
+            self._primary = self._primary or Primary(self._server, self._cluster)
+            if self._primary.work(view, known, instance.copy.position):
+                self._changed_s = time.monotonic()
+        if self._server.connection is not None and self._admitted != (self._server.connection, addresses):
+            [[hba]] = self._server.query("SHOW hba_file")
+            if self._server.settings.admit(Path(hba), addresses.values()):
+                self._server.reload()
+            self._admitted = self._server.connection, addresses
+
+    def _is_chosen(self, view: View, known: Knowledge) -> bool:
+        """Return whether the operator has named this copy as the database."""
+        if known.record is None:
+            return self._me == self._given.first_primary
+        served = any(report.source for report in view.reports.values())
+        return view.own.get(TAKE_OVER.format(self._given.instance)) == "true" and not served
+
+    def _objection(self, view: View, known: Knowledge, chosen: bool) -> Verdict | None:
+        record, first = known.record, self._given.first_primary
+        if self._instance.is_writable and (record is None or record.primary != self._me):
+            return Verdict(State.FAILED_PROMOTED, "PostgreSQL takes writes, but the cluster has not promoted it")
+        if record is None and first not in view.nodes:
+            return Verdict(Misconfigured.code, f"first_primary is {first!r}, expected one of {', '.join(view.nodes)}")
+        reason = "" if self._instance.failure else self._instance.unacceptable(record, chosen=chosen)
+        return Verdict(NotInstalled.code, reason) if reason else None
+
+    def _publish(self, view: View, known: Knowledge) -> None:
+        instance, notes, primary = self._instance, self._server.folder.notes, self._primary
+        condition = self._condition(view, known)
+        score = PRIMARY_SCORE if known.record and known.record.primary == self._me else STANDBY_SCORE
+        if condition not in (Condition.ENTITLED, Condition.BLOCKED):
+            score = NEVER
+        broken = condition in (Condition.UNUSABLE, Condition.REWINDING, Condition.COPYING)
+        source = primary.source if primary and score != NEVER else None
+        report = Report(notes.record, notes.floor, known.informed, True, broken, source)
+        details = "" if condition is Condition.ENTITLED else self._details(known)
+        if (situation := (condition, known.record, view.present, bool(known.source))) != self._situation:
+            self._situation, self._changed_s = situation, time.monotonic()
+        self._cluster.publish(view, report, condition, score, details)
+        if known.source or instance.is_writable:
+            self._cluster.set(view, TAKE_OVER.format(self._given.instance), "")
+
+    def _condition(self, view: View, known: Knowledge) -> Condition:
+        instance = self._instance
+        if self._refusal or instance.failure:
+            return Condition.FAILED
+        if instance.is_writable:
+            return Condition.BLOCKED if self._primary and self._primary.is_blocked else Condition.ENTITLED
+        notes, chosen = self._server.folder.notes, self._is_chosen(view, known)
+        return instance.repairs.doing or rules.condition(self._me, known, notes, instance.copy, chosen=chosen)
+
+    def _details(self, known: Knowledge) -> str:
+        copy, source = self._instance.copy, known.source
+        lag_bytes = max(0, source.position.lsn - copy.received) if source and copy.streaming else None
+        problem = self._instance.repairs.progress() or self._trouble
+        if lag_bytes is None and not problem:
+            return ""
+        return Measurement(int(time.time() // REPORT_S * REPORT_S), lag_bytes=lag_bytes, problem=problem).text()
+
+    def _give_verdict(self) -> None:
+        with privileged():
+            found = self._refusal or self._instance.verdict
+            verdict.write(self._given.file("verdict"), found, self._given.server_timeout + ROUND_LIMIT_S)
+
+    # --- the agent's requests
+
+    def _serve(self, action: str, deadline: str) -> str:
+        """Return why a request has failed; empty after a success."""
+        self._server.log(action)
+        try:
+            (self._promote if action == "promote" else self._demote)(float(deadline))
+        except (AgentFailure, OSError) as error:
+            return str(error)
+        finally:
+            self._changed_s = time.monotonic()
+            self._give_verdict()
+        return ""
+
+    def _promote(self, deadline: float) -> None:
+        problem = "its time was over"
+        while time.monotonic() < deadline:
+            try:
+                return self._try_promotion(deadline)
+            except NotNow as error:
+                problem = str(error)
+                if isinstance(error, NoQuorum):
+                    break
+                time.sleep(BUSY_S / 2)
+        raise AgentFailure(f"{self._me} is not promoted: {problem}")
+
+    def _try_promotion(self, deadline: float) -> None:
+        view, known = self._look()
+        instance, server, chosen = self._instance, self._server, self._is_chosen(view, known)
+        if instance.is_starting:
+            self._work(view, known)
+            raise NotNow("PostgreSQL is starting")
+        mode, notes = Mode(self._given.replication), server.folder.notes
+        steps = rules.promote(self._me, known, notes, instance.copy, mode, chosen=chosen, now_s=int(time.time()))
+        if (condition := self._condition(view, known)) is not Condition.ENTITLED or not steps:
+            raise AgentFailure(f"{self._me} is not promoted: it {MEANINGS[condition]}")
+        if known.record and server.connection is not None:
+            # The checkpoint after the promotion would remove WAL that the others need.
+            keep_slots(server, view.nodes, known.record.entitled)
+        Primary(server, self._cluster).carry_out(steps, view, deadline)
+        instance.look()
+
+    def _demote(self, deadline: float) -> None:
+        """Shut the primary down. The next round starts it as a standby, so the new primary does not wait for that."""
+        server, primary, healthy = self._server, self._primary, not self._instance.failure
+        if healthy:
+            # Clients still work during this checkpoint, and it leaves little for that of the shutdown.
+            with suppress(AgentFailure, OSError), closing(server.connect()) as connection:
+                connection.send("CHECKPOINT")
+                connection.has_answered(max(0, deadline - time.monotonic()) / 3)
+        server.stop((deadline - time.monotonic()) * 2 / 3 if healthy else 0)
+        self._end_term()
+        end, self._refusal = self._instance.copy.position, None
+        with suppress(AgentFailure, OSError):
+            if primary and healthy and self._given.replication == Mode.ASYNC:
+                # A planned switch loses nothing, because only a standby with the last WAL is above this floor.
+                end = primary.floor = max(primary.floor, server.folder.checkpoint())
+            if primary:
+                primary.note_floor()
+        self._instance.stopped(end and max(end, server.folder.notes.floor))
+        with suppress(AgentFailure, OSError):
+            self._publish(*self._look())
+
+    def _end_term(self) -> None:
+        if self._primary is not None:
+            self._primary.close()
+        self._primary = None
+
+
+def main() -> None:
+    given = Parameters()
+    server, path = Server(given), given.file("socket")
+    path.unlink(missing_ok=True)
+    requests = socket.socket(socket.AF_UNIX)
+    with chdir(path.parent):  # The path of a socket has at most 107 bytes.
+        requests.bind(path.name)
+    path.chmod(0o600)
+    requests.listen()
+    os.umask(0o022)
+    with server.account.acting():
+        server.account.make_folder(given.notes_dir)
+        server.account.make_folder(given.socket_dir, 0o755)
+        server.account.make_folder(given.log_path.parent, 0o750)
+        given.log_path.touch(0o640)
+        server.settings.write_password()
+        Keeper(server).run(requests)

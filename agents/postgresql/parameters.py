@@ -1,0 +1,116 @@
+"""Defines the parameters of the agent, and the paths that follow from them. The agent and its keeper both read them."""
+
+from __future__ import annotations
+
+import re
+import shutil
+from contextlib import suppress
+from functools import cached_property
+from pathlib import Path
+from typing import Final
+
+from agents.sdk import Agent, Misconfigured, parameter
+from agents.sdk.parameters import Seconds
+
+_DEBIAN_PROGRAMS: Final = Path("/usr/lib/postgresql")
+
+
+class Parameters(Agent):
+    pgdata: Path = parameter("The data folder, such as /var/lib/postgresql/15/main", unique=True)
+    first_primary: str = parameter("The node whose database the cluster adopts. It has no effect after that")
+    # It has a default, because a stop must not depend on a secret.
+    password: str = parameter(
+        "The password that the agent gives to replication_user. Required", default="", private=True
+    )
+    replication: str = parameter(
+        "What a commit waits for. sync: for the standbys that keep up, if there are any. strict: for at least one "
+        "standby. async: for none",
+        default="sync",
+        choices=("sync", "strict", "async"),
+    )
+    max_lag_mb: int = parameter("With async, a standby that lacks more WAL is not promoted", default=16, least=1)
+    standby_timeout: Seconds = parameter("Time after which commits stop waiting for a standby", default=5, least=1)
+    server_timeout: Seconds = parameter(
+        "Time after which a server that does not answer has failed", default=10, least=1
+    )
+    max_slot_mb: int = parameter(
+        "The most WAL that replication slots keep. 0: a quarter of the disk's free space at the start",
+        default=0,
+        least=0,
+    )
+    replace_unused: bool = parameter(
+        "Set another database aside if nothing was ever created in it. Debian's package makes one", default=False
+    )
+    clients: str = parameter("Networks whose clients may log in with a password, such as 192.0.2.0/24", default="")
+    addresses: str = parameter(
+        "Addresses for replication, such as: n1=192.0.2.1 n2=192.0.2.2. Default: the cluster's first link", default=""
+    )
+    listen: str = parameter("PostgreSQL's listen_addresses", default="*")
+    port: int = parameter("The TCP port, on all nodes", default=5432, least=1, most=65535, unique=True)
+    bindir: str = parameter("The folder of postgres and pg_rewind. Default: Debian's, or by PATH", default="")
+    config: str = parameter("The path of postgresql.conf. Default: Debian's, or in pgdata", default="")
+    socket_dir: Path = parameter("The folder of the Unix socket", default=Path("/var/run/postgresql"))
+    logfile: str = parameter("The log of server and agent. Default: /var/log/postgresql/vigil-RESOURCE.log", default="")
+    user: str = parameter("The owner of the data, and the superuser that logs in on the socket", default="postgres")
+    replication_user: str = parameter("The role that the agent creates for standbys", default="vigil_replication")
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.instance = self.instance.partition(":")[0]
+
+    def file(self, name: str) -> Path:
+        return super().file(name).with_name(f"PostgreSQL-{self.instance}.{name}")
+
+    @property
+    def notes_dir(self) -> Path:
+        """The agent's own folder. It is outside the data, so that no copy or restore replaces it."""
+        return Path(f"{self.pgdata}.vigil")
+
+    @property
+    def log_path(self) -> Path:
+        return Path(self.logfile or f"/var/log/postgresql/vigil-{self.instance}.log")
+
+    @cached_property
+    def config_path(self) -> Path:
+        debian = Path("/etc/postgresql", *self.pgdata.parts[-2:], "postgresql.conf")
+        if not self.config and self.pgdata.is_relative_to("/var/lib/postgresql") and debian.exists():
+            return debian
+        return Path(self.config or self.pgdata / "postgresql.conf")
+
+    @cached_property
+    def programs_dir(self) -> Path:
+        if self.bindir:
+            return Path(self.bindir)
+        version = self.pgdata.parent.name
+        with suppress(OSError, ValueError):
+            version = (self.pgdata / "PG_VERSION").read_text(encoding="ascii").strip()
+        debian = {each.parts[-3]: each for each in _DEBIAN_PROGRAMS.glob("[1-9][0-9]/bin/postgres")}
+        found = debian.get(version) or shutil.which("postgres") or max(debian.values(), default="/usr/bin/postgres")
+        return Path(found).resolve().parent
+
+    @property
+    def given_addresses(self) -> dict[str, str]:
+        return dict(word.partition("=")[::2] for word in self.addresses.split())
+
+    def check_values(self) -> None:
+        """Raise Misconfigured for a value with which no node can start."""
+        import ipaddress  # Most actions do not need it.
+
+        for name in ("pgdata", "bindir", "config", "socket_dir", "logfile"):
+            if (path := str(getattr(self, name))) and not re.fullmatch("/.+", path):
+                raise Misconfigured(f"{name} is {path!r}, expected an absolute path")
+        if not re.fullmatch("[ -~]+", self.password):
+            raise Misconfigured("password is missing or invalid, expected printable ASCII characters")
+        if not re.fullmatch("[a-z_][a-z0-9_]{0,62}", self.replication_user) or self.replication_user == self.user:
+            raise Misconfigured(
+                f"replication_user is {self.replication_user!r}, expected a role of its own: a-z, 0-9, _"
+            )
+        for name, words, read, expected in (
+            ("clients", self.clients.split(), ipaddress.ip_interface, "networks such as 192.0.2.0/24"),
+            ("addresses", self.given_addresses.values(), ipaddress.ip_address, "words such as n1=192.0.2.1"),
+        ):
+            try:
+                for word in words:
+                    read(word)
+            except ValueError:
+                raise Misconfigured(f"{name} is {getattr(self, name)!r}, expected {expected}") from None

@@ -1,0 +1,205 @@
+"""Does the keeper's work beside a primary: the role and the slots for standbys, and the steps of `rules.lead`."""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+import hmac
+import os
+import time
+from collections.abc import Collection, Iterable, Mapping
+from contextlib import closing
+from typing import Final, NamedTuple
+
+from agents.postgresql import rules
+from agents.postgresql.cluster import Cluster, View
+from agents.postgresql.facts import NOWHERE, Position, Report, Source, lsn_of
+from agents.postgresql.pace import Pace
+from agents.postgresql.rules import Do, Knowledge, Mode, Step, Store, WaitFor
+from agents.postgresql.server import Server
+from agents.postgresql.settings import LIST, SLOT_PREFIX, list_text, slot_of
+from agents.postgresql.wire import Connection
+
+REPORT_S: Final = 5.0
+"""Time between two reports of the position and the floor. Each costs every node a write to its disk."""
+MAX_FORKS: Final = 64
+"""Number of earlier timelines in a report. A standby on an older one is copied."""
+_SCRAM_ITERATIONS: Final = 4096
+_FOR_REWIND: Final = (
+    "pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean), "
+    "pg_read_binary_file(text), pg_read_binary_file(text, bigint, bigint, boolean)"
+)
+"""The functions that pg_rewind needs without a superuser, according to its manual."""
+_LOOK: Final = f"""SELECT timeline_id, checkpoint_lsn, current_setting('{LIST}'),
+    pg_size_bytes(current_setting('wal_segment_size')) FROM pg_control_checkpoint()"""
+_SLOTS: Final = f"""SELECT slot_name, active, wal_status, application_name, state, flush_lsn, replay_lsn, sync_priority
+    FROM pg_get_replication_slots() LEFT JOIN pg_stat_replication ON pid = active_pid
+    WHERE starts_with(slot_name, '{SLOT_PREFIX}')"""
+
+
+class Slot(NamedTuple):
+    """A row of `_SLOTS`."""
+
+    name: str
+    active: str
+    wal_status: str
+    node: str
+    state: str
+    flushed: str
+    replayed: str
+    priority: str
+
+
+class Primary:
+    """One term as the primary. `source`: what it offers. `floor`: the highest so far, which the notes follow."""
+
+    def __init__(self, server: Server, cluster: Cluster) -> None:
+        given = server.given
+        self.source: Source | None = None
+        self.floor = NOWHERE
+        self._server = server
+        self._cluster = cluster
+        self._mode = Mode(given.replication)
+        self._pace = Pace(given.standby_timeout, given.max_lag_mb << 20 if self._mode is Mode.ASYNC else None)
+        self._waited: tuple[str, ...] | None = None
+        self._mark: int | None = None
+        self._checkpoint: Connection | None = None
+        self._marking = False
+        self._reported_s = 0.0
+        self._flowed_s = time.monotonic()
+
+    @property
+    def is_blocked(self) -> bool:
+        """Whether commits wait for longer than it takes to drop a standby."""
+        return time.monotonic() > self._flowed_s + self._server.given.standby_timeout
+
+    def work(self, view: View, known: Knowledge, position: Position) -> bool:
+        """Do one round. Return whether the next one should follow soon."""
+        server, record = self._server, known.record
+        assert record is not None
+        if self.source is None:
+            server.folder.forbid_writable_start()
+            self._create_role()
+        waited = self._read_list()
+        self._finish_checkpoint()
+        [[timeline, checkpoint, in_force, segment_bytes]] = server.query(_LOOK)
+        running = {node for node, report in view.reports.items() if report.running}
+        slots = keep_slots(server, view.nodes, running)
+        senders = {node: each for node, each in slots.items() if each.node == node and each.flushed and node in running}
+        replayed = {node: lsn_of(each.replayed) for node, each in senders.items()}
+        fit = self._fit(position, senders, {*waited, *record.standbys})
+        forks = self.source.forks if self.source else server.folder.forks(position.timeline)[-MAX_FORKS:]
+        if (floor := rules.floor(record, waited, replayed, lsn_of(checkpoint))) > (forks[-1].lsn if forks else 0):
+            self.floor = max(self.floor, Position(position.timeline, floor))
+        checkpointed = int(timeline) == position.timeline
+        self._offer(Source(position, forks, 0, tuple(sorted(slots)), checkpointed), int(segment_bytes))
+        if known.broken and not checkpointed:
+            self._begin_checkpoint(marking=False)
+        if server.postmaster() is None:
+            return True  # Its senders have ended with it. That is no reason to drop the standbys.
+        steps = rules.lead(known, self._mode, waited, {node: replayed[node] for node in fit}, self._mark)
+        ranks = ((senders[node].priority, str(rank)) for rank, node in enumerate(waited, 1) if node in senders)
+        obeyed = in_force == list_text(waited) and all(found == wanted for found, wanted in ranks)
+        self.carry_out((step for step in steps if obeyed or step is not Do.MARK), view)
+        return bool(steps)
+
+    def carry_out(self, steps: Iterable[Step], view: View, deadline: float = 0) -> None:
+        """Carry out steps in their order. An exception ends them. `deadline` is for a promotion."""
+        server, folder = self._server, self._server.folder
+        for step in steps:
+            match step:
+                case Store(record):
+                    self._cluster.store(record, view)
+                    folder.note(rules.learn(folder.notes, [Report(record, self.floor)])._replace(era=record.era))
+                    server.log(f"stored {record.text()}")
+                case WaitFor(names):
+                    self._waited = None
+                    server.settings.change({LIST: list_text(names), "primary_conninfo": ""})
+                    self._read_list()
+                case Do.MARK if self._mode is Mode.ASYNC:
+                    self._take_mark()
+                case Do.MARK:
+                    # Backends learn from the checkpointer that there is a list at all. A busy one reads it late, but
+                    # before its next checkpoint.
+                    self._begin_checkpoint(marking=True)
+                case Do.PROMOTE:
+                    server.promote(deadline)
+
+    def note_floor(self) -> None:
+        folder = self._server.folder
+        folder.note(folder.notes._replace(floor=max(folder.notes.floor, self.floor)))
+
+    def close(self) -> None:
+        if self._checkpoint is not None:
+            self._checkpoint.close()
+
+    def _read_list(self) -> tuple[str, ...]:
+        """Return the list in the file. If it is new to this process, the server may not have read it either."""
+        waited = self._server.settings.waited()
+        if waited != self._waited:
+            self._waited, self._mark, self._marking = waited, None, False
+            self._server.reload()
+        return waited
+
+    def _fit(self, position: Position, senders: Mapping[str, Slot], counted: Collection[str]) -> set[str]:
+        flushed = {node: lsn_of(each.flushed) for node, each in senders.items() if each.state == "streaming"}
+        fit = self._pace.fit(time.monotonic(), position.lsn, flushed, counted)
+        if fit.issuperset(self._waited or ()):
+            self._flowed_s = time.monotonic()
+        return fit
+
+    def _offer(self, source: Source, segment_bytes: int) -> None:
+        last, now_s = self.source, time.monotonic()
+        same = last and (last.slots, last.checkpointed) == (source.slots, source.checkpointed)
+        if not same or now_s > self._reported_s + REPORT_S:
+            self.source, self._reported_s = source._replace(oldest=self._server.folder.oldest_lsn(segment_bytes)), now_s
+            self.note_floor()
+
+    def _begin_checkpoint(self, *, marking: bool) -> None:
+        if self._checkpoint is None:
+            self._checkpoint, self._marking = self._server.connect(), marking
+            self._checkpoint.send("CHECKPOINT")
+
+    def _finish_checkpoint(self) -> None:
+        if self._checkpoint is not None and self._checkpoint.has_answered():
+            with closing(self._checkpoint) as connection:
+                self._checkpoint = None
+                connection.rows()
+            if self._marking:
+                self._take_mark()
+
+    def _take_mark(self) -> None:
+        self._mark = lsn_of(self._server.query("SELECT pg_current_wal_flush_lsn()")[0][0])
+
+    def _create_role(self) -> None:
+        server, role = self._server, self._server.given.replication_user
+        verb = "ALTER" if server.query(f"SELECT 1 FROM pg_roles WHERE rolname = '{role}'") else "CREATE"
+        server.query(
+            f"""{verb} ROLE "{role}" LOGIN REPLICATION PASSWORD '{_verifier(server.given.password)}';
+            GRANT CONNECT ON DATABASE postgres TO "{role}"; GRANT EXECUTE ON FUNCTION {_FOR_REWIND} TO "{role}" """
+        )
+
+
+def keep_slots(server: Server, allowed: Collection[str], needed: Collection[str]) -> dict[str, Slot]:
+    """Create the slots of the needed nodes, and drop those that are lost or not allowed. Return the slots by node."""
+    nodes = {slot_of(node): node for node in allowed if node != server.given.node}
+    found = {}
+    for slot in map(Slot._make, server.query(_SLOTS)):
+        if slot.name in nodes and (slot.wal_status != "lost" or slot.active == "t"):
+            found[nodes[slot.name]] = slot
+        elif slot.active == "f":
+            server.query(f"SELECT pg_drop_replication_slot('{slot.name}')")
+    for name, node in nodes.items():
+        if node in needed and node not in found:
+            server.query(f"SELECT pg_create_physical_replication_slot('{name}', true)")
+            found[node] = Slot(name, "f", "reserved", "", "", "", "", "")
+    return found
+
+
+def _verifier(password: str) -> str:
+    """Return what the server stores of a password (RFC 5803). So no statement and no log has the password itself."""
+    salt = os.urandom(16)
+    salted = hashlib.pbkdf2_hmac("sha256", password.encode(), salt, _SCRAM_ITERATIONS)
+    client, server = (hmac.digest(salted, name, "sha256") for name in (b"Client Key", b"Server Key"))
+    parts = (base64.b64encode(each).decode() for each in (salt, hashlib.sha256(client).digest(), server))
+    return "SCRAM-SHA-256${}:{}${}:{}".format(_SCRAM_ITERATIONS, *parts)

@@ -1,0 +1,86 @@
+"""Defines what the cluster stores about the copies of a database: one cluster property, and one word for each node."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Final, NamedTuple
+
+PROPERTY: Final = "{}-copies"
+"""Name of the cluster property, with the id of the primitive."""
+PROPERTY_SET: Final = "{}_replication"
+"""Id of its set. No file and no rollback changes a set with such an id (`crm.cib.ownership`)."""
+TAKE_OVER: Final = "{}-take-over"
+"""Transient node attribute with which an operator makes a copy the database, whatever it lacks."""
+
+
+class Record(NamedTuple):
+    """The copies that may be promoted.
+
+    `database`: PostgreSQL's system identifier. `era` grows when data are adopted or taken over, and `serial` with each
+    other change. `primary` was promoted last. `standbys` have every acknowledged write if `synchronous`, and otherwise
+    are within the limit of the lag.
+    """
+
+    database: str
+    era: int
+    serial: int
+    primary: str
+    standbys: tuple[str, ...]
+    synchronous: bool
+
+    @property
+    def version(self) -> tuple[int, int]:
+        return self.era, self.serial
+
+    @property
+    def entitled(self) -> tuple[str, ...]:
+        return self.primary, *self.standbys
+
+    def text(self) -> str:
+        return (
+            f"primary={self.primary} standbys={','.join(self.standbys)} mode={'sync' if self.synchronous else 'async'} "
+            f"database={self.database} era={self.era} serial={self.serial}"
+        )
+
+
+def parse(text: str) -> Record | None:
+    """Return the record in the value of the property; None if it is none."""
+    fields = dict(word.partition("=")[::2] for word in text.split())
+    try:
+        standbys = tuple(filter(None, fields["standbys"].split(",")))
+        era, serial = int(fields["era"]), int(fields["serial"])
+        return Record(fields["database"], era, serial, fields["primary"], standbys, fields["mode"] == "sync")
+    except (KeyError, ValueError):
+        return None
+
+
+class Condition(StrEnum):
+    """Value of the node attribute `replication-RESOURCE`."""
+
+    ENTITLED = "entitled"
+    BLOCKED = "blocked"
+    FAILED = "failed"
+    BEHIND = "behind"
+    DISCONNECTED = "disconnected"
+    RECOVERING = "recovering"
+    OLD = "old"
+    UNINFORMED = "uninformed"
+    UNUSABLE = "unusable"
+    REWINDING = "rewinding"
+    COPYING = "copying"
+
+
+MEANINGS: Final = {
+    Condition.ENTITLED: "has every committed row",
+    Condition.BLOCKED: "acknowledges no write, because it waits for a standby",
+    Condition.FAILED: "has a server that has failed",
+    Condition.BEHIND: "has not yet caught up with the primary",
+    Condition.DISCONNECTED: "is not connected to a primary, and may lack committed rows",
+    Condition.RECOVERING: "has not yet replayed its log",
+    Condition.OLD: "lacks rows that the database is known to have had",
+    Condition.UNINFORMED: "cannot know whether an absent node has gone on without it",
+    Condition.UNUSABLE: "has no usable copy, and waits for the primary",
+    Condition.REWINDING: "rewinds its data to follow the new primary",
+    Condition.COPYING: "copies the database from the primary",
+}
+"""Each text continues a sentence that begins with the name of the node."""

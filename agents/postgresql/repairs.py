@@ -1,0 +1,155 @@
+"""Rewinds or replaces a copy in the background.
+
+Theory of operation. A repair is a generator that yields while a program works. It notes each stage before it begins
+it, so half-changed data never run. Former data are moved aside, not deleted. Only an unfinished copy is deleted at
+once, and superseded data when their replacement is entitled.
+"""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import time
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+from agents.postgresql.facts import Stage
+from agents.postgresql.folder import entries, last_lines, read
+from agents.postgresql.record import Condition
+from agents.postgresql.server import Server
+from agents.sdk import AgentFailure
+
+RETRY_S: Final = 2.0
+MAX_RETRY_S: Final = 30.0
+"""The pause after a failed repair doubles up to this time."""
+
+
+class Repairs:
+    """`doing`: the repair in progress. `problem`: why the last one has failed. `rewinds`: attempts so far."""
+
+    def __init__(self, server: Server) -> None:
+        self.doing: Condition | None = None
+        self.problem = ""
+        self.rewinds = 0
+        self._server = server
+        self._folder = server.folder
+        self._output = server.given.notes_dir / "repair.log"
+        self._work: Iterator[None] = iter(())
+        self._deleting: subprocess.Popen[bytes] | None = None
+        self._pause_s = RETRY_S
+        self._not_before_s = 0.0
+
+    @property
+    def may_begin(self) -> bool:
+        return self.doing is None and time.monotonic() >= self._not_before_s
+
+    def rewind(self, connection: str) -> None:
+        self.doing, self._work = Condition.REWINDING, self._rewind(connection)
+
+    def copy(self, connection: str, era: int, *, superseded: bool) -> None:
+        self.doing, self._work = Condition.COPYING, self._copy(connection, era, superseded)
+
+    def advance(self) -> None:
+        if self.doing is None:
+            return
+        try:
+            next(self._work)
+        except StopIteration:
+            self._server.log(f"{self.doing} has ended")
+            self.doing, self.problem, self._pause_s = None, "", RETRY_S
+        except (AgentFailure, OSError) as error:
+            self._server.log(f"{self.doing} has failed: {error}")
+            self.doing, self.problem = None, str(error)
+            self._not_before_s, self._pause_s = time.monotonic() + self._pause_s, min(2 * self._pause_s, MAX_RETRY_S)
+
+    def progress(self) -> str:
+        lines = last_lines(self._output) if self.doing and self._output.exists() else []
+        found = re.findall(r"\d+/(\d+) kB \((\d+)%\)", " ".join(lines))
+        return f"{found[-1][1]}% of {int(found[-1][0]) * 1024 / 1e6:,.0f} MB" if found else self.problem
+
+    def tidy(self) -> None:
+        """Forget the attempts, and delete the data that an entitled copy has replaced."""
+        self.rewinds, self.problem, notes = 0, "", self._folder.notes
+        if notes.superseded and self._deleting is None:
+            self._server.log(f"deleting {', '.join(notes.superseded)}")
+            self._deleting = self._server.account.spawn(("rm", "-rf", "--", *notes.superseded), subprocess.DEVNULL)
+        elif self._deleting is not None and self._deleting.poll() is not None:
+            self._deleting = None
+            self._folder.note(notes._replace(superseded=()))
+
+    def enter(self, stage: Stage) -> None:
+        self._folder.note(self._folder.notes._replace(stage=stage))
+
+    def _rewind(self, connection: str) -> Iterator[None]:
+        yield from self._stop_server()
+        self.enter(Stage.REWINDING)
+        program, target = self._server.given.programs_dir / "pg_rewind", self._folder.path
+        try:
+            yield from self._run(program, "-D", target, "--source-server", connection, "-P", "--no-ensure-shutdown")
+        except AgentFailure:
+            # pg_rewind says how much it needs to copy before it changes the first file.
+            if "need to copy" not in (said := read(self._output)) and "pg_rewind: " in said:
+                self.enter(Stage.READY)
+            self.rewinds += "connected to server" in said
+            raise
+        self.rewinds += 1
+        self._folder.forbid_writable_start()
+        self.enter(Stage.REWOUND)
+
+    def _copy(self, connection: str, era: int, superseded: bool) -> Iterator[None]:
+        folder, programs = self._folder, self._server.given.programs_dir
+        # Nothing is moved for a primary that cannot be reached.
+        yield from self._run(programs / "psql", "-Xwd", connection, "-c", "SELECT")
+        yield from self._stop_server()
+        yield from self._clear(superseded)
+        self.enter(Stage.COPYING)
+        wal = ("--waldir", folder.notes.wal) if folder.notes.wal else ()
+        options = ("--checkpoint=fast", "--progress", "--no-password", "--no-manifest", *wal)
+        yield from self._run(programs / "pg_basebackup", "-D", folder.path, "-d", connection, *options)
+        folder.forbid_writable_start()
+        folder.note(folder.notes._replace(stage=Stage.READY, era=era))
+        self.rewinds = 0
+
+    def _clear(self, superseded: bool) -> Iterator[None]:
+        """Empty the folders of the database. They stay, because they may be mount points or targets of links."""
+        folder, account = self._folder, self._server.account
+        # pg_basebackup writes the control file last.
+        unfinished = folder.notes.stage is Stage.COPYING and not folder.database()
+        if not unfinished and folder.notes.stage is not Stage.CLEARING:
+            wal, tablespaces = "".join(folder.linked("pg_wal")), folder.linked("pg_tblspc/*")
+            folder.note(folder.notes._replace(stage=Stage.CLEARING, wal=wal, tablespaces=tablespaces))
+        for each in map(Path, filter(None, (str(folder.path.resolve()), folder.notes.wal, *folder.notes.tablespaces))):
+            if not (content := entries(each)):
+                continue
+            if each.stat().st_uid != account.uid:
+                raise AgentFailure(f"{each} does not belong to {self._server.given.user}")
+            if sum(entry.name.startswith("PG_") and entry.is_dir() for entry in content) > 1:
+                raise AgentFailure(f"the tablespace {each} also has data of another version of PostgreSQL")
+            if unfinished:
+                yield from self._run("rm", "-rf", "--", *content)
+                continue
+            aside = Path(f"{each}.aside-{time.strftime('%Y%m%dT%H%M%S')}")
+            account.make_folder(aside)
+            if superseded:
+                folder.note(folder.notes._replace(superseded=(*folder.notes.superseded, str(aside))))
+            self._server.log(f"moving the contents of {each} to {aside}")
+            yield from self._run("mv", "-t", aside, "--", *content)
+            yield from self._run("sync", "--file-system", aside)
+        account.make_folder(folder.path)
+        folder.path.chmod(0o700)
+
+    def _stop_server(self) -> Iterator[None]:
+        """Wait for a clean shutdown, which pg_rewind needs."""
+        while self._server.begin_shutdown():
+            yield
+        self._server.stop(0)
+
+    def _run(self, *words: object) -> Iterator[None]:
+        with self._output.open("wb") as output:
+            process = self._server.account.spawn(words, output)
+        while process.poll() is None:
+            yield
+        if process.returncode:
+            lines = last_lines(self._output) or [f"{words[0]} has ended with {process.returncode}"]
+            raise AgentFailure(next((line for line in lines if "error:" in line), lines[-1]))

@@ -1,0 +1,237 @@
+"""Decides which copy may be promoted, for which standbys a commit waits, and when data may be replaced (sans-I/O).
+
+Theory of operation. The invariant is: each copy that the record names has every acknowledged write. A commit waits for
+all standbys of a list, and the steps come in an order that may end anywhere:
+
+    add a standby     wait for it; mark the position; store it when it has reached the mark
+    drop a standby    store the record without it; then stop waiting for it
+    promote           store a record that names only this node; then promote
+
+So each primary has followed the one before it, and no timeline is begun twice.
+
+The record in the CIB can be old, after a restored backup or when a node starts alone. So each node also notes the last
+agreed record on its disk, and reports it. Only an entitled node writes the next record. So a record is the last one if
+none of its nodes knows a later one. Data can be old, too, if somebody has restored them. The floor shows that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from enum import Enum, StrEnum, auto
+from typing import Final, NamedTuple
+
+from agents.postgresql.facts import NOWHERE, Copy, Notes, Position, Report, Source
+from agents.postgresql.record import Condition, Record
+
+NOBODY: Final = "(no standby)"
+"""A name that no standby has. A commit that waits for it is not acknowledged."""
+MAX_REWINDS: Final = 2
+"""Number of rewinds without success after which the database is copied."""
+
+
+class Mode(StrEnum):
+    SYNC = "sync"
+    STRICT = "strict"
+    ASYNC = "async"
+
+
+class Store(NamedTuple):
+    """Replace the record that was read. The next step may follow only if the new one is agreed and in the notes."""
+
+    record: Record
+
+
+class WaitFor(NamedTuple):
+    """Let each commit wait for all these standbys. This voids the mark."""
+
+    names: tuple[str, ...]
+
+
+class Do(Enum):
+    MARK = auto()
+    """Note the primary's position, as soon as it is certain that all later commits wait for the present list."""
+    PROMOTE = auto()
+
+
+Step = Store | WaitFor | Do
+
+
+class Repair(Enum):
+    REWIND = auto()
+    COPY = auto()
+
+
+# --- what a node knows ------------------------------------------------------------------------------------------------
+
+
+class Knowledge(NamedTuple):
+    """The newest record and its floor.
+
+    `informed`: there is no later record. `agreed`: the CIB has it, and its writer has seen the write succeed.
+    `source`: its primary, if that serves. `broken`: the nodes whose copies need a repair.
+    """
+
+    record: Record | None
+    floor: Position
+    informed: bool
+    agreed: bool
+    source: Source | None
+    broken: frozenset[str]
+
+
+def binds(nodes: Collection[str], present: Collection[str], off: Collection[str]) -> bool:
+    """Return whether no node can go on without a change that the present ones have stored.
+
+    Quorum is not enough. Both halves of a pair can have it until one is fenced.
+    """
+    return 2 * len(present) > len(nodes) or all(node in present or node in off for node in nodes)
+
+
+def learn(notes: Notes, reports: Collection[Report]) -> Notes:
+    """Return the notes with the newest record and the highest floor that anybody has."""
+    known = [(each.record, each.floor) for each in (Report(notes.record, notes.floor), *reports) if each.record]
+    if not known:
+        return notes
+    newest = max((record for record, _ in known), key=lambda record: record.version)
+    return notes._replace(record=newest, floor=max(floor for record, floor in known if record.era == newest.era))
+
+
+def know(me: str, stored: Record | None, notes: Notes, reports: Mapping[str, Report], nodes: int) -> Knowledge:
+    """Combine the record in the CIB with notes that have learnt from the reports. `nodes`: the size of the cluster."""
+    noted = notes.record
+    record = stored if stored and (noted is None or stored.version > noted.version) else noted
+    if record is None:
+        return Knowledge(None, NOWHERE, False, False, None, frozenset())
+    heard = {me, *reports}
+    # A majority has a member that was present at the last change. That proves nothing if the CIB was set back.
+    witnessed = record == stored and (reports.get(me, Report()).informed or 2 * len(heard) > nodes)
+    leader = reports.get(record.primary, Report())
+    return Knowledge(
+        record,
+        notes.floor if noted and noted.era == record.era else NOWHERE,
+        informed=witnessed or heard.issuperset(record.entitled),
+        agreed=stored == noted,
+        source=leader.source if leader.record == record else None,
+        broken=frozenset(node for node, report in reports.items() if report.broken),
+    )
+
+
+# --- promotion --------------------------------------------------------------------------------------------------------
+
+
+def condition(me: str, known: Knowledge, notes: Notes, copy: Copy, *, chosen: bool = False) -> Condition:
+    """Return ENTITLED if this copy may be promoted, or else the reason. `chosen`: the operator has named it."""
+    if not copy.database or not notes.stage.can_run:
+        return Condition.UNUSABLE
+    if chosen:
+        return Condition.ENTITLED if copy.position else Condition.RECOVERING
+    if known.record is None or repair(me, known, notes, copy):
+        return Condition.UNUSABLE
+    if me not in known.record.entitled:
+        return Condition.BEHIND if copy.streaming else Condition.DISCONNECTED
+    if copy.position is None:
+        return Condition.RECOVERING
+    if (copy.position.timeline, copy.received) < known.floor:
+        return Condition.OLD
+    return Condition.ENTITLED if known.informed else Condition.UNINFORMED
+
+
+def promote(
+    me: str, known: Knowledge, notes: Notes, copy: Copy, mode: Mode, *, chosen: bool, now_s: int
+) -> tuple[Step, ...]:
+    """Return the steps of a promotion; none if this copy is not entitled."""
+    last = known.record
+    if last and condition(me, known, notes, copy) is Condition.ENTITLED:
+        era, serial = last.era, last.serial + 1
+    elif condition(me, known, notes, copy, chosen=chosen) is Condition.ENTITLED:
+        # The time lets this choice outrank an era that only absent nodes know.
+        era, serial = max(now_s, last.era + 1 if last else 1), 1
+    else:
+        return ()
+    record = Record(copy.database, era, serial, me, (), mode is not Mode.ASYNC)
+    return Store(record), WaitFor(_list((), (), mode)), Do.PROMOTE
+
+
+# --- the primary ------------------------------------------------------------------------------------------------------
+
+
+def lead(
+    known: Knowledge, mode: Mode, waited: tuple[str, ...], fit: Mapping[str, int], mark: int | None
+) -> tuple[Step, ...]:
+    """Return the next steps of the record's primary.
+
+    `waited`: the present list. `fit`: the standbys that keep up, with the LSN that each has replayed.
+    """
+    record = known.record
+    assert record is not None
+    covered = set(fit if mode is Mode.ASYNC else waited) - known.broken
+    arrived = {node for node, lsn in fit.items() if mark is not None and lsn >= max(mark, known.floor.lsn)}
+    standbys = covered.intersection(fit) & arrived.union(record.standbys)
+    if mode is Mode.STRICT and not standbys:
+        standbys = covered.intersection(record.standbys)  # No write is acknowledged without them, so they lack none.
+    wanted = _list(standbys.union(fit), waited, mode)
+    steps: list[Step] = []
+    # An earlier Store may have failed and yet taken effect. So each shorter list needs a Store of its own.
+    if standbys != set(record.standbys) or not known.agreed or set(waited) - {NOBODY, *wanted}:
+        steps.append(Store(record._replace(serial=record.serial + 1, standbys=tuple(sorted(standbys)))))
+    if wanted != waited:
+        steps.append(WaitFor(wanted))
+    elif mark is None and set(fit) - standbys:
+        steps.append(Do.MARK)
+    return tuple(steps)
+
+
+def _list(nodes: Collection[str], waited: tuple[str, ...], mode: Mode) -> tuple[str, ...]:
+    """Return the list for these standbys. New ones come first, so each sender's priority shows which list it uses."""
+    if mode is Mode.ASYNC:
+        return ()
+    names = (*sorted(set(nodes).difference(waited)), *(name for name in waited if name in nodes))
+    return names or ((NOBODY,) if mode is Mode.STRICT else ())
+
+
+def floor(record: Record, waited: Collection[str], replayed: Mapping[str, int], checkpoint: int) -> int:
+    """Return an LSN that each copy has which is entitled, or about to be.
+
+    It is the border of a WAL record, so a recovery reaches it again. A flushed position need not be one.
+    """
+    return min((replayed.get(node, 0) for node in {*record.standbys, *waited} - {NOBODY}), default=checkpoint)
+
+
+# --- a standby --------------------------------------------------------------------------------------------------------
+
+
+def repair(me: str, known: Knowledge, notes: Notes, copy: Copy) -> Repair | None:
+    """Return what a copy needs before it can follow the primary."""
+    record, source = known.record, known.source
+    if record is None:
+        return None
+    if copy.database != record.database or not notes.stage.can_run:
+        return Repair.COPY
+    if notes.era not in (0, record.era) and me not in record.entitled:
+        return Repair.COPY
+    if source is None or copy.position is None or me == record.primary:
+        return None
+    if _has_diverged(copy.position, copy.began, source):
+        return Repair.REWIND if is_superseded(record, notes, copy) and copy.rewinds < MAX_REWINDS else Repair.COPY
+    return Repair.COPY if copy.stalled and copy.received < source.oldest else None
+
+
+def may_repair(me: str, known: Knowledge) -> bool:
+    """Return whether this copy may be changed now: a primary serves, and does not count on it."""
+    record, source = known.record, known.source
+    return bool(record and source and me not in record.entitled and me in source.slots and source.checkpointed)
+
+
+def is_superseded(record: Record, notes: Notes, copy: Copy) -> bool:
+    """Return whether the primary has all that matters of a copy. Any other copy is kept when it is replaced."""
+    return notes.era == record.era and copy.database in ("", record.database)
+
+
+def _has_diverged(position: Position, began: int | None, source: Source) -> bool:
+    """Return whether a copy has replayed something that is not in the primary's history."""
+    before = None
+    for timeline, end in (*source.forks, (source.position.timeline, position.lsn)):
+        if timeline == position.timeline:
+            return position.lsn > end or (None not in (began, before) and began != before)
+        before = end
+    return True

@@ -1,0 +1,232 @@
+"""Starts, asks and stops the local server. It uses signals, because pg_ctl looks only ten times a second."""
+
+from __future__ import annotations
+
+import os
+import re
+import signal
+import subprocess
+import time
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from agents.postgresql import wire
+from agents.postgresql.account import Account
+from agents.postgresql.facts import Position, lsn_of
+from agents.postgresql.folder import Folder, last_lines, read
+from agents.postgresql.parameters import Parameters
+from agents.postgresql.settings import Settings
+from agents.postgresql.wire import Connection, SqlError
+from agents.sdk import AgentFailure
+
+LOOK_S: Final = 0.01
+KNOCK_S: Final = 2.0
+"""Time between two tests of the postmaster. An open connection still answers when the postmaster hangs."""
+PATIENCE_S: Final = 1.0
+"""Time after which a shutdown or a promotion wakes processes that somebody has suspended."""
+IMMEDIATE_S: Final = 3.0
+"""Time for an immediate shutdown. SIGKILL follows."""
+_SESSION: Final = {
+    "database": "postgres",
+    "application_name": "vigil keeper",
+    "synchronous_commit": "local",
+    "search_path": "pg_catalog",
+    "statement_timeout": "0",
+    "default_transaction_read_only": "off",
+    "default_transaction_isolation": "read committed",
+    "client_min_messages": "error",
+    "log_statement": "none",
+    "log_min_duration_statement": "-1",
+    "log_min_error_statement": "panic",
+}
+_LOOK: Final = """SELECT pg_last_wal_replay_lsn(), pg_last_wal_receive_lsn(),
+    (SELECT received_tli FROM pg_stat_wal_receiver WHERE status = 'streaming'),
+    CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_flush_lsn() END,
+    CASE WHEN NOT pg_is_in_recovery() THEN pg_walfile_name(pg_current_wal_flush_lsn()) END"""
+
+
+class Seen(NamedTuple):
+    writable: bool
+    position: Position
+    received: int
+    streaming: bool = False
+
+
+class Server:
+    """Use it while `account` is acting."""
+
+    def __init__(self, given: Parameters) -> None:
+        self.given = given
+        self.account = Account(given.user)
+        self.folder = Folder(given, self.account)
+        self.settings = Settings(given)
+        self.connection: Connection | None = None
+        self._socket = f"{given.socket_dir}/.s.PGSQL.{given.port}"
+        self._child: subprocess.Popen[bytes] | None = None
+        self._knocked_s = 0.0
+        self._replayed: Position | None = None
+
+    def log(self, text: str) -> None:
+        with suppress(OSError), self.given.log_path.open("a", encoding="utf-8", errors="replace") as file:
+            file.write(f"{time.strftime('%F %T %Z')} vigil: {text}\n")
+
+    # --- processes
+
+    def postmaster(self) -> int | None:
+        if self._child is not None and self._child.poll() is None:
+            return self._child.pid
+        pid = read(self.folder.path / "postmaster.pid").partition("\n")[0]
+        return int(pid) if pid.isdecimal() and self._is_ours(int(pid)) else None
+
+    def processes(self) -> list[int]:
+        """Return all processes of the server. Backends can outlive the postmaster, and each has its own session."""
+        numbers = (int(each.name) for each in Path("/proc").iterdir() if each.name.isdecimal())
+        return [pid for pid in numbers if self._is_ours(pid)]
+
+    def _is_ours(self, pid: int) -> bool:
+        process, data = Path(f"/proc/{pid}"), self.folder.path
+        try:
+            if (process / "comm").read_bytes() not in (b"postgres\n", b"postmaster\n"):
+                return False
+            inside = str((process / "cwd").readlink()).removesuffix(" (deleted)") == str(data.resolve())
+            return inside or b"\0-D\0%b\0" % bytes(data) in (process / "cmdline").read_bytes()
+        except OSError:
+            return False
+
+    def start(self) -> None:
+        """Start a standby that follows nobody."""
+        given = self.given
+        self.stop(0)
+        # After a boot, another process can have the id that this file names.
+        (given.pgdata / "postmaster.pid").unlink(missing_ok=True)
+        self.folder.forbid_writable_start()
+        self.folder.forget_unreached_timelines()
+        self.settings.prepare_standby()
+        files = ("-c", f"config_file={given.config_path}", "-c", f"data_directory={given.pgdata}")
+        with given.log_path.open("ab") as log:
+            words = (given.programs_dir / "postgres", "-D", given.pgdata, *files)
+            self._child = self.account.spawn(words, log, detached=True)
+
+    def stop(self, limit_s: float) -> None:
+        """End all processes. A shutdown within the limit is clean, and sends all WAL to the connected standbys."""
+        self.disconnect()
+        if limit_s > 0 and self.begin_shutdown() and not self._ends(PATIENCE_S):
+            self._send_all(signal.SIGCONT)
+            self._ends(limit_s - PATIENCE_S)
+        deadline = time.monotonic() + IMMEDIATE_S
+        while self._send_all(signal.SIGQUIT if time.monotonic() < deadline else signal.SIGKILL, signal.SIGCONT):
+            time.sleep(5 * LOOK_S)
+        self._ends(IMMEDIATE_S)
+
+    def begin_shutdown(self) -> bool:
+        """Ask for a clean shutdown. Return whether the server still runs."""
+        self.disconnect()
+        return self.send(signal.SIGINT)
+
+    def takes_signals(self) -> bool:
+        """Return whether the postmaster has written its file. Before it has its handlers, a reload would end it."""
+        return (self.folder.path / "postmaster.pid").exists()
+
+    def promote(self, deadline: float) -> None:
+        """End the recovery. The server first replays all WAL that it has."""
+        (self.folder.path / "promote").touch()
+        self.send(signal.SIGUSR1)
+        began, nudge_s = time.monotonic(), 0.05
+        while not ((seen := self.look()) and seen.writable):
+            if time.monotonic() > deadline or self.postmaster() is None:
+                raise AgentFailure(f"PostgreSQL has not finished its promotion{self.last_error()}")
+            if time.monotonic() > began + nudge_s:
+                self.reload()  # The recovery may sleep until its next attempt to connect.
+                if nudge_s > PATIENCE_S:
+                    self._send_all(signal.SIGCONT)
+                nudge_s *= 2
+            time.sleep(LOOK_S)
+        self.folder.forbid_writable_start()
+
+    def reload(self) -> None:
+        self.send(signal.SIGHUP)
+
+    def send(self, number: signal.Signals) -> bool:
+        if (pid := self.postmaster()) is not None:
+            with suppress(ProcessLookupError):
+                os.kill(pid, number)
+        return pid is not None
+
+    def _send_all(self, *numbers: signal.Signals) -> bool:
+        found = self.processes()
+        for pid in found:
+            with suppress(ProcessLookupError):
+                for number in numbers:
+                    os.kill(pid, number)
+        return bool(found)
+
+    def _ends(self, limit_s: float) -> bool:
+        deadline = time.monotonic() + limit_s
+        while self.postmaster() is not None:
+            if time.monotonic() > deadline:
+                return False
+            time.sleep(LOOK_S)
+        return True
+
+    def last_error(self) -> str:
+        """Return the end of a sentence, with the log's last error if there is one."""
+        lines = "\n".join(last_lines(self.given.log_path)[-8:]) if self.given.log_path.exists() else ""
+        errors = re.findall(r"(?m)(?:FATAL:|PANIC:|^postgres:) +(?!the database system is|terminating)(.*)", lines)
+        return f"{f': {errors[-1]}' if errors else ''} (see {self.given.log_path})"
+
+    # --- SQL
+
+    def connect(self, **more: str) -> Connection:
+        return Connection(self._socket, {"user": self.given.user, **_SESSION, **more}, self.given.server_timeout)
+
+    def disconnect(self) -> None:
+        if self.connection is not None:
+            self.connection.close()
+        self.connection = self._replayed = None
+
+    def query(self, sql: str) -> list[list[str]]:
+        if self.connection is not None and self.connection.has_answered():
+            self.disconnect()  # An idle session only speaks when it is terminated.
+        try:
+            if self.connection is None:
+                self.connection = self.connect()
+                self._check_identity(self.connection)
+            return self.connection.query(sql)
+        except (OSError, AgentFailure):
+            self.disconnect()
+            raise
+
+    def _check_identity(self, connection: Connection) -> None:
+        [[folder]] = connection.query("SHOW data_directory")
+        if Path(folder).resolve() != self.folder.path.resolve():
+            raise AgentFailure(f"the server of {folder} uses the port {self.given.port}")
+
+    def look(self) -> Seen | None:
+        """Return role and position; None while the server takes no connections. Raise AgentFailure if it hangs."""
+        try:
+            if time.monotonic() > self._knocked_s + KNOCK_S:
+                wire.knock(self._socket, self.given.server_timeout)
+                self._knocked_s = time.monotonic()
+            [[replayed, received, timeline, written, file]] = self.query(_LOOK)
+            if written:
+                return Seen(True, Position(int(file[:8], 16), lsn_of(written)), lsn_of(written))
+            position = self._position(lsn_of(replayed), int(timeline or 0))
+            return Seen(False, position, max(position.lsn, lsn_of(received)), bool(timeline))
+        except (TimeoutError, BlockingIOError):
+            raise AgentFailure(f"PostgreSQL has not answered for {self.given.server_timeout:g} s") from None
+        except (FileNotFoundError, ConnectionError):
+            return None
+        except SqlError as error:
+            if error.state.startswith("57"):  # operator intervention: it starts, stops, or has ended the session
+                return None
+            raise
+
+    def _position(self, lsn: int, timeline: int) -> Position:
+        if timeline:
+            return Position(timeline, lsn)
+        if self._replayed is None or self._replayed.lsn != lsn:
+            # No SQL function has the timeline of a standby that does not stream.
+            with closing(self.connect(replication="database")) as connection:
+                self._replayed = Position(int(connection.query("IDENTIFY_SYSTEM")[0][1]), lsn)
+        return self._replayed

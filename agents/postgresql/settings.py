@@ -1,0 +1,121 @@
+"""Writes the agent's part of the server's configuration: postgresql.auto.conf, pg_hba.conf and the password file.
+
+PostgreSQL reads postgresql.auto.conf last, so no other file overrides these settings. All other lines stay as they are.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+import shutil
+import zlib
+from collections.abc import Iterable, Mapping
+from pathlib import Path
+from typing import Final
+
+from agents.postgresql.folder import read, write
+from agents.postgresql.parameters import Parameters
+from agents.postgresql.rules import NOBODY
+
+LIST: Final = "synchronous_standby_names"
+SLOT_PREFIX: Final = "vigil_"
+REWIND_WAL_MB: Final = 128
+"""WAL that each node keeps. pg_rewind reads it back to the last checkpoint before the fork."""
+_OURS: Final = "  # written by ocf:vigil:PostgreSQL"
+
+
+class Settings:
+    def __init__(self, given: Parameters) -> None:
+        self._given = given
+        self._file = given.pgdata / "postgresql.auto.conf"
+        self._passwords = given.notes_dir / "pgpass"
+
+    def prepare_standby(self) -> None:
+        """Write the settings for a start. A server that somebody promotes by hand acknowledges nothing with them."""
+        given = self._given
+        slot_mb = given.max_slot_mb or shutil.disk_usage(given.pgdata / "pg_wal").free // 4 >> 20
+        self.change(
+            {
+                "listen_addresses": given.listen,
+                "port": str(given.port),
+                "unix_socket_directories": str(given.socket_dir),
+                "hot_standby": "on",
+                "wal_log_hints": "on",
+                "full_page_writes": "on",
+                "synchronous_commit": "remote_apply" if self.value("synchronous_commit") == "remote_apply" else "on",
+                "max_slot_wal_keep_size": f"{slot_mb}MB",
+                "wal_keep_size": self.value("wal_keep_size") or f"{min(REWIND_WAL_MB, slot_mb)}MB",
+                "wal_retrieve_retry_interval": "1s",
+                "recovery_target_timeline": "latest",
+                "primary_slot_name": slot_of(given.node),
+                "primary_conninfo": "",
+                LIST: list_text((NOBODY,)),
+            }
+        )
+
+    def value(self, name: str) -> str:
+        found = re.findall(rf"(?m)^{name} = '(.*)'$", read(self._file))
+        return str(found[-1]) if found else ""
+
+    def waited(self) -> tuple[str, ...]:
+        """Return the standbys for which each commit waits. A list that somebody else has written guarantees none."""
+        text = self.value(LIST)
+        names = tuple(re.findall('"([^"]*)"', text))
+        return names if text == list_text(names) else (text.join("()"),)
+
+    def change(self, values: Mapping[str, str]) -> bool:
+        """Write settings. Return whether the file has changed."""
+        lines = read(self._file).splitlines()
+        wanted = [line for line in lines if line.partition("=")[0].strip().lower() not in values]
+        for name, value in values.items():
+            escaped = value.replace("\\", "\\\\").replace("'", "''").replace("\n", "\\n")
+            wanted.append(f"{name} = '{escaped}'")
+        return sorted(wanted) != sorted(lines) and _write_lines(self._file, wanted)
+
+    def admit(self, hba: Path, addresses: Iterable[str]) -> bool:
+        """Let the nodes and the clients log in. Return whether the file has changed.
+
+        The first line that matches decides. So those for clients come last, and the administrator's own outrank them.
+        """
+        role = f'"{self._given.replication_user}"'
+        nodes = [_rule("replication,postgres", role, each) for each in sorted(addresses)]
+        clients = [_rule("all", "all", each) for each in self._given.clients.split()]
+        own = [line for line in read(hba).splitlines() if not line.endswith(_OURS)]
+        return _write_lines(hba, [*nodes, *own, *clients])
+
+    def write_password(self) -> None:
+        escaped = re.sub(r"[\\:]", r"\\\g<0>", self._given.password)
+        _write_lines(self._passwords, [f"*:*:*:{self._given.replication_user}:{escaped}"])
+        self._passwords.chmod(0o600)
+
+    def connection(self, address: str, **more: str) -> str:
+        """Return the connection string for a primary. It names the password file, and does not have the password."""
+        given = self._given
+        fields = {"host": address, "port": given.port, "user": given.replication_user, "passfile": self._passwords}
+        # Without these, a connection to a machine that has lost its power lasts for hours.
+        limits = {"connect_timeout": 5, "keepalives_idle": 4, "keepalives_interval": 2, "keepalives_count": 4}
+        pairs = {**fields, "dbname": "postgres", **limits, **more}.items()
+        return " ".join(name + "=" + re.sub(r"[\\' ]", r"\\\g<0>", str(value)) for name, value in pairs)
+
+
+def list_text(names: tuple[str, ...]) -> str:
+    quoted = ", ".join(f'"{name}"' for name in names)
+    return f"FIRST {len(names)} ({quoted})" if names else ""
+
+
+def slot_of(node: str) -> str:
+    """Return the name of a node's replication slot. It may have 63 lower-case letters, digits and underscores."""
+    plain = re.sub("[^a-z0-9]", "_", node)[:40]
+    return SLOT_PREFIX + (plain if plain == node else f"{plain}_{zlib.crc32(node.encode()):08x}")
+
+
+def _rule(databases: str, role: str, address: str) -> str:
+    network = ipaddress.ip_interface(address.partition("%")[0]).network
+    return f"host {databases} {role} {network} scram-sha-256{_OURS}"
+
+
+def _write_lines(path: Path, lines: Iterable[str]) -> bool:
+    text = "".join(f"{line}\n" for line in lines)
+    if changed := text != read(path):
+        write(path, text)
+    return changed
