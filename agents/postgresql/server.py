@@ -204,6 +204,8 @@ class Server:
 
     def look(self) -> Seen | None:
         """Return role and position; None while the server takes no connections. Raise AgentFailure if it hangs."""
+        if self.connection is None and "starting" in read(self.folder.path / "postmaster.pid").split()[-1:]:
+            return None  # Each attempt would be an error in the log.
         try:
             if time.monotonic() > self._knocked_s + KNOCK_S:
                 wire.knock(self._socket, self.given.server_timeout)

@@ -22,7 +22,7 @@ from crm.policy.reasons.facts import constraint_element, depends_on_circumstance
 from crm.policy.reasons.hands_off import needs_connection
 from crm.policy.reasons.words import listed
 from crm.policy.related import related
-from crm.policy.replicas import copies
+from crm.policy.replicas import copies, postgresql
 from crm.verbs import tickets
 from crm.verbs.hands_off import how_to_end
 from crm.verbs.status import spare, waiting
@@ -182,6 +182,10 @@ def _about_data(found: _Explained) -> Iterator[str]:
             continue
         for notice in bans(data):
             yield from (notice.text, notice.hint)
+        if not data.primaries and (entitled := postgresql.without_primary(data.state, data.name, data.running)):
+            yield f"{data.clone.id}: {entitled}"
+        if blocked := postgresql.blockade(data.name, data.primaries):
+            yield f"{data.clone.id}: {blocked}."
         if not data.primaries and data.last_primary is not None and data.last_primary not in data.running:
             yield f"{data.clone.id}: {data.last_primary.name} was the last primary, so it has the newest data."
 

@@ -85,7 +85,9 @@ class ClusterMethods(NodeMethods):
     async def membership(self, call: Call) -> dict[str, Any]:
         """Return the membership as this node knows it, without asking others. Tools that agents call use it."""
         call.only()
-        return membership(self.node)
+        view = self.node.controller.view
+        group = [] if view is None else [member.name for member in view.members if member.node_id in view.group]
+        return {**membership(self.node), "view": None if view is None else str(view.view_id), "group": group}
 
     async def _dc_description(self) -> dict[str, Any] | None:
         """Return the DC's description of itself; None without a DC, or when it does not answer within a second."""

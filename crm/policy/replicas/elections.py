@@ -7,6 +7,7 @@ To the policy engine, no score means no promotion. But some agents give a score 
   A node for which its handler has reserved the promoted role gets a score when it starts.
 - `ocf:heartbeat:redis` gives a score to each instance that starts, whatever its data, unless it has
   `wait_last_known_master`. The last primary gets a higher one.
+- `ocf:vigil:PostgreSQL` gives a score to each instance that starts and that its record names.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
 from crm.policy.model import Node, Role
-from crm.policy.replicas import copies, records
+from crm.policy.replicas import copies, postgresql, records
 from crm.policy.replicas.copies import Copies
 
 if TYPE_CHECKING:
@@ -48,6 +49,11 @@ def _scores(data: Copies, places: list[Node]) -> dict[Node, int]:
         waits = last is not None and data.parameters.get("wait_last_known_master") in records.TRUE
         starting = [node for node in places if node not in data.running and (node is last or not waits)]
         return {node: ELECTED if node is last else ELIGIBLE for node in starting}
+    if data.agent == records.POSTGRESQL:
+        record = postgresql.record_of(data.state, data.name)
+        names = record.entitled if record else (data.parameters.get("first_primary", ""),)
+        starting = [node for node in places if node not in data.running or data.running[node].failed]
+        return {node: ELECTED + (node.name == names[0]) for node in starting if node.name in names}
     if data.bans:
         return {node: ELECTED for node in places if data.ban_of(node) is None}
     if not elects_late(data) or not data.primaries:

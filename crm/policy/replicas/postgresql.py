@@ -1,0 +1,58 @@
+"""Reads what `ocf:vigil:PostgreSQL` has stored about its copies.
+
+The record says which copies the primary relies on. A node's attribute says whether its copy is in order. Each can be a
+moment older than the other, so a copy is good only if both say so.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from agents.postgresql.record import MEANINGS, PROPERTY, TAKE_OVER, Condition, Record, parse
+from crm.policy.model import ClusterState, Node
+from crm.policy.replicas.records import MEASURED, Progress, Reading
+
+
+def record_of(state: ClusterState, name: str) -> Record | None:
+    """Return the record of the primitive with this id."""
+    pairs = state.cib.iterfind("configuration/crm_config/cluster_property_set/nvpair")
+    return next((parse(pair.get("value", "")) for pair in pairs if pair.get("name") == PROPERTY.format(name)), None)
+
+
+def reading(state: ClusterState, name: str, node: Node) -> Reading:
+    record, condition = record_of(state, name), _condition(name, node)
+    if record is None:
+        return Reading(Progress.UNKNOWN, "waits until the database of first_primary is adopted")
+    if condition not in (None, Condition.ENTITLED, Condition.BLOCKED):
+        return Reading(Progress.BEHIND, MEANINGS[condition])
+    if node.name not in record.entitled:
+        return Reading(Progress.BEHIND, MEANINGS[Condition.BEHIND])
+    if condition is None:
+        return Reading(Progress.UNKNOWN, "has not yet checked its copy")
+    if record.synchronous or node.name == record.primary:
+        return Reading(Progress.CURRENT, MEANINGS[Condition.ENTITLED])
+    return Reading(Progress.FOLLOWS, "follows the primary; a crash of the primary can lose the last rows")
+
+
+def blockade(name: str, primaries: Collection[Node]) -> str:
+    """Return a sentence about a primary whose commits wait; empty if there is none."""
+    blocked = (node for node in primaries if node.online and _condition(name, node) is Condition.BLOCKED)
+    return next((f"{node.name} {MEANINGS[Condition.BLOCKED]}" for node in blocked), "")
+
+
+def without_primary(state: ClusterState, name: str, running: Collection[Node]) -> str:
+    """Return sentences about the copies that could be promoted, if none of those that run can."""
+    record = record_of(state, name)
+    if record is None or not running or any(reading(state, name, node).progress.is_safe for node in running):
+        return ""
+    absent = " or ".join(sorted(set(record.entitled) - {node.name for node in running}))
+    return (
+        f"only the data of {' or '.join(record.entitled)} may be promoted. "
+        + (f"Let {name} run on {absent} again. " if absent else "")
+        + f"If these data are gone for good, see {TAKE_OVER.format('RESOURCE')} in docs/agents/postgresql.md."
+    )
+
+
+def _condition(name: str, node: Node) -> Condition | None:
+    word = node.attributes.get(f"{MEASURED}{name}")
+    return next((each for each in Condition if each == word), None)
