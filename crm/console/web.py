@@ -153,7 +153,11 @@ def cookie_of(cluster: str) -> str:
 
 def visitor_of(request: web.Request) -> Visitor | None:
     """Return the user in the cookie of a request. The cookie may be forged, so `for_users` lets the daemon check it."""
-    session = request.cookies.get(request.app[COOKIE], "")
+    return visitor_in(request.cookies.get(request.app[COOKIE], ""))
+
+
+def visitor_in(session: str) -> Visitor | None:
+    """Return the user that a session names."""
     try:
         name = bytes.fromhex(session.split(".")[3].partition("-")[0]).decode()
     except (IndexError, ValueError):
