@@ -47,6 +47,7 @@ READING: Final = frozenset(
     {
         *("cib.query", "cib.check", "cib.history", "cib.version", "status", "membership", "attribute.query"),
         *("events.recent", "events.query", "metrics", "wait", "messaging.query", "maintenance.check", "secret.get"),
+        "database.inspect",
     }
 )
 """API methods that change nothing."""
@@ -115,7 +116,7 @@ class LiveSession:
     def call(self, method: str, /, **parameters: Any) -> Any:
         if self.read_only and method not in READING:
             raise only_reading()
-        if method in ("wait", "node.fence"):
+        if method in ("wait", "node.fence", "database.prepare"):
             return self.call_patiently(method, **parameters)
         try:
             return self._client.call(method, **parameters)

@@ -1,14 +1,29 @@
-"""What a wizard will do with given values in a given cluster."""
+"""What a wizard will do with given values in a given cluster.
+
+Most wizards only have statements. One for a database first asks all its servers, and prepares them before the commit.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from dataclasses import dataclass
+import socket
+import time
+from collections.abc import Iterator, Mapping
+from copy import deepcopy
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from crm.wizards.recipes import Recipe
+from agents.preparation.job import Found
+from crm.editing.configuration import Configuration, ConfigurationError, Mode
+from crm.editing.grammar.statements import LanguageError, parse
+from crm.verbs import fence_reach, secrets
+from crm.verbs.resources import state_in
+from crm.verbs.target import read
+from crm.wizards.databases import STEPS
+from crm.wizards.recipes import Recipe, WizardError
 
 if TYPE_CHECKING:
+    from lxml.etree import _Element
+
     from crm.verbs.target import Target
 
 
@@ -21,11 +36,96 @@ class Plan:
     """What `prepare` does on the nodes, as sentences."""
     questions: tuple[str, ...] = ()
     """Costs that the user has to accept."""
+    request: Mapping[str, str] = field(default_factory=dict)
+    """Parameters of `database.prepare`."""
+    passwords: tuple[tuple[str, str], ...] = ()
+    """The resources and parameters that get the database's password as a secret."""
 
     def prepare(self, target: Target) -> None:
         """Do the work on the nodes, if there is any. Raise ApiError."""
+        if self.request:
+            password = target.call("database.prepare", **self.request)["password"]
+            for resource, name in self.passwords:
+                missing = secrets.hide(target, resource, name, password, cib=False)
+                if lost := [node for node in self.request["servers"].split() if node in missing]:
+                    raise WizardError(f"{', '.join(lost)} left the cluster; run the wizard again when it is back")
 
 
 def plan(target: Target, recipe: Recipe, values: Mapping[str, str]) -> Plan:
     """Check the values and the prerequisites, and change nothing. Raise WizardError with all problems."""
-    return Plan(recipe.fill(values))
+    text = recipe.fill(values)
+    if not recipe.is_database:
+        doubt = missing_interface(values.get("nic", ""))
+        return Plan(text, questions=(f"Check nic: {doubt}.",) if doubt else ())
+    cib, given = read(target), recipe.complete(values)
+    names = given["servers"].replace(",", " ") or " ".join(n.name for n in state_in(cib).nodes if not n.is_remote)
+    request = {"service": recipe.name, "servers": names, "ip": given["ip"], "folder": given.get("folder", "")}
+    found = {node: Found(**each) for node, each in target.call("database.inspect", **request).items()}
+    if problems := [*_of_cluster(cib, found, given["ip"]), *_of_servers(found, given["primary"])]:
+        raise WizardError(f"{recipe.name} cannot be set up yet; nothing was changed", problems)
+
+    first = given["primary"] or next((node for node in found if found[node].has_data), next(iter(found)))
+    others = [node for node in found if node != first]
+    shared = {**found[first].settings, "servers": " ".join((first, *others)), "primary": first}
+    text = recipe.fill(values, {**shared, "count": str(len(found))}) + _only_on(given["id"], text, list(found))
+    steps = (
+        f"{first} provides {'its data' if found[first].has_data else 'an empty database'}.",
+        *(f"{node} gets a copy. Its own files move to {shared['folder']}.before-vigil.*" for node in others),
+        f"Only the cluster starts {recipe.name} from now on.",
+        STEPS[recipe.name].format(**given),
+    )
+    questions = [f"{node} has data of its own, which will not be served." for node in others if found[node].has_data]
+    if found[first].has_data and found[first].running:
+        questions.append(f"The database on {first} stops for its clients until the set-up has ended.")
+    request |= {"servers": shared["servers"], "folder": shared["folder"]}
+    return Plan(text, steps, tuple(questions), request, _new_secrets(cib, text))
+
+
+def missing_interface(nic: str) -> str:
+    """Return a sentence if this node lacks the interface. A service with a mistyped one would stop on every node."""
+    known = [name for _, name in socket.if_nameindex()]
+    return f"this node has no interface {nic!r}; it has {', '.join(known)}" if nic and nic not in known else ""
+
+
+def _of_cluster(cib: _Element, servers: Mapping[str, Found], ip: str) -> Iterator[str]:
+    state = state_in(cib)
+    if not state.options.fencing_enabled or fence_reach.without_device(cib):
+        yield "the cluster has no fencing, so two primaries could accept writes; see:  crm script show ipmi"
+    beyond = fence_reach.not_fenceable(cib, int(time.time()))
+    for node in (each for each in state.nodes if each.name in servers):
+        if node.name in beyond:
+            yield f"{node.name}: nothing can fence it; see:  crm fencing check"
+        if node.standby or node.maintenance or state.options.maintenance_mode:
+            yield f"{node.name}: it is {'on standby' if node.standby else 'in maintenance'}, so nothing starts there"
+    for pair in cib.iterfind("configuration/resources//primitive/instance_attributes/nvpair[@name='ip']"):
+        if pair.get("value") == ip:
+            yield f"{next(pair.iterancestors('primitive')).get('id')} already uses {ip}"
+
+
+def _of_servers(found: Mapping[str, Found], primary: str) -> Iterator[str]:
+    yield from (f"{node}: {problem}" for node, each in found.items() for problem in each.problems)
+    for name in dict.fromkeys(name for each in found.values() for name in each.settings):
+        values = {node: each.settings[name] for node, each in found.items() if name in each.settings}
+        if len(set(values.values())) > 1:
+            yield f"the servers need the same {name}: {', '.join(f'{n} has {value}' for n, value in values.items())}"
+    if primary and primary not in found:
+        yield f"primary is {primary!r}; expected one of {', '.join(found)}"
+    if not primary and len(used := [node for node, each in found.items() if each.has_data]) > 1:
+        yield f"{' and '.join(used)} have data; choose those to be served with primary=NODE"
+
+
+def _only_on(identity: str, text: str, servers: list[str]) -> str:
+    """Return the constraint that keeps the clones from other nodes. A node that joins later is not prepared either."""
+    clones = " ".join(line.split()[1] for line in text.splitlines() if line.startswith("clone "))
+    elsewhere = " and ".join(f"#uname ne {node}" for node in servers)
+    return f"location {identity}-servers {{ {clones} }} resource-discovery=never rule -inf: {elsewhere}\n"
+
+
+def _new_secrets(cib: _Element, text: str) -> tuple[tuple[str, str], ...]:
+    """Return the secrets that the statements add. Raise WizardError if they cannot be added."""
+    configuration = Configuration(deepcopy(cib))
+    try:
+        configuration.apply(parse(text), Mode.CREATE)
+    except (ConfigurationError, LanguageError) as error:
+        raise WizardError("choose another id; nothing was changed", map(str, error.problems)) from None
+    return tuple(each for each in secrets.referred_to(configuration.root) if each not in secrets.referred_to(cib))

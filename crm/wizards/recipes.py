@@ -16,8 +16,9 @@ from typing import Final
 
 from crm.api import errors
 from crm.verbs.problems import VerbError
-from crm.wizards.builtin import RECIPES
+from crm.wizards import builtin, databases
 
+_DATABASE: Final = "Database"
 _PARAMETER: Final = re.compile(r"%%\s*([\w-]+)(\??)(?:=(\S*))?(?:\s+([^:]*))?:\s*(.*)")
 _SLOT: Final = re.compile(r"\{([\w-]+)\}")
 _OPTIONAL: Final = re.compile(r"\[\[(.*?)\]\]", re.DOTALL)
@@ -48,8 +49,12 @@ class Recipe:
     parameters: tuple[Parameter, ...]
     text: str
 
-    def fill(self, given: Mapping[str, str]) -> str:
-        """Return the statements with these values. Raise WizardError with all missing and unknown parameters."""
+    @property
+    def is_database(self) -> bool:
+        return self.category == _DATABASE
+
+    def complete(self, given: Mapping[str, str]) -> dict[str, str]:
+        """Return the values with their defaults. Raise WizardError with all missing and unknown parameters."""
         known = {parameter.name: parameter for parameter in self.parameters}
         problems = [f"{name}: there is no such parameter; expected {', '.join(known)}" for name in given.keys() - known]
         values = {name: given.get(name) or parameter.default for name, parameter in known.items()}
@@ -58,7 +63,12 @@ class Recipe:
         ]
         if problems:
             raise WizardError(f"{self.name} needs something else", tuple(problems))
-        text = _OPTIONAL.sub(lambda part: part[1] if all(values[n] for n in _SLOT.findall(part[1])) else "", self.text)
+        return values
+
+    def fill(self, given: Mapping[str, str], found: Mapping[str, str] | None = None) -> str:
+        """Return the statements with these values, and with those that were found on the nodes. Raise WizardError."""
+        values = {**self.complete(given), **(found or {})}
+        text = _OPTIONAL.sub(lambda part: part[1] if all(map(values.get, _SLOT.findall(part[1]))) else "", self.text)
         return _SLOT.sub(lambda slot: _quoted(values[slot[1]]), text)
 
 
@@ -85,7 +95,8 @@ def parse(name: str, category: str, text: str) -> Recipe:
 
 def every(folders: Iterable[str] = ()) -> dict[str, Recipe]:
     """Return all recipes by name. A file replaces the built-in recipe of the same name."""
-    found = {name: parse(name, category, text) for category, some in RECIPES.items() for name, text in some.items()}
+    ours = {**builtin.RECIPES, _DATABASE: databases.RECIPES}
+    found = {name: parse(name, category, text) for category, some in ours.items() for name, text in some.items()}
     for folder in folders:
         for path in sorted(Path(folder).glob("*.recipe")):
             found[path.stem] = parse(path.stem, "Own", path.read_text(encoding="utf-8"))

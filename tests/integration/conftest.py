@@ -38,7 +38,7 @@ FORM_LIMIT_S = ANSWER_LIMIT_S
 GONE_LIMIT_S = 60.0
 TEST_LIMIT_S = 900
 LONGEST = (
-    "test_replicated_databases",
+    *("test_database_wizards", "test_replicated_databases", "test_paf"),
     *("test_lab_survival", "test_recipes", "test_packages", "test_messaging_links", "test_daemon_kills"),
     *("test_takeover", "test_exercises", "test_lab_services", "test_ocf_agents", "test_systemd", "test_installed"),
     *("test_console", "test_daemon_cluster", "test_lab_qdisk", "test_lab_bad_input", "test_earlier_version"),

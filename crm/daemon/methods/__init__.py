@@ -16,6 +16,7 @@ from crm.daemon.methods.attributes import AttributeMethods
 from crm.daemon.methods.cib import CibMethods
 from crm.daemon.methods.cluster import ClusterMethods
 from crm.daemon.methods.console import ConsoleMethods
+from crm.daemon.methods.databases import STEP, DatabaseMethods
 from crm.daemon.methods.fencing import FencingMethods
 from crm.daemon.methods.gateway import GatewayMethods
 from crm.daemon.methods.measuring import MEASURE, MeasuringMethods
@@ -41,6 +42,7 @@ def register(node: Node) -> None:
     fencing, secrets, console = FencingMethods(node), SecretMethods(node), ConsoleMethods(node)
     report, turn = ReportMethods(node), Turn()
     measuring = MeasuringMethods(node)
+    databases = DatabaseMethods(node)
     table: dict[str, Callable[[Call], Any]] = {
         "cib.query": cib.query,
         "cib.apply": cib.apply,
@@ -52,6 +54,8 @@ def register(node: Node) -> None:
         "events.recent": cluster.events_recent,
         "node.ping": cluster.ping,
         MEASURE: measuring.measure,
+        "database.inspect": databases.inspect,
+        "database.prepare": databases.prepare,
         "node.fence": fencing.node_fence,
         "node.await_fenced": fencing.node_await_fenced,
         "node.confirm_fenced": fencing.node_confirm_fenced,
@@ -95,6 +99,7 @@ def register(node: Node) -> None:
     node.peers.handler("report.files", report.peer_files)
     node.peers.handler(CURRENT, turn.current)
     node.peers.handler(MEASURE, measuring.here)
+    node.peers.handler(STEP, databases.here)
     node.peers.handler("wait", cluster.dc_wait)
     node.peers.handler("describe", cluster.dc_describe)
     node.peers.handler("fence", fencing.dc_fence)

@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import json as json_module
-import socket
 from typing import Annotated, Any, Final
 
 import typer
 
 from crm.editing.configuration import Mode
-from crm.shell import loading
+from crm.shell import wizard
 from crm.shell.commandline.level import make_level
 from crm.shell.session import LiveSession, ShellError
 from crm.shell.shell import Shell, shell_of
-from crm.wizards import recipes
+from crm.wizards import plans, recipes
 
 app = make_level("script", "Wizards: set up common services from a few parameters.")
 
@@ -70,8 +69,16 @@ def verify(context: typer.Context, name: Name, values: Values = None) -> None:
 
 
 def _text(shell: Shell, name: str, given: dict[str, str]) -> str:
-    wanted = {key.rpartition(":")[2]: value for key, value in given.items() if key not in _OF_THE_RUN}
-    return recipes.named(name, shell.script_folders).fill(wanted)
+    return wizard.statements(shell, recipes.named(name, shell.script_folders), _wanted(given))
+
+
+def _run(shell: Shell, name: str, given: dict[str, str]) -> str:
+    recipe = recipes.named(name, shell.script_folders)
+    return wizard.run(shell, recipe, _wanted(given), f"the wizard {name}", Mode.CREATE)
+
+
+def _wanted(given: dict[str, str]) -> dict[str, str]:
+    return {key.rpartition(":")[2]: value for key, value in given.items() if key not in _OF_THE_RUN}
 
 
 @app.command()
@@ -79,24 +86,18 @@ def run(context: typer.Context, name: Name, values: Values = None) -> None:
     """Configure a service with a wizard."""
     shell = shell_of(context)
     given = _values(values)
-    text = _text(shell, name, given)
     if given.get("dry_run", "no").lower() in ("yes", "true", "1"):
-        shell.say(text.rstrip("\n"))
+        shell.say(_text(shell, name, given).rstrip("\n"))
         return
     if type(shell.session) is LiveSession and not shell.force:
         check_interface(given.get("nic", ""))
-    loading.load_text(shell, text, f"the wizard {name}", Mode.CREATE)
+    _run(shell, name, given)
 
 
 def check_interface(nic: str) -> None:
-    """Raise ShellError if this node does not have the interface.
-
-    A service with a mistyped interface would stop on every node.
-    """
-    known = [name for _, name in socket.if_nameindex()]
-    if nic and nic not in known:
-        text = f"this node has no interface {nic!r}; it has {', '.join(known)}. If the other nodes have it, add --force"
-        raise ShellError(text)
+    """Raise ShellError if this node does not have the interface."""
+    if doubt := plans.missing_interface(nic):
+        raise ShellError(f"{doubt}. If the other nodes have it, add --force")
 
 
 @app.command("json")
@@ -134,8 +135,6 @@ def _answers(shell: Shell, what: str, rest: list[Any]) -> list[dict[str, Any]]:
     values: dict[str, str] = {}
     for key, value in (rest[1] if len(rest) > 1 else {}).items():
         values |= value if isinstance(value, dict) else {key: str(value)}
-    text = _text(shell, name, values)
     if what == "run":
-        loading.load_text(shell, text, f"the wizard {name}", Mode.CREATE)
-        return [{"shortdesc": f"Configure {name}", "rc": 0, "output": text}]
-    return [{"shortdesc": f"Configure {name}", "longdesc": "", "text": text, "nodes": ""}]
+        return [{"shortdesc": f"Configure {name}", "rc": 0, "output": _run(shell, name, values)}]
+    return [{"shortdesc": f"Configure {name}", "longdesc": "", "text": _text(shell, name, values), "nodes": ""}]

@@ -12,7 +12,7 @@ from typing import Annotated, Final
 import typer
 
 from crm.editing.configuration import Mode
-from crm.shell import loading, text_editor
+from crm.shell import text_editor, wizard
 from crm.shell.commandline.level import make_level
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
@@ -45,11 +45,15 @@ def _chosen(shell: Shell, name: str | None) -> str:
 
 
 def _processed(shell: Shell, name: str) -> str:
-    """Return the statements of a kept configuration. Raise ShellError with the parameters that still need a value."""
+    """Return the statements of a kept configuration. Raise ApiError with the parameters that still need a value."""
+    return wizard.statements(shell, *_kept(shell, name))
+
+
+def _kept(shell: Shell, name: str) -> tuple[recipes.Recipe, dict[str, str]]:
     lines = _path(name).read_text(encoding="utf-8").splitlines()
     given = [line.removeprefix("%%").strip().partition(" ") for line in lines if line.startswith("%%")]
-    wizard = next((line.removeprefix("wizard ") for line in lines if line.startswith("wizard ")), "")
-    return recipes.named(wizard, shell.script_folders).fill({key: value.strip() for key, _, value in given if value})
+    kind = next((line.removeprefix("wizard ") for line in lines if line.startswith("wizard ")), "")
+    return recipes.named(kind, shell.script_folders), {key: value.strip() for key, _, value in given if value}
 
 
 @app.command()
@@ -129,7 +133,7 @@ def apply(
     given = list(words or ())
     mode = Mode(given.pop(0)) if given and given[0] in ("replace", "update") else Mode.UPDATE
     name = _chosen(shell, given[0] if given else None)
-    loading.load_text(shell, _processed(shell, name), f"the template {name}", mode)
+    wizard.run(shell, *_kept(shell, name), f"the template {name}", mode)
 
 
 @app.command()

@@ -1,0 +1,36 @@
+"""Runs one step: `python -m agents.preparation SERVICE STEP`. Job and result are JSON on the standard streams."""
+
+from __future__ import annotations
+
+import json
+import sys
+from dataclasses import asdict, replace
+from typing import Any, Final
+
+from agents.preparation import mariadb, network, redis
+from agents.preparation.job import Found, Job, Obstacle
+from agents.secrecy import covered
+
+_SERVICES: Final = {"mariadb": mariadb, "redis": redis}
+
+
+def _perform(service: str, step: str, job: Job) -> dict[str, Any]:
+    if step != "inspect":
+        return {"password": getattr(_SERVICES[service], step)(job)}
+    try:
+        found = _SERVICES[service].inspect(job)
+    except Obstacle as obstacle:
+        found = Found((str(obstacle),))
+    return asdict(replace(found, problems=(*found.problems, *network.problems(job))))
+
+
+def main(service: str, step: str) -> None:
+    job = Job(**json.load(sys.stdin))
+    try:
+        json.dump(_perform(service, step, job), sys.stdout)
+    except (Obstacle, OSError) as error:
+        raise SystemExit(covered(str(error), (job.password,))) from None
+
+
+if __name__ == "__main__":
+    main(*sys.argv[1:])

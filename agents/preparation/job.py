@@ -1,0 +1,42 @@
+"""The values that wizard, daemon and machine exchange."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Final
+
+AGENTS: Final = {
+    "postgresql": ("PostgreSQL", "pgsql", "pgsqlms", "postgresql"),
+    "mariadb": ("mariadb", "mysql", "galera"),
+    "redis": ("redis", "redis-server"),
+}
+"""The kinds of databases, with the types of resources that run them."""
+
+
+class Obstacle(Exception):
+    """A step cannot be done. The message says why, and what helps."""
+
+
+@dataclass(frozen=True, slots=True)
+class Job:
+    """The order for one machine. `servers` begins with the first primary, once that is chosen."""
+
+    node: str
+    servers: Sequence[str]
+    ip: str
+    folder: str = ""
+    """The folder of the data, if the machine has several."""
+    password: str = field(default="", repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class Found:
+    """The result of an inspection."""
+
+    problems: Sequence[str] = ()
+    settings: Mapping[str, str] = field(default_factory=dict)
+    """Values that all servers must share, such as `version` and `folder`. The wizard's statements can use them."""
+    has_data: bool = False
+    """False only if the database is certainly unused."""
+    running: bool = False

@@ -1,0 +1,147 @@
+"""Programs, files and processes of a database's machine."""
+
+from __future__ import annotations
+
+import os
+import pwd
+import select
+import shutil
+import signal
+import socket
+import subprocess
+import tempfile
+import time
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Final
+
+from agents import catalog
+from agents.paths import AgentPaths
+from agents.preparation.job import Obstacle
+
+LOOK_AGAIN_S: Final = 0.2
+REACH_LIMIT_S: Final = 10
+"""Time for a connection to the first primary."""
+
+
+def run(*command: object, variables: Mapping[str, str] | None = None, text: str = "") -> str:
+    """Return the output of a program. Raise Obstacle if it fails."""
+    ended = subprocess.run(
+        [str(word) for word in command],
+        env={**os.environ, **(variables or {})},
+        input=text,
+        capture_output=True,
+        text=True,
+        errors="replace",
+    )
+    if ended.returncode != 0:
+        said = (ended.stderr or ended.stdout).strip().rpartition("\n")[2]
+        raise Obstacle(f"{command[0]} failed: {said or f'exit code {ended.returncode}'}")
+    return ended.stdout.strip()
+
+
+def need(programs: Mapping[str, str], agent: str) -> None:
+    """Raise Obstacle if programs or an agent of `resource-agents` are missing. `programs`: the package of each."""
+    missing = {name: package for name, package in programs.items() if shutil.which(name) is None}
+    if agent not in catalog.ocf_agents(AgentPaths.from_environment(), "heartbeat"):
+        missing[f"ocf:heartbeat:{agent}"] = "resource-agents"
+    if missing:
+        packages = " ".join(dict.fromkeys(missing.values()))
+        raise Obstacle(f"it lacks {', '.join(missing)}; on Debian:  apt-get install {packages}")
+
+
+def reach(node: str, port: str) -> None:
+    try:
+        socket.create_connection((node, int(port)), REACH_LIMIT_S).close()
+    except OSError as error:
+        raise Obstacle(f"port {port} of {node} cannot be reached ({error}); open it in the firewall") from None
+
+
+@dataclass(frozen=True, slots=True)
+class Server:
+    """A database server of this machine. Each kind works in the folder of its data, which identifies its process."""
+
+    programs: tuple[str, ...]
+    user: str
+    folder: Path
+    port: str
+    units: tuple[str, ...]
+    """The units with which distributions start it."""
+
+    def processes(self) -> list[int]:
+        found = []
+        for each in Path("/proc").glob("[0-9]*"):
+            with suppress(OSError):
+                if (each / "comm").read_text().strip() in self.programs and (each / "cwd").samefile(self.folder):
+                    found.append(int(each.name))
+        return found
+
+    def problems(self) -> Iterator[str]:
+        try:
+            pwd.getpwnam(self.user)
+        except KeyError:
+            yield f"it has no user {self.user}; install the database's server package"
+        if not self.processes():
+            try:
+                socket.create_server(("", int(self.port))).close()
+            except OSError:
+                yield f"another program uses port {self.port}; stop it"
+
+    def wait(self, ready: Callable[[], object], log: object) -> None:
+        """Wait for the running server. Raise Obstacle if it ends."""
+        while self.processes():
+            with suppress(Obstacle):
+                if ready():
+                    return
+            time.sleep(LOOK_AGAIN_S)
+        raise Obstacle(f"{self.programs[0]} has ended; {log} says why")
+
+    def start(self, *command: str) -> None:
+        """Start the server as its user. It outlives this step."""
+        account, nothing = pwd.getpwnam(self.user), subprocess.DEVNULL
+        subprocess.Popen(
+            command,
+            cwd=self.folder,
+            user=account.pw_uid,
+            group=account.pw_gid,
+            extra_groups=os.getgrouplist(self.user, account.pw_gid),
+            stdin=nothing,
+            stdout=nothing,
+            stderr=nothing,
+        )
+
+    def disable(self) -> None:
+        """Stop the server's units, and keep them from starting at boot."""
+        for unit in self.units if Path("/run/systemd/system").is_dir() else ():
+            if run("systemctl", "show", "--value", "--property=LoadState", unit) == "loaded":
+                run("systemctl", "disable", "--now", unit)
+
+    def stop(self) -> None:
+        """Stop the server, whoever has started it."""
+        self.disable()
+        for pid in self.processes():
+            with suppress(ProcessLookupError), os.fdopen(os.pidfd_open(pid)) as process:
+                signal.pidfd_send_signal(process.fileno(), signal.SIGTERM)
+                select.select([process], [], [])
+
+    def own(self, folder: Path, mode: int = 0o755) -> None:
+        """Make a folder for the server, unless it exists."""
+        if not folder.is_dir():
+            folder.mkdir(mode, parents=True)
+            shutil.chown(folder, self.user, pwd.getpwnam(self.user).pw_gid)
+
+    def write(self, path: Path, text: str) -> None:
+        """Write a file that only root and the server can read."""
+        with tempfile.NamedTemporaryFile("w", dir=path.parent, delete=False) as file:
+            os.fchown(file.fileno(), 0, pwd.getpwnam(self.user).pw_gid)
+            os.fchmod(file.fileno(), 0o640)
+            file.write(text)
+        Path(file.name).replace(path)
+
+    def set_aside(self) -> None:
+        """Move the data of the stopped server to a new folder. The old one stays, because it can be a mount point."""
+        if entries := [each for each in self.folder.glob("*") if each.name != "lost+found"]:
+            name = f"{self.folder.name}.before-vigil.{time.strftime('%Y%m%d')}."
+            run("mv", "--", *entries, tempfile.mkdtemp(prefix=name, dir=self.folder.parent))

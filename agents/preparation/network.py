@@ -1,0 +1,37 @@
+"""Checks that a machine can hold the address of a database, and can find the other servers."""
+
+from __future__ import annotations
+
+import ipaddress
+import json
+import socket
+from collections.abc import Iterator
+
+from agents.preparation.job import Job
+from agents.preparation.machine import run
+
+
+def problems(job: Job) -> Iterator[str]:
+    wanted = ipaddress.ip_address(job.ip)
+    own = [
+        ipaddress.ip_interface(f"{each['local']}/{each['prefixlen']}")
+        for interface in json.loads(run("ip", "-json", "address"))
+        for each in interface["addr_info"]
+        if each.get("scope") == "global"
+    ]
+    if any(each.ip == wanted for each in own):
+        yield f"it has the address {wanted}; the database needs an unused one"
+    elif not any(wanted in each.network for each in own):
+        yield f"{wanted} is in none of its networks ({', '.join(dict.fromkeys(str(each.network) for each in own))})"
+    for name in job.servers:
+        if name != job.node and not addresses_of(name):
+            yield f"it finds no address for the name {name}; add it to /etc/hosts"
+
+
+def addresses_of(name: str) -> list[str]:
+    """Return the addresses of another machine."""
+    try:
+        found = {str(each[4][0]) for each in socket.getaddrinfo(name, None)}
+    except OSError:
+        return []
+    return sorted(each for each in found if not ipaddress.ip_address(each).is_loopback)

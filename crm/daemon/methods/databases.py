@@ -1,0 +1,117 @@
+"""API methods with which wizards inspect and prepare the servers of a database. `agents.preparation` has the steps.
+
+The node that gets the request leads through them. It goes on if the client disconnects, so that no server is left
+running outside the cluster.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import ipaddress
+import json
+import secrets
+import sys
+from contextlib import AsyncExitStack
+from typing import Any, Final
+
+from agents.environment import base_environment
+from agents.paths import AgentPaths
+from agents.preparation.job import AGENTS
+from agents.process import run_process
+from crm.api import errors
+from crm.api.errors import ApiError
+from crm.api.server import Call
+from crm.daemon.methods.base import NodeMethods
+from crm.daemon.node import Node
+from crm.daemon.tasks import Tasks
+
+STEP: Final = "database.step"
+LIMITS_S: Final = {"inspect": 50, "offer": 3600, "copy": 86_400, "finish": 3600}
+"""Time for each step."""
+PASSWORD_BYTES: Final = 16
+"""MariaDB's replication accepts 32 characters."""
+
+
+class DatabaseMethods(NodeMethods):
+    def __init__(self, node: Node) -> None:
+        super().__init__(node)
+        self._tasks = Tasks(node.broken)
+        self._busy = asyncio.Lock()
+
+    async def inspect(self, call: Call) -> dict[str, Any]:
+        """Return what each server has found."""
+        job = self._job(call)
+
+        async def on(server: str) -> dict[str, Any]:
+            try:
+                return await self._on(server, "inspect", job)
+            except ApiError as error:
+                old = error.code == errors.UNKNOWN_METHOD
+                return {"problems": ["its version of Vigil has no such wizard; update it" if old else error.message]}
+
+        return dict(zip(job["servers"], await asyncio.gather(*map(on, job["servers"])), strict=True))
+
+    async def prepare(self, call: Call) -> dict[str, Any]:
+        """Give all servers the data of the first. Return the password that the database's resources need."""
+        job = {**self._job(call), "password": secrets.token_hex(PASSWORD_BYTES)}
+        if self._busy.locked():
+            raise ApiError(errors.UNAVAILABLE, "a wizard is still preparing a database; try again when it has ended")
+        if problems := await asyncio.shield(self._tasks.start(self._prepare(job))):
+            raise ApiError(errors.FAILED, f"{problems[0]}. No data were deleted, and the wizard can be run again")
+        return {"password": job["password"]}
+
+    async def _prepare(self, job: dict[str, Any]) -> list[str]:
+        """Return the problems. `job` gets the password that the first server has chosen."""
+        problems: list[str] = []
+
+        async def do(server: str, step: str) -> None:
+            try:
+                job["password"] = (await self._on(server, step, job))["password"] or job["password"]
+            except ApiError as error:
+                problems.append(f"{server}: {error.message}")
+
+        async with self._busy, AsyncExitStack() as afterwards:
+            for number, server in enumerate(job["servers"]):
+                if not problems:
+                    afterwards.push_async_callback(do, server, "finish")
+                    await do(server, "copy" if number else "offer")
+        return problems
+
+    def _job(self, call: Call) -> dict[str, Any]:
+        call.only("service", "servers", "ip", "folder")
+        service = call.need_text("service", choices=tuple(AGENTS))
+        try:
+            ip = str(ipaddress.ip_address(call.need_text("ip")))
+        except ValueError:
+            text = f"ip is {call.need_text('ip')!r}; expected an address such as 192.0.2.10"
+            raise ApiError(errors.BAD_REQUEST, text) from None
+        servers = list(dict.fromkeys(map(self.known_node, call.need_text("servers").split())))
+        if len(servers) < 2:
+            raise ApiError(errors.BAD_REQUEST, "a replicated database needs at least two servers")
+        self._need_unmanaged(service)
+        return {"service": service, "servers": servers, "ip": ip, "folder": call.text("folder") or ""}
+
+    def _need_unmanaged(self, service: str) -> None:
+        """Raise ApiError if a step could stop a server of the cluster."""
+        for each in self.node.cib.document.iterfind("configuration/resources//*[@class]"):
+            if each.get("type", "").removesuffix(".service").partition("@")[0] in AGENTS[service]:
+                text = f"the cluster already has {service} as {each.get('id')}; the wizard only sets up the first one"
+                raise ApiError(errors.EXISTS, text)
+
+    async def _on(self, server: str, step: str, job: dict[str, Any]) -> dict[str, Any]:
+        return await self.ask_member(server, STEP, {**job, "step": step}, self.here, LIMITS_S[step])
+
+    async def here(self, params: dict[str, Any]) -> dict[str, Any]:
+        job = {**params, "node": self.node.settings.node_name}
+        service, step = job.pop("service"), job.pop("step")
+        self._need_unmanaged(service)
+        command = (sys.executable, "-P", "-m", "agents.preparation", service, step)
+        environment = base_environment(AgentPaths.from_environment())
+        try:
+            ended = await run_process(command, environment, LIMITS_S[step] * 1000, stdin=json.dumps(job).encode())
+        except OSError as error:
+            raise ApiError(errors.FAILED, f"cannot start the step {step}: {error.strerror}") from None
+        if ended.code != 0:
+            said = ended.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+            raise ApiError(errors.FAILED, said or f"the step {step} did not end")
+        return dict(json.loads(ended.stdout))

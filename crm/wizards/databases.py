@@ -1,0 +1,45 @@
+"""The wizards for replicated databases. `{folder}`, `{port}`, `{count}` and the like come from the inspection."""
+
+from typing import Final
+
+_COMMON: Final = """
+%% ip 192.0.2.101: the address for clients, which moves with the primary
+%% servers? "n1 n2": the nodes that get a copy; else all
+%% primary? n1: the node whose data are used; else the one that has any
+"""
+_ADDRESS: Final = """
+clone {id}-copies {id} meta promotable=true notify=true failure-timeout=60s [[clone-max={count}]]
+primitive {id}-ip ocf:vigil:IPaddr params ip={ip} op monitor interval=10s timeout=20s
+colocation {id}-ip-with-primary inf: {id}-ip {id}-copies:Promoted
+order {id}-promoted-first Mandatory: {id}-copies:promote {id}-ip:start
+"""
+RECIPES: Final = {
+    "mariadb": "MariaDB with standbys and an address\n%% id=db: what the names begin with"
+    + _COMMON
+    + """primitive {id} ocf:heartbeat:mariadb \\
+  params binary=/usr/sbin/mariadbd client_binary=mariadb config=/etc/mysql/vigil.cnf [[datadir={folder}]] \\
+    [[node_list={servers}]] [[replication_port={port}]] \\
+    replication_user=vigil replication_passwd=lrm:// test_user=vigil test_passwd=lrm:// \\
+  op start timeout=300s op stop timeout=300s op promote timeout=120s op demote timeout=120s op notify timeout=90s \\
+  op monitor interval=10s role=Promoted timeout=30s op monitor interval=5s role=Unpromoted timeout=30s
+primitive {id}-delay ocf:vigil:Replication params resource={id} service=mariadb user=vigil password=lrm:// \\
+  op monitor interval=10s timeout=20s
+clone {id}-delays {id}-delay [[meta clone-max={count}]]"""
+    + _ADDRESS,
+    "redis": "Redis with standbys and an address\n%% id=cache: what the names begin with"
+    + _COMMON
+    + """primitive {id} ocf:heartbeat:redis \\
+  params config=/etc/redis/vigil.conf [[port={port}]] wait_last_known_master=true \\
+  op start timeout=120s op stop timeout=120s op promote timeout=120s op demote timeout=120s op notify timeout=90s \\
+  op monitor interval=10s role=Promoted timeout=60s op monitor interval=11s role=Unpromoted timeout=60s
+primitive {id}-delay ocf:vigil:Replication params resource={id} service=redis password=lrm:// \\
+  op monitor interval=10s timeout=20s
+clone {id}-delays {id}-delay [[meta clone-max={count}]]"""
+    + _ADDRESS,
+}
+STEPS: Final = {
+    "mariadb": "Each server gets /etc/mysql/vigil.cnf and the account vigil, and listens on all its addresses.",
+    "redis": "Each server gets /etc/redis/vigil.conf, and listens on all its addresses. Clients need a password: "
+    "that of requirepass, or a new one. To see it:  crm resource secret {id}-delay show password",
+}
+"""What the preparation changes on the servers."""

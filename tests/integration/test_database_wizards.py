@@ -1,0 +1,103 @@
+"""The recipes for databases, typed on machines where Debian's service already runs. The databases are the judges."""
+
+import re
+from pathlib import Path
+
+import pytest
+from conftest import LabCluster, make_labs
+
+from crm.lab import cluster
+from crm.lab.layout import SUBNET
+
+pytestmark = [pytest.mark.integration, pytest.mark.needs("root", "namespaces", "systemd"), pytest.mark.timeout(900)]
+PAGES = Path(__file__).resolve().parents[2] / "docs" / "recipes"
+
+
+def blocks(page):
+    text = (PAGES / f"{page}.md").read_text().replace("192.0.2.", f"{SUBNET}.")
+    return [each.strip() for each in re.findall(r"^```sh\n(.*?)^```", text, re.MULTILINE | re.DOTALL)]
+
+
+class Site(LabCluster):
+    def sh(self, node, script, code=0):
+        ended = cluster.run(self.lab, node, ["bash", "-ec", script], input="", text=True, capture_output=True, cwd="/")
+        assert ended.returncode == code, f"{script}: {ended.stdout}{ended.stderr}"
+        return ended.stderr if code else ended.stdout.strip()
+
+    def everywhere(self, script):
+        return [self.sh(node, script) for node in self.lab.nodes]
+
+    def primary(self, last):
+        (node,) = (each for each in self.lab.nodes if f"{SUBNET}.{last}/" in self.sh(each, "ip -o address"))
+        return node
+
+    def remove(self, name):
+        self.sh("n1", f"crm --force --wait resource stop {name}-copies; crm --force configure delete {name}-ip")
+
+
+@pytest.fixture(scope="module")
+def site():
+    with make_labs() as make:
+        made = make(systemd=True, kind=Site)
+        made.configure(
+            f"primitive power stonith:fence_vigil_lab params ip={made.lab.power_address} "
+            f'ipport={made.lab.power_port()} pcmk_host_list="n1 n2"\nproperty stonith-enabled=true'
+        )
+        yield made
+
+
+@pytest.mark.needs("redis-server", "ocf:heartbeat:redis")
+def test_all_missing_prerequisites_are_named_at_once(site):
+    site.sh("n2", "mv /usr/bin/redis-cli /root; crm --force node standby n1")
+    said = site.sh("n1", "crm --force script run redis ip=198.51.100.1", 1)
+    site.sh("n2", "mv /root/redis-cli /usr/bin; crm node online n1")
+    for problem in ("n2: it lacks redis-cli", "n1: it is on standby", "n1: 198.51.100.1 is in none of its networks"):
+        assert problem in said
+    assert site.everywhere("ls /etc/redis") == ["redis.conf"] * 2
+    assert "expected an address" in site.sh("n1", "crm script run redis ip=10.77.0.300", 1)
+
+
+@pytest.mark.needs("redis-server", "ocf:heartbeat:redis", "nft")
+def test_redis_keeps_the_keys_of_both_nodes_through_a_failed_attempt(site):
+    wizard, use = blocks("redis")
+    site.everywhere("systemctl start redis-server; redis-cli set old key-of-$(hostname)")
+    site.sh("n2", "redis-cli config set save ''")  # These keys are only in memory.
+    assert "n1 and n2 have data" in site.sh("n1", wizard, 1)
+    wizard += " primary=n2"
+    assert "n1 has data of its own" in site.sh("n1", wizard, 1)
+    assert "cache" in site.sh("n1", wizard.replace("crm", "crm --preview"))
+    assert site.everywhere("systemctl is-active redis-server") == ["active"] * 2
+
+    chain = "add chain inet wall in { type filter hook input priority 0; }"
+    site.sh("n2", f"nft 'add table inet wall; {chain}; add rule inet wall in iif != lo tcp dport 6379 drop'")
+    assert "open it in the firewall" in site.sh("n1", f"{wizard} --force", 1)
+    site.sh("n2", "nft delete table inet wall")
+
+    site.sh("n1", f"{wizard} --force")
+    assert site.sh("n1", f"{use}; redis-cli -h {SUBNET}.102 get old") == "OK\nkey-of-n2"
+    assert site.sh("n1", "grep -rl key-of-n1 /var/lib/redis.before-vigil.*")
+    assert site.everywhere("systemctl is-enabled redis-server || true") == ["disabled"] * 2
+    assert site.sh("n2", "cibsecret get cache-delay password") not in site.sh("n1", "cibadmin -Q; crm events")
+    assert "already has redis" in site.sh("n2", f"{wizard} id=other --force", 1)
+
+    old = site.primary(102)
+    site.sh("n1", "crm resource switchover cache")
+    assert site.primary(102) != old
+    assert site.sh(old, f"{use}; redis-cli -h {SUBNET}.102 get old") == "OK\nkey-of-n2"
+    site.remove("cache")
+
+
+@pytest.mark.needs("/lib/systemd/system/mariadb.service", "bc", "ocf:heartbeat:mariadb")
+def test_mariadb_adopts_the_node_that_has_data(site):
+    wizard, use = blocks("mariadb")
+    site.everywhere("systemctl start mariadb")
+    site.sh("n2", "mariadb -e 'create database old; create table old.t select 42 n'")
+    assert "The database on n2 stops" in site.sh("n1", wizard, 1)
+    site.sh("n1", f"{wizard} --force")
+    old, client = site.primary(101), f"mariadb -h {SUBNET}.101 -uapp -pSECRET app -Ne"
+    site.sh(old, f"{use}; {client} 'create table t select 1 n'; crm resource switchover db")
+    assert site.primary(101) != old
+    assert site.sh(old, f"{client} 'insert into t values (2); select sum(n) from t'") == "3"
+    assert site.everywhere("mariadb -Ne 'select n from old.t'") == ["42"] * 2
+    assert "SELECT" not in "".join(site.everywhere("mariadb -Ne 'show grants for vigil'"))
+    site.remove("db")
