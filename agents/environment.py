@@ -26,6 +26,8 @@ RA_VERSION: Final = (1, 1)
 MAX_VALUE: Final = 100_000
 """Maximum number of bytes of one environment entry. The kernel refuses a program with an entry longer than 128 KiB."""
 _META: Final = "CRM_meta_"
+_USE_SYSTEM_SBIN: Final = frozenset(("nfsnotify", "clvm"))
+"""Agents that look in HA_SBIN_DIR for programs of the system, such as sm-notify (resource-agents 4.12)."""
 _NOT_OURS_TO_PASS: Final = frozenset(
     ("NOTIFY_SOCKET", "LISTEN_FDS", "LISTEN_PID", "LISTEN_FDNAMES", "WATCHDOG_USEC", "WATCHDOG_PID", "PYTHONSTARTUP")
 )
@@ -84,6 +86,8 @@ def ocf_environment(operation: Operation, paths: AgentPaths, base: Mapping[str, 
         "OCF_RESKEY_CRM_meta_timeout": str(operation.timeout_ms),
         "OCF_RESKEY_CRM_meta_name": operation.action,
     }
+    if operation.agent.type in _USE_SYSTEM_SBIN:
+        own["HA_SBIN_DIR"] = "/usr/sbin"
     if operation.interval_ms:
         own["OCF_RESKEY_CRM_meta_interval"] = str(operation.interval_ms)
     if operation.node:

@@ -90,6 +90,8 @@ primitive {id}-ip ocf:heartbeat:IPaddr2 params ip={ip} \\
 primitive {id}-haproxy systemd:haproxy op start timeout=100s op stop timeout=100s op monitor interval=10s timeout=100s
 group {id} {id}-ip {id}-haproxy
 """,
+        # Clients of version 4 reclaim locks only within the same scope, and those of version 3 only after a notice from
+        # the server's address. On Debian, the agent does not stop nfsdcld, which has a file open on the storage.
         "nfsserver": """NFS exports on shared storage
 %% id=nfs: the group
 %% device /dev/vg/nfs: the storage
@@ -97,31 +99,42 @@ group {id} {id}-ip {id}-haproxy
 %% fstype=ext4: its type
 %% ip 192.0.2.11: the address of the server
 %% clientspec="*": who may mount it
+%% mirror? data-mirror: the clone of DRBD that has the device
+%% lvm? vg: the resource of the volume group that has the device
 primitive {id}-fs ocf:heartbeat:Filesystem params device={device} directory={directory} fstype={fstype} \\
   op start timeout=60s op stop timeout=60s op monitor interval=20s timeout=40s
 primitive {id}-server ocf:heartbeat:nfsserver params nfs_shared_infodir={directory}/.nfsinfo \\
-  op start timeout=40s op stop timeout=20s op monitor interval=30s timeout=20s
+  nfs_server_scope={ip} nfs_no_notify=true \\
+  op start timeout=90s op stop timeout=90s op monitor interval=30s timeout=20s
+primitive {id}-clients systemd:nfsdcld \\
+  op start timeout=100s op stop timeout=100s op monitor interval=60s timeout=100s
 primitive {id}-export ocf:heartbeat:exportfs \\
   params directory={directory} options=rw clientspec={clientspec} fsid=1 \\
   op start timeout=40s op stop timeout=120s op monitor interval=30s timeout=20s
 primitive {id}-ip ocf:heartbeat:IPaddr2 params ip={ip} \\
   op start timeout=20s op stop timeout=20s op monitor interval=10s timeout=20s
-group {id} {id}-fs {id}-server {id}-export {id}-ip
+primitive {id}-notify ocf:heartbeat:nfsnotify params source_host={ip} \\
+  op start timeout=90s op stop timeout=90s op monitor interval=30s timeout=90s
+group {id} {id}-fs {id}-server {id}-clients {id}-export {id}-ip {id}-notify[[
+colocation {id}-where-promoted inf: {id} {mirror}:Promoted
+order {id}-after-promotion Mandatory: {mirror}:promote {id}:start]][[
+colocation {id}-with-volume inf: {id} {lvm}
+order {id}-after-volume Mandatory: {lvm} {id}]]
 """,
         "drbd": """A DRBD device with a file system on it
 %% id=data: what the names begin with
 %% drbd_resource: as DRBD's configuration calls it
 %% device=/dev/drbd0: the device
-%% directory /srv/data: where it is mounted
+%% directory? /srv/data: where it is mounted; leave it out for the wizard nfsserver
 %% fstype=ext4: its type
 primitive {id}-drbd ocf:linbit:drbd params drbd_resource={drbd_resource} \\
   op start timeout=240s op stop timeout=100s op promote timeout=90s op demote timeout=90s \\
   op monitor interval=29s role=Promoted timeout=20s op monitor interval=31s role=Unpromoted timeout=20s
-clone {id}-mirror {id}-drbd meta promotable=true promoted-max=1 clone-max=2 notify=true
+clone {id}-mirror {id}-drbd meta promotable=true promoted-max=1 clone-max=2 notify=true[[
 primitive {id}-fs ocf:heartbeat:Filesystem params device={device} directory={directory} fstype={fstype} \\
   op start timeout=60s op stop timeout=60s op monitor interval=20s timeout=40s
 colocation {id}-where-promoted inf: {id}-fs {id}-mirror:Promoted
-order {id}-after-promotion Mandatory: {id}-mirror:promote {id}-fs:start
+order {id}-after-promotion Mandatory: {id}-mirror:promote {id}-fs:start]]
 """,
         "vm": """A virtual machine of libvirt
 %% id: the resource
