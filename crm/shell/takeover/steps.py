@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import json
+import shutil
 import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from crm import config as configuration
+from crm.api.client import COMMANDS_FOLDER, socket_path
 from crm.cib import xml
 from crm.editing.configuration import Mode
 from crm.shell.cluster import service, setup
@@ -128,7 +130,7 @@ def switch(shell: Shell, folder: Path, node: str) -> str:
                 service.withdraw(before)
             if pills:
                 sbd.give_back()
-            pacemaker.start_here()
+            _return_to_pacemaker(shell)
             raise
 
     made = setup.join(
@@ -228,11 +230,17 @@ def back(shell: Shell, folder: Path) -> list[str]:
         service.disable()
     if state.get("without_sbd"):
         guard.set_enabled(on=True)
-    pacemaker.start_here()
+    _return_to_pacemaker(shell)
     failed = pacemaker.hand_over(known)
     if state.get("watchdog_timeout"):
         failed.append(pacemaker.watchdog_timeout_command(str(state["watchdog_timeout"])))
     return failed
+
+
+def _return_to_pacemaker(shell: Shell) -> None:
+    # DRBD's handlers have this folder first in their PATH, and must find Pacemaker's commands again.
+    shutil.rmtree(Path(socket_path(shell.run_dir)).with_name(COMMANDS_FOLDER), ignore_errors=True)
+    pacemaker.start_here()
 
 
 def _has_watchdog() -> bool:
