@@ -1,4 +1,4 @@
-"""Creates the observers of a node: event log, alerts and metrics. The node never waits for them.
+"""Creates the observers of a node: event log, alerts, metrics, DRBD. The node never waits for them.
 
 Theory of operation. Each observer is a listener of the journal and has its own queue of limited length. An observer
 that is slow or fails loses records and reports their number. `events.query` asks all members of the group for their
@@ -18,6 +18,7 @@ from crm.daemon import clock
 from crm.daemon.access import name_of
 from crm.daemon.agentlog import AgentLog
 from crm.daemon.alerting import Alerting
+from crm.daemon.drbd_watch import DrbdWatch
 from crm.daemon.eventlog import EventLog, Files, Record
 from crm.daemon.metrics import Collector, Server
 from crm.daemon.node import Node
@@ -49,6 +50,9 @@ class Observers:
         node.surroundings.before_end.append(self.log.last_words)
         self._window_checks = WindowChecks(node)
         node.journal.listeners.append(self._window_checks.on_record)
+        self._drbd = DrbdWatch(node)
+        node.journal.listeners.append(self._drbd.on_record)
+        node.executing.listeners.append(self._drbd.on_result)
         node.api.method("events.query", self.events_query)
         node.api.method("events.remark", self.events_remark)
         node.peers.handler("events", self._events_for_peer)
@@ -63,6 +67,7 @@ class Observers:
         if self._server is not None:
             await self._server.close()
         await self._window_checks.close()
+        await self._drbd.close()
         await self.alerting.close()
         await self.log.close()
 

@@ -104,6 +104,11 @@ class Executor:
             if self._may_run(resource) and agent in (None, resource.agent)
         ]
 
+    def active_parameters(self, agent: AgentId) -> dict[str, dict[str, str]]:
+        """Return the parameters of each active resource of an agent."""
+        orders = ((name, self._resources[name].definition) for name in self.active_resources(agent))
+        return {name: dict(order.parameters) for name, order in orders if order is not None}
+
     def owes_a_result(self) -> bool:
         """Return whether a resource may run here without any history, and an operation is about to report it."""
         unknown = (each for each in self._resources.values() if each.active and not each.entries)

@@ -1,7 +1,7 @@
 """Say how far the standbys of replicated data are behind.
 
 `crm.policy.replicas` judges the copies from the CIB. A running cluster also has the last measurements of
-`ocf:vigil:Replication`: the amount that a standby lacks, the age of this number, or why there is none.
+`ocf:vigil:Replication` and of DRBD: the amount that a standby lacks, the age of this number, or why there is none.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from typing import Any, Final
 from agents import measurement
 from crm.policy.model import ClusterState
 from crm.policy.replicas import copies
-from crm.policy.replicas.records import MAX_DELAY_S, MEASURED, Progress
+from crm.policy.replicas.records import DRBD, MAX_DELAY_S, MEASURED, Progress
 
 __all__ = ["MAX_DELAY_S", "MEASURED", "Progress", "Standby", "read"]
 
@@ -63,7 +63,10 @@ def read(state: ClusterState, about: Mapping[str, Any] | None = None) -> list[St
             reading = data.on(node)
             if primary or reading.progress is not Progress.UNKNOWN:
                 standby = Standby(data.clone.id, data.name, node.name, primary, reading.progress, reading.text)
-                found.append(_measured(standby, records.get(data.name, {}).get(node.name, ""), state.now))
+                by_node = records.get(data.name, {})
+                # While DRBD is disconnected, only the primary can count what its peer lacks.
+                other = by_node.get(primary, "") if data.agent == DRBD and standby.endangers else ""
+                found.append(_measured(standby, by_node.get(node.name, other), state.now))
     return found
 
 

@@ -4,6 +4,8 @@
 |---|---|
 | `records` | translates what the agents record about their standbys |
 | `drbd_bans` | reads the constraints with which DRBD keeps old data from being promoted |
+| `drbd_states` | translates what DRBD itself says about a copy |
+| `postgresql` | reads the record and the attributes of `ocf:vigil:PostgreSQL` |
 | `copies` | judges the copy on each node, from all of this |
 | `holds` | finds the copies that no preference may promote |
 | `elections` | gives forecasts the promotion scores that agents will set |

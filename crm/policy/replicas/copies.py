@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from crm.policy.model import Clone, ClusterState, Node, Primitive, Resource
-from crm.policy.replicas import drbd_bans, records
+from crm.policy.replicas import drbd_bans, drbd_states, postgresql, records
 from crm.policy.replicas.drbd_bans import DrbdBan
 from crm.policy.replicas.records import Progress, Reading
 from crm.policy.values import parse_score
@@ -82,6 +82,8 @@ class Copies:
             return Reading(Progress.BEHIND, f"lacks writes that {ban.holders} has, so DRBD has set {ban.id}")
         if node not in self.running and self.primaries:
             return Reading(Progress.BEHIND, f"does not run {self.name}, and gets no changes")
+        if self.agent == records.POSTGRESQL:
+            return postgresql.reading(self.state, self.name, node)
         for place in (node, *self.primaries) if self.meters else ():
             if self.meter_on(place) is None:
                 text = f"has an unknown delay, because {self.meters[0].config_id} is not monitored on {place.name}"
@@ -106,8 +108,22 @@ class Copies:
             case records.PGSQLMS:
                 return records.pgsqlms(self.score(node))
             case records.DRBD:
-                return records.drbd(self.score(node), self.parameters, self.clone.clone_max)
+                return self._by_drbd(node)
         return records.NOT_RECORDED if self.agent in records.SILENT else None
+
+    def drbd_state(self, node: Node) -> str:
+        """Return DRBD's own word about a running copy. Remote nodes and members of earlier versions have none."""
+        return node.attributes.get(f"{drbd_states.ATTRIBUTE}{self.name}", "") if node in self.running else ""
+
+    def _by_drbd(self, node: Node) -> Reading:
+        scored = records.drbd(self.score(node), self.parameters, self.clone.clone_max)
+        word = self.drbd_state(node)
+        own = drbd_states.READINGS.get(word)
+        if own is None or not (self.primaries or word == drbd_states.State.SPLIT_BRAIN):
+            return scored
+        if own.progress.is_safe and scored.progress is Progress.BEHIND:  # Either of them may be the newer one.
+            return Reading(Progress.BEHIND, "is connected, but its last monitor has not found current data")
+        return own
 
 
 def read(state: ClusterState, only: Resource | None = None) -> list[Copies]:

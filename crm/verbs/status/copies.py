@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from crm.policy.model import ClusterState
 from crm.policy.replicas import copies, records
 from crm.policy.replicas.copies import Copies
+from crm.policy.replicas.drbd_states import State
 from crm.verbs import replication
 from crm.verbs.replication import Progress, Standby
 from crm.verbs.status.findings import Code
@@ -20,14 +22,16 @@ def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
     """Yield warnings about standbys that may lack data, last copies, and bans by DRBD."""
     standbys = replication.read(state, about)
     for data in copies.read(state):
+        yield from _split_brain(data)
+        yield from _suspended(data)
         yield from bans(data)
-        banned = {node for ban in data.bans for node in ban.banned}
+        explained = {*_split(data), *(node for ban in data.bans for node in ban.banned)}
         for each in standbys:
-            if each.instance == data.name and each.endangers and each.node not in banned:
+            if each.instance == data.name and each.endangers and each.node not in explained:
                 yield _unsafe(data, each)
         if len(data.running) == 1 and not data.standbys and data.clone.clone_max > 1:
             reason = f"only one copy is left, on {next(iter(data.running)).name}. No standby gets its changes"
-            yield _warning(data, Code.LAST_COPY, reason, f"To see why no standby runs:  crm why {data.clone.id}")
+            yield _notice(data, Code.LAST_COPY, reason, f"To see why no standby runs:  crm why {data.clone.id}")
 
 
 def bans(data: Copies) -> Iterator[Notice]:
@@ -37,8 +41,50 @@ def bans(data: Copies) -> Iterator[Notice]:
         repair = (
             "Repair the replication link, if drbdadm status shows no resync" if runs else f"Bring {ban.holders} back"
         )
+        if _split(data):
+            repair = "Resolve the split brain, as crm status describes"
         remedy = f"{repair}. DRBD removes the constraint by itself when all nodes have the data."
-        yield _warning(data, Code.REPLICA_BANNED, str(ban), remedy)
+        yield _notice(data, Code.REPLICA_BANNED, str(ban), remedy)
+
+
+def _split(data: Copies) -> list[str]:
+    """Return the nodes that a split brain has separated. Sometimes only one side notices it before the link drops."""
+    states = {node.name: data.drbd_state(node) for node in data.running}
+    apart = (State.SPLIT_BRAIN, State.STANDALONE, State.DISCONNECTED)
+    return [name for name, state in states.items() if state in apart] if State.SPLIT_BRAIN in states.values() else []
+
+
+def _split_brain(data: Copies) -> Iterator[Notice]:
+    if not (nodes := _split(data)):
+        return
+    primaries = [node.name for node in data.primaries]
+    others = [name for name in nodes if name not in primaries]
+    # Vigil cannot know whose changes matter. It spells out only the way that keeps what clients see now.
+    kept, victim = (*primaries, *others) if len(primaries) == len(others) == 1 else ("one node", "the other node")
+    device = _device(data)
+    reason = f"DRBD has a split brain on {', '.join(nodes)}. The copies have different changes, and are not replicated"
+    remedy = (
+        f"One side has to lose its changes ({_GUIDE}).\n"
+        f"To keep those of {kept}, first back up the disk of {victim}.\n"
+        f"Then, on {victim}:  drbdadm disconnect {device}; drbdadm connect --discard-my-data {device}\n"
+        f"Then, on {kept}:  drbdadm adjust {device}"
+    )
+    yield _notice(data, Code.SPLIT_BRAIN, reason, remedy, Level.ERROR)
+
+
+def _suspended(data: Copies) -> Iterator[Notice]:
+    for node in data.primaries:
+        if data.drbd_state(node) == State.SUSPENDED:
+            remedy = (
+                "After the loss of its peer, DRBD waits for its fence-peer handler. If this lasts, repair the link.\n"
+                f"To find the cause, on {node.name}:  drbdadm status {_device(data)}; vigil cluster health"
+            )
+            reason = f"DRBD holds back all writes on {node.name}"
+            yield _notice(data, Code.WRITES_SUSPENDED, reason, remedy, Level.ERROR)
+
+
+def _device(data: Copies) -> str:
+    return shlex.quote(data.parameters.get("drbd_resource", "RESOURCE"))
 
 
 def _unsafe(data: Copies, standby: Standby) -> Notice:
@@ -46,16 +92,16 @@ def _unsafe(data: Copies, standby: Standby) -> Notice:
     if standby.progress is Progress.BEHIND:
         reason = f"{state}. It cannot replace {standby.primary} without a loss"
         remedy = f"If it does not catch up, check the connection and the log of {data.name} on {standby.node}."
-        return _warning(data, Code.REPLICA_BEHIND, reason, remedy)
+        return _notice(data, Code.REPLICA_BEHIND, reason, remedy)
     if data.meters:
         remedy = f"If this lasts, check socket, user and password:  crm configure show {data.meters[0].config_id}"
     elif data.agent in records.SILENT:
         remedy = f"Add a clone of {records.METER} ({_GUIDE})."
     else:
         remedy = f"Ask {data.name} itself before a switch ({_GUIDE})."
-    return _warning(data, Code.REPLICA_UNKNOWN, f"{state}. It may lack data of {standby.primary}", remedy)
+    return _notice(data, Code.REPLICA_UNKNOWN, f"{state}. It may lack data of {standby.primary}", remedy)
 
 
-def _warning(data: Copies, code: Code, reason: str, remedy: str) -> Notice:
+def _notice(data: Copies, code: Code, reason: str, remedy: str, level: Level = Level.WARNING) -> Notice:
     name = data.clone.id
-    return Notice(Level.WARNING, f"{name}: {reason}.", remedy, about=(name,), reason=reason, code=code)
+    return Notice(level, f"{name}: {reason}.", remedy, about=(name,), reason=reason, code=code)

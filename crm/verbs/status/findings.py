@@ -49,6 +49,8 @@ class Code(StrEnum):
     REPLICA_BEHIND = "replica-behind"
     REPLICA_UNKNOWN = "replica-unknown"
     REPLICA_BANNED = "replica-banned"
+    SPLIT_BRAIN = "split-brain"
+    WRITES_SUSPENDED = "writes-suspended"
     LAST_COPY = "last-copy"
 
     NODE_LOST = "node-lost"
@@ -69,6 +71,8 @@ class Code(StrEnum):
     DAEMON_DOWN = "daemon-down"
     CRM_CRASHING = "crm-crashing"
     MIXED_VERSIONS = "mixed-versions"
+    UPDATE_RUNNING = "update-running"
+    UPDATE_STOPPED = "update-stopped"
 
     FENCING_DISABLED = "fencing-disabled"
     FENCING_REQUIRED = "fencing-required"
