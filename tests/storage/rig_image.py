@@ -8,6 +8,7 @@ import os
 import shutil
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 PROJECT = Path(__file__).resolve().parents[2]
@@ -53,9 +54,11 @@ def build(image: Path) -> None:
     for name in sources():
         (source / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(PROJECT / name, source / name, follow_symlinks=False)
-    call(source / "install/deb/build", PIP_PYTHON=sys.executable)
+    with ThreadPoolExecutor() as beside:
+        system = beside.submit(debian)
+        call(source / "install/deb/build", PIP_PYTHON=sys.executable)
     (package,) = source.glob("dist/*.deb")
-    call(SCRIPTS / "disk", debian(), package, unfinished)
+    call(SCRIPTS / "disk", system.result(), package, unfinished)
     unfinished.rename(image)
 
 

@@ -1,0 +1,47 @@
+"""The faults that each recipe with one active node has to survive, and the judges of its data."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import recording
+from rig import CLUSTER, NODES, REPLICATION, Rig, until
+from rig_stages import joined, settle
+
+
+def other(node: str) -> str:
+    return NODES[1 - NODES.index(node)]
+
+
+def cut_power(rig: Rig, node: str) -> None:
+    before = rig.fencings()
+    rig.off(node)
+    until(lambda: rig.fencings() != before, f"{node} is fenced")
+    assert rig.fencings() == [*before, f"off {node}"]
+
+
+def cut_links(rig: Rig, winner: str) -> None:
+    """Separate the nodes. Both still reach the clients and the power switch, where the winner has a head start."""
+    rig.run(winner, f"crm_resource -r power -p pcmk_delay_base -v '{winner}:120s;{other(winner)}:0s'")
+    settle(rig, winner)
+    before = rig.fencings()
+    rig.cut(other(winner), CLUSTER, REPLICATION)
+    until(lambda: rig.fencings() != before, "one node has fenced the other")
+    assert rig.fencings() == [*before, f"off {other(winner)}"]
+
+
+def bring_back(rig: Rig, node: str) -> None:
+    rig.mend(node, CLUSTER, REPLICATION)
+    rig.boot(node)
+    joined(rig, [node])
+    settle(rig, other(node))
+
+
+def assert_kept(rig: Rig, node: str, file: str, writes: Sequence[recording.Write]) -> None:
+    so_far = recording.acknowledged(writes)
+    assert so_far and not recording.lost(so_far, rig.run(node, f"cat {file}").split())
+
+
+def assert_clean(rig: Rig, node: str, folder: str) -> None:
+    """Check a mounted ext4. While it is frozen, its device is as after an unmount."""
+    rig.run(node, f"fsfreeze -f {folder} && e2fsck -fn $(findmnt -no SOURCE {folder}) && fsfreeze -u {folder}")
