@@ -113,8 +113,8 @@ def parse_notes(text: str) -> Notes | None:
     """Return the notes in a text; None if it has none."""
     try:
         each = json.loads(text)
-        folders = each["wal"], tuple(each["tablespaces"]), tuple(each["superseded"])
-        return Notes(*_known(each), int(each["era"]), Stage(each["stage"]), *folders)
+        tablespaces, superseded = tuple(each["tablespaces"]), tuple(each["superseded"])
+        return Notes(*_known(each), int(each["era"]), Stage(each["stage"]), each["wal"], tablespaces, superseded)
     except (KeyError, TypeError, ValueError):
         return None
 

@@ -139,7 +139,7 @@ class Keeper:
         score = PRIMARY_SCORE if known.record and known.record.primary == self._me else STANDBY_SCORE
         if condition not in (Condition.ENTITLED, Condition.BLOCKED):
             score = NEVER
-        broken = condition in (Condition.UNUSABLE, Condition.REWINDING, Condition.COPYING)
+        broken = condition in (Condition.OLD, Condition.UNUSABLE, Condition.REWINDING, Condition.COPYING)
         source = primary.source if primary and score != NEVER else None
         report = Report(notes.record, notes.floor, known.informed, True, broken, source)
         details = "" if condition is Condition.ENTITLED else self._details(known)
@@ -220,7 +220,8 @@ class Keeper:
             # Clients still work during this checkpoint, and it leaves little for that of the shutdown.
             with suppress(AgentFailure, OSError), closing(server.connect()) as connection:
                 connection.send("CHECKPOINT")
-                connection.has_answered(max(0, deadline - time.monotonic()) / 3)
+                if connection.has_answered(max(0, deadline - time.monotonic()) / 3):
+                    connection.rows()
         server.stop((deadline - time.monotonic()) * 2 / 3 if healthy else 0)
         self._end_term()
         end, self._refusal = self._instance.copy.position, None

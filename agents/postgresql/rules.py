@@ -131,7 +131,10 @@ def condition(me: str, known: Knowledge, notes: Notes, copy: Copy, *, chosen: bo
         return Condition.BEHIND if copy.streaming else Condition.DISCONNECTED
     if copy.position is None:
         return Condition.RECOVERING
-    if (copy.position.timeline, copy.received) < known.floor:
+    shared = copy.received
+    if copy.position.timeline > known.floor.timeline and copy.began is not None:
+        shared = copy.began  # A recovery to an earlier point in time begins a higher timeline, too.
+    if copy.position.timeline < known.floor.timeline or shared < known.floor.lsn:
         return Condition.OLD
     return Condition.ENTITLED if known.informed else Condition.UNINFORMED
 

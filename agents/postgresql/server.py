@@ -65,6 +65,7 @@ class Server:
         self._socket = f"{given.socket_dir}/.s.PGSQL.{given.port}"
         self._child: subprocess.Popen[bytes] | None = None
         self._knocked_s = 0.0
+        self._hangs = False
         self._replayed: Position | None = None
 
     def log(self, text: str) -> None:
@@ -76,7 +77,9 @@ class Server:
     def postmaster(self) -> int | None:
         if self._child is not None and self._child.poll() is None:
             return self._child.pid
-        pid = read(self.folder.path / "postmaster.pid").partition("\n")[0]
+        pid = ""
+        with suppress(OSError):  # A stop has to work with a broken disk, too.
+            pid = read(self.folder.path / "postmaster.pid").partition("\n")[0]
         return int(pid) if pid.isdecimal() and self._is_ours(int(pid)) else None
 
     def processes(self) -> list[int]:
@@ -98,6 +101,7 @@ class Server:
         """Start a standby that follows nobody."""
         given = self.given
         self.stop(0)
+        self._hangs = False
         # After a boot, another process can have the id that this file names.
         (given.pgdata / "postmaster.pid").unlink(missing_ok=True)
         self.folder.forbid_writable_start()
@@ -208,14 +212,16 @@ class Server:
             return None  # Each attempt would be an error in the log.
         try:
             if time.monotonic() > self._knocked_s + KNOCK_S:
-                wire.knock(self._socket, self.given.server_timeout)
-                self._knocked_s = time.monotonic()
+                # A demotion waits for this round, so a server that already hangs gets little time.
+                wire.knock(self._socket, PATIENCE_S if self._hangs else self.given.server_timeout)
+                self._knocked_s, self._hangs = time.monotonic(), False
             [[replayed, received, timeline, written, file]] = self.query(_LOOK)
             if written:
                 return Seen(True, Position(int(file[:8], 16), lsn_of(written)), lsn_of(written))
             position = self._position(lsn_of(replayed), int(timeline or 0))
             return Seen(False, position, max(position.lsn, lsn_of(received)), bool(timeline))
         except (TimeoutError, BlockingIOError):
+            self._hangs = True
             raise AgentFailure(f"PostgreSQL has not answered for {self.given.server_timeout:g} s") from None
         except (FileNotFoundError, ConnectionError):
             return None

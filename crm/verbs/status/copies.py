@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from crm.policy.model import ClusterState
-from crm.policy.replicas import copies, records
+from crm.policy.replicas import copies, postgresql, records
 from crm.policy.replicas.copies import Copies
 from crm.policy.replicas.drbd_states import State
 from crm.verbs import replication
@@ -73,6 +73,9 @@ def _split_brain(data: Copies) -> Iterator[Notice]:
 
 
 def _suspended(data: Copies) -> Iterator[Notice]:
+    if blocked := postgresql.blockade(data.name, data.primaries):
+        remedy = "Bring a standby back. Without replication=strict, check the fencing and the disks of all members."
+        yield _notice(data, Code.WRITES_SUSPENDED, blocked, remedy, Level.ERROR)
     for node in data.primaries:
         if data.drbd_state(node) == State.SUSPENDED:
             remedy = (
