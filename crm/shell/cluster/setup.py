@@ -24,6 +24,7 @@ from crm.shell.session import ShellError
 from messaging import keyring
 from messaging.config import from_document
 from messaging.devices import why_unfit
+from messaging.durable import sync_folder
 from messaging.errors import SetupError
 from messaging.persist import STATE_FILE, newcomers_state
 from messaging.tiebreak import qdisk
@@ -67,6 +68,8 @@ def write_all(
             mode = file.path.stat().st_mode & 0o777 if old is not None else file.mode
             _write(file.path, file.data, file.mode)
             before.append((file.path, old, mode))
+        for folder in {path.parent for path in (*made, *(each[0] for each in before))}:
+            sync_folder(folder)
         if then is not None:
             then()
     except (OSError, ShellError, KeyboardInterrupt) as error:
