@@ -67,8 +67,10 @@ class Folder:
 
     def is_unused(self) -> bool:
         """Return whether nothing was created since initdb. After a crash only the files may show it."""
-        names = (each.name for pattern in ("base/*", "base/*/*", "pg_tblspc/*") for each in self.path.glob(pattern))
-        if any(name.isdecimal() and int(name) >= FIRST_NORMAL_OID for name in names):
+        databases = (each for each in entries(self.path / "base") if each.name.isdecimal())
+        tables = [{file.name for file in entries(each) if file.name.isdecimal()} for each in databases]
+        # initdb makes two copies of template1.
+        if len(tables) != 3 or any(each != tables[0] for each in tables) or entries(self.path / "pg_tblspc"):
             return False
         return int(self.control()["Latest checkpoint's NextOID"]) < FIRST_NORMAL_OID
 
