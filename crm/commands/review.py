@@ -28,7 +28,7 @@ from crm.editing.review.unwatched import MAX_NAMED
 from crm.policy.reasons.words import listed
 from crm.policy.settings import Settings
 from crm.policy.values import truthy
-from crm.verbs import data_loss, lifecycle, losses
+from crm.verbs import catching_up, data_loss, lifecycle, losses
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.target import read
 
@@ -100,6 +100,7 @@ class Review:
             *(self._of_departure if kinds & _OF_DEPARTURE else ()),
             *(self._of_plan() if kinds & _OF_PLAN else ()),
             *(self._of_data if self.data_loss in kinds else ()),
+            *(self._of_last_standby if kinds & {Kind.STRANDED, Kind.OTHERS_DOWN} else ()),
             *(self._provisional() if Kind.PROVISIONAL in kinds else ()),
         ]
         return tuple(each for kind in Kind if kind in kinds for each in found if each.kind is kind and each.text)
@@ -165,6 +166,11 @@ class Review:
         plan = self._handover if data_loss.is_possible(self.before) else None
         texts = (data_loss.unprotected(self.before, self.after), data_loss.of(self.before, plan.steps if plan else ()))
         return tuple(Cost(self.data_loss, text) for text in texts) if self.data_loss else ()
+
+    @cached_property
+    def _of_last_standby(self) -> tuple[Cost, ...]:
+        kind = Kind.STRANDED if self.departure else Kind.OTHERS_DOWN
+        return (Cost(kind, catching_up.starved(self.before, self.after)),)
 
     def _provisional(self) -> Iterator[Cost]:
         if truthy(self.before.get("have-quorum", "true")) or self.later or self.departure is Departure.SHUTDOWN:

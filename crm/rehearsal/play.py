@@ -20,6 +20,7 @@ from crm.policy import forecast, inject
 from crm.policy.actions.model import PSEUDO, Action
 from crm.policy.inject import OperationSpec
 from crm.policy.model import Bundle, ClusterState, Node, Primitive, Role
+from crm.policy.replicas import copies
 from crm.policy.schedule import Transition
 from crm.policy.state import unpack
 from crm.policy.values import base_name, truthy
@@ -241,6 +242,7 @@ def _settle(stage: Stage, now: int, votes: Votes, times: Times, begun_ms: int) -
     state = played[-1].transition.state
     unfenced = frozenset(node.name for node in state.nodes if node.unclean) & unfenceable
     serving = {name: places if stage.nodes else () for name, places in placement_of(state, failed=False).items()}
+    serving |= {data.name: () for data in copies.read(state) if data.is_starved}
     return replace(_after(stage, played, times, begun_ms), placement=serving, unfenced=unfenced), state
 
 

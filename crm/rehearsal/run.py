@@ -14,6 +14,8 @@ from crm.cib import xml
 from crm.policy.explain import Explanation
 from crm.policy.forecast import agent_decides
 from crm.policy.related import related
+from crm.policy.replicas import copies, postgresql
+from crm.policy.replicas.copies import Copies
 from crm.policy.schedule import without_collection
 from crm.policy.state import unpack
 from crm.rehearsal import faults, outcome, play, present
@@ -165,10 +167,24 @@ def why_down(stage: Stage, parts: Sequence[str], now: int) -> dict[str, str]:
         if any(leaf.failure_ignored or (leaf.failed and not leaf.managed) for leaf in rsc.leaves()):
             found[part] = f"the cluster does not recover {part} after a failure (on-fail)"
             continue
+        own = (data for data in copies.read(explanation.state, rsc.outermost) if data.name == part)
+        if reason := "".join(map(_lack_of_copies, own)):
+            found[part] = reason
+            continue
         conflict = explanation.conflict(rsc)
         sentences = conflict.sentences if conflict is not None else explanation.why_stopped(rsc)
         found[part] = sentences[0].partition("; without any")[0]
     return found
+
+
+def _lack_of_copies(data: Copies) -> str:
+    """Return why replicated data serve nobody although an instance runs; empty if the copies are not the reason."""
+    if data.is_starved:
+        return f"{data.name} has no standby: {postgresql.STARVED}"
+    readings = {node.name: data.on(node) for node in data.standbys}
+    if data.primaries or not readings or not all(each.may_catch_up for each in readings.values()):
+        return ""
+    return f"no copy of {data.name} can be promoted: " + "; ".join(f"{n} {each.text}" for n, each in readings.items())
 
 
 def rehearse(question: Question, progress: Callable[[int, int], None] = lambda done, of: None) -> Rehearsal:

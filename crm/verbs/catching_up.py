@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 from crm.api.errors import ApiError
 from crm.policy.forecast import rounds
 from crm.policy.model import ClusterState, Node
-from crm.policy.replicas import copies
+from crm.policy.replicas import copies, postgresql
 from crm.policy.replicas.copies import Copies
 from crm.verbs.data_loss import replicated
 from crm.verbs.documents import DocumentTarget
@@ -104,6 +104,14 @@ def at_rest(cib: _Element, change: Change) -> ClusterState:
     change(DocumentTarget(cib, check=False))
     *_, last = rounds(cib, int(time.time()), masked=False)
     return last.transition.state
+
+
+def starved(base: _Element, root: _Element) -> str:
+    """Return sentences about the primaries that lose their last standby by a change, and cannot go on without one."""
+    fed = {data.name for data in replicated(base) if data.needs_standby and data.standbys}
+    later = copies.read(at_rest(deepcopy(root), lambda _: None)) if fed else ()
+    lonely = (data for data in later if data.name in fed and data.is_starved)
+    return " ".join(f"{data.clone.id} loses its last standby: {postgresql.STARVED}." for data in lonely)
 
 
 def _measure(target: Target, wanted: Iterable[Copies]) -> bool:

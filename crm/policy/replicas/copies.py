@@ -55,6 +55,15 @@ class Copies:
     def standbys(self) -> list[Node]:
         return [node for node in self.running if node not in self.primaries]
 
+    @property
+    def needs_standby(self) -> bool:
+        """Whether a primary alone acknowledges no write."""
+        return self.agent == records.POSTGRESQL and self.parameters.get("replication") == "strict"
+
+    @property
+    def is_starved(self) -> bool:
+        return self.needs_standby and bool(self.primaries) and not self.standbys
+
     @cached_property
     def last_primary(self) -> Node | None:
         """The node that the agent of Redis, MariaDB or MySQL has promoted last, according to its cluster property."""

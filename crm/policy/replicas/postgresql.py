@@ -7,10 +7,13 @@ moment older than the other, so a copy is good only if both say so.
 from __future__ import annotations
 
 from collections.abc import Collection
+from typing import Final
 
 from agents.postgresql.record import MEANINGS, PROPERTY, TAKE_OVER, Condition, Record, parse
 from crm.policy.model import ClusterState, Node
 from crm.policy.replicas.records import MEASURED, Progress, Reading
+
+STARVED: Final = "with replication=strict, it acknowledges no write until a standby is back"
 
 
 def record_of(state: ClusterState, name: str) -> Record | None:

@@ -1,0 +1,103 @@
+"""The parameters of ocf:vigil:PostgreSQL, the files that it writes, and when it takes a record as stored."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from agents.postgresql import cluster
+from agents.postgresql.agent import PostgreSQL
+from agents.postgresql.cluster import Cluster, NotNow, View
+from agents.postgresql.record import Record
+from agents.postgresql.settings import LIST, Settings, list_text, slot_of
+from agents.sdk.contract import perform
+from crm.api.errors import ApiError
+
+RECORD = Record("1", 1, 2, "n1", (), True)
+
+
+@pytest.fixture(autouse=True)
+def parameters(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("OCF_RESOURCE_INSTANCE", "db:0")
+    for name, value in {"pgdata": tmp_path, "first_primary": "n1", "password": "x", "clients": "192.0.2.9/24"}.items():
+        monkeypatch.setenv(f"OCF_RESKEY_{name}", str(value))
+
+
+@pytest.mark.parametrize(
+    "word", ["pgdata=db", "password=", "password=a\nb", "clients=all trust", "addresses=n1", "replication_user=a'b"]
+)
+def test_a_wrong_parameter_is_named(
+    word: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert perform(PostgreSQL, "validate-all") == 0
+    name, value = word.split("=")
+    monkeypatch.setenv(f"OCF_RESKEY_{name}", value)
+    assert perform(PostgreSQL, "validate-all") == 6
+    assert re.search(f"{name} is .*expected", capsys.readouterr().err)
+
+
+def test_the_manual_has_every_parameter() -> None:
+    page = (Path(__file__).parents[3] / "docs/agents/postgresql.md").read_text()
+    assert [each.name for each in PostgreSQL.parameters() if f"`{each.name}`" not in page] == []
+
+
+def test_other_settings_stay_and_a_foreign_list_guarantees_nobody(tmp_path: Path) -> None:
+    file, settings = tmp_path / "postgresql.auto.conf", Settings(PostgreSQL())
+    file.write_text(f"""work_mem = '8MB'\n{LIST} = 'ANY 1 ("n2", "n-3")'\n""")
+    assert not {"n2", "n-3"} & set(settings.waited())
+    assert settings.change({LIST: list_text(("n2", "n-3"))})
+    assert not settings.change({LIST: list_text(("n2", "n-3"))})
+    assert settings.waited() == ("n2", "n-3")
+    assert file.read_text().startswith("work_mem = '8MB'\n")
+
+
+def test_the_rules_of_the_administrator_stay_between_nodes_and_clients(tmp_path: Path) -> None:
+    hba, settings = tmp_path / "pg_hba.conf", Settings(PostgreSQL())
+    hba.write_text("host all bob 192.0.2.7/32 reject\n")
+    settings.admit(hba, ["192.0.2.1", "192.0.2.2"])
+    settings.admit(hba, ["2001:db8::1"])
+    assert [line.split()[3] for line in hba.read_text().splitlines()] == [
+        "2001:db8::1/128",
+        "192.0.2.7/32",
+        "192.0.2.0/24",
+    ]
+
+
+def test_similar_nodes_get_different_valid_slots() -> None:
+    slots = {slot_of(node) for node in ("db-1", "db.1", "db_1", "DB_1", "x" * 70, "x" * 71)}
+    assert len(slots) == 6
+    assert all(re.fullmatch("[a-z0-9_]{1,63}", each) for each in slots)
+
+
+class LastOfPair:
+    """The API of a node whose partner is absent. `fault` says what goes wrong."""
+
+    def __init__(self, fault: str) -> None:
+        self.fault, self.stored = fault, ""
+
+    def call(self, method: str, **given: Any) -> Any:
+        if method == "membership":
+            nodes = [{"id": "1", "name": "n1"}, {"id": "2", "name": "n2"}]
+            view = "2.1" if self.stored and self.fault == "new view" else "1.1"
+            return {"nodes": nodes, "group": ["n1"], "view": view, "quorate": self.fault != "no quorum"}
+        if method == "cib.apply":
+            assert given["if_version"] == "0.5.0"
+            self.stored = "" if self.fault == "overwritten" else given["xml"]
+            if self.fault == "unsaved":
+                raise ApiError("unsaved", "a member cannot write")
+            return {"items": []}
+        off = "" if self.fault == "not fenced" else '<node_state uname="n2"/>'
+        return {"xml": f"<answer>{off if 'xpath' in given else self.stored}</answer>", "version": "0.6.0"}
+
+
+@pytest.mark.parametrize("fault", ["not fenced", "no quorum", "unsaved", "new view", "overwritten"])
+def test_a_record_that_may_be_lost_does_not_count_as_stored(fault: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    api, view = LastOfPair(""), View(("n1", "n2"), frozenset({"n1"}), None, "0.5.0", {}, {})
+    monkeypatch.setattr(cluster, "Client", lambda **_: api)
+    Cluster(PostgreSQL()).store(RECORD, view)
+    api = LastOfPair(fault)
+    with pytest.raises(NotNow):
+        Cluster(PostgreSQL()).store(RECORD, view)

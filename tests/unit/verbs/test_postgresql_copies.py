@@ -1,0 +1,89 @@
+"""What status, commands, `crm why` and rehearsals say about the copies of ocf:vigil:PostgreSQL."""
+
+from __future__ import annotations
+
+from copy import deepcopy
+
+import pytest
+from test_old_data import ADDRESS, Paper
+from test_replication import progress
+
+from agents.postgresql.record import Record
+from crm.cib import ownership
+from crm.commands.costs import Refused
+from crm.commands.nodes import Standby
+from crm.commands.resources import Move
+from crm.policy import inject
+from crm.policy.replicas import postgresql
+from crm.policy.replicas.records import POSTGRESQL
+from crm.rehearsal import question, run
+from crm.verbs.resources import state_in
+
+PAIR = Record("1", 1, 1, "n1", ("n2",), True)
+ALONE = PAIR._replace(serial=2, standbys=())
+
+
+def database(record: Record = PAIR, standby: str | None = "entitled", **parameters: str) -> Paper:
+    text = f'property data_replication: data-copies="{record.text()}"\n{ADDRESS}'
+    paper = Paper(POSTGRESQL, text, ("1001", "1000" if standby == "entitled" else "-INFINITY"), **parameters)
+    paper.delay("n1", "entitled")
+    paper.delay("n2", standby)
+    return paper
+
+
+def death(paper: Paper, node: str) -> run.Result:
+    results = run.rehearse(question.of_file(deepcopy(paper.cib))).results
+    return next(each for each in results if str(each.faults[0]) == f"node {node} dies")
+
+
+@pytest.mark.parametrize(
+    ("record", "standby", "expected"),
+    [
+        (PAIR, "entitled", "current"),
+        (PAIR._replace(synchronous=False), "entitled", "follows"),
+        (ALONE, "entitled", "behind"),
+        (PAIR, "old", "behind"),
+        (PAIR, None, "unknown"),
+        (PAIR, "a word of a later version", "unknown"),
+    ],
+)
+def test_a_standby_is_good_only_if_it_and_the_record_say_so(record: Record, standby: str | None, expected: str) -> None:
+    assert progress(database(record, standby).cib) == expected
+
+
+def test_no_move_promotes_a_dropped_standby_and_why_names_the_node_with_the_data() -> None:
+    paper = database(ALONE, "disconnected")
+    paper.do(Move("datas", "n2", promoted=True), force=True)
+    assert "n2*" not in paper.roles()
+    inject.node_down(paper.cib, "n1")
+    assert paper.roles() == "n2"
+    assert "only the data of n1 may be promoted" in paper.why("ip")
+    inject.node_up(paper.cib, "n1")
+    assert paper.roles() == "n1* n2"
+
+
+def test_a_rehearsal_blames_the_copy() -> None:
+    assert death(database(), "n1").down() == ()
+    assert "n2 copies the database" in death(database(ALONE, "copying"), "n1").reasons["data"]
+
+
+@pytest.mark.parametrize("node", ["n1", "n2"])
+def test_a_strict_pair_needs_both_nodes(node: str) -> None:
+    paper = database(replication="strict")
+    assert "acknowledges no write" in death(paper, node).reasons["data"]
+    with pytest.raises(Refused, match="loses its last standby"):
+        paper.do(Standby((node,)))
+    database().do(Standby((node,)))
+
+
+def test_health_says_that_commits_wait() -> None:
+    paper = database()
+    assert "writes-suspended" not in paper.findings()
+    paper.delay("n1", "blocked")
+    assert "n1 acknowledges no write" in paper.findings()["writes-suspended"]
+
+
+def test_an_earlier_configuration_does_not_bring_its_record_back() -> None:
+    earlier = database(PAIR).cib
+    ownership.carry_over(database(ALONE).cib, earlier)
+    assert postgresql.record_of(state_in(earlier), "data") == ALONE
