@@ -22,6 +22,8 @@ _COMMAND: Final = re.compile(
     r"|(?<=:  )(?P<typed>\S.*?)(?=[;,] then:|$)"
 )
 """Pattern for the commands in a sentence. After a colon and two spaces, the command may be of any program."""
+_ON_THAT_NODE: Final = re.compile(r"\btype on [^:]+:\s*$")
+"""Pattern for the text before a command whose answer depends on the machine. No page can stand for it."""
 _LEFT_OVER: Final = re.compile(r"[\s:]*[;,] then:\s*$")
 """Pattern for the text that remains between two commands after both were removed."""
 
@@ -37,6 +39,7 @@ class Offer:
     text: str
     command: Command | None = None
     address: str = ""
+    label: str = "Why?"
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,12 +49,21 @@ class Advice:
     text: str
     offers: tuple[Offer, ...] = ()
 
+    @property
+    def where(self) -> str:
+        """Where to type the commands. Empty if the text ends with that."""
+        if re.search(r"\b(?:type|stop it) on [^:]+$", self.text):
+            return ""
+        return "there" if self.text.startswith("On ") else "on a node of the cluster"
+
 
 def advice(text: str) -> Advice:
     """Separate the commands from a sentence. A command between backticks also stays in the sentence."""
     offers = []
     for found in _COMMAND.finditer(text):
         offer = offer_of(str(next(filter(None, found.groups()))).strip())
+        if _ON_THAT_NODE.search(text, 0, found.start()):
+            offer = Offer(offer.text)
         if not found["quoted"] or offer.command or offer.address:
             offers.append(offer)
     shorter = _COMMAND.sub(lambda found: found[0] if found["quoted"] else "", text) if offers else text
@@ -65,4 +77,6 @@ def offer_of(text: str) -> Offer:
     words = text.split()
     if words[:2] == ["crm", "why"] and len(words) == 3:
         return Offer(text, address=f"/resource/{quote(words[2], safe='')}")
+    if text.startswith("crm configure primitive NAME stonith:"):
+        return Offer(text, address="/configuration/fencing", label="Set up fencing")
     return Offer(text, understood(text))

@@ -6,14 +6,11 @@ at their first request.
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import importlib
-import json
 import logging
 import shlex
 from collections.abc import Awaitable, Callable, Mapping
-from pathlib import Path
 from typing import Final
 from urllib.parse import unquote
 
@@ -21,10 +18,14 @@ from aiohttp import web
 
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.commands.resources import FOREVER
 from crm.console import configuring
 from crm.console.commands import understand
-from crm.console.live import Page, Viewer, event
+from crm.console.html import STATIC
+from crm.console.live import Frame, Page
 from crm.console.pages.overview import Overview
+from crm.console.proxies import browser_address
+from crm.console.streams import Stream
 from crm.console.web import (
     COOKIE,
     Console,
@@ -42,7 +43,6 @@ from crm.console.web import (
 
 Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
 _log: Final = logging.getLogger("vigil.console")
-STATIC: Final = Path(__file__).parent / "static"
 MAX_FORM_BYTES: Final = 4 * 1024 * 1024
 """Maximum size of a form. The largest one contains the whole configuration as text."""
 
@@ -52,9 +52,6 @@ ENDED: Final = {
     "kept": "your session has ended. Your entries are kept: log in to continue with them",
 }
 """Messages on the login page after the end of a session, by the method of the refused request."""
-
-WAYS_OUT_S: Final = 5.0
-"""Time in seconds after which a page gets new links to the other nodes. A node may have come back meanwhile."""
 
 FAULT: Final = """<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
@@ -107,7 +104,7 @@ def application(console: Console) -> web.Application:
             web.post("/login", pages.login),
             web.get("/login/challenge", pages.challenge),
             web.post("/logout", pages.logout),
-            web.get("/alive", alive),
+            web.get("/alive", pages.alive),
             web.get("/live{path:/.*}", for_users(console, pages.live)),
             web.get("/", for_users(console, pages.show)),
             web.get("/resource/{name}", for_users(console, pages.show)),
@@ -117,6 +114,8 @@ def application(console: Console) -> web.Application:
             web.get("/do", for_users(console, pages.show)),
             web.post("/do", for_users(console, pages.do)),
             web.get("/history", at("history")),
+            web.get("/versions", at("history", "versions")),
+            web.get("/availability", at("availability")),
             web.get("/history/{cause}", at("history", "story")),
             web.get("/what-if", at("what_if")),
             web.post("/what-if", at("what_if")),
@@ -138,11 +137,6 @@ def application(console: Console) -> web.Application:
     return app
 
 
-async def alive(request: web.Request) -> web.StreamResponse:
-    """Tell the browser that this node's console runs. Pages of other nodes use this to find another console."""
-    return web.Response(status=204)
-
-
 async def nowhere(request: web.Request, visitor: Visitor) -> web.StreamResponse:
     """Refuse an address without a page, such as one that was typed, or that only a form can open."""
     raise ApiError(errors.NOT_FOUND, "there is no such page")
@@ -153,6 +147,15 @@ class Pages:
 
     def __init__(self, console: Console) -> None:
         self._console = console
+
+    async def alive(self, request: web.Request) -> web.StreamResponse:
+        """Tell the page of another node whether it could continue here."""
+        try:
+            await self._console.daemon.challenge()
+        except ApiError:
+            # A page cannot read the status of another origin's answer. This header makes its request fail.
+            return web.Response(status=503, headers={"Cross-Origin-Resource-Policy": "same-origin"})
+        return web.Response(status=204)
 
     async def login_page(self, request: web.Request) -> web.StreamResponse:
         """Show the login page."""
@@ -172,8 +175,15 @@ class Pages:
         """
         form = {name: str(value) for name, value in (await request.post()).items()}
         wants_json = request.headers.get("accept") == "application/json"
+        if (known := visitor_of(request)) is not None and form.get("moving") == known.name:
+            # Another tab has moved here first. A second session would make its forms invalid.
+            with contextlib.suppress(ApiError):
+                await self._console.daemon.check(known.session)
+                return web.json_response({"user": known.name})
+        forwarded = request.headers.getall("X-Forwarded-For", ())
+        address = browser_address(request.remote or "", forwarded, self._console.proxies)
         try:
-            found = await self._console.daemon.open(**_proof(form), address=request.remote or "")
+            found = await self._console.daemon.open(**_proof(form), address=address)
         except ApiError as error:
             if wants_json:
                 return web.json_response({"problem": error.message}, status=403)
@@ -183,7 +193,8 @@ class Pages:
             if wants_json
             else redirect(own_page(request.query.get("next", "/")))
         )
-        answer.set_cookie(request.app[COOKIE], found.session, httponly=True, samesite="Strict", secure=request.secure)
+        secure = request.secure or request.headers.get("X-Forwarded-Proto", "").lower().startswith("https")
+        answer.set_cookie(request.app[COOKIE], found.session, httponly=True, samesite="Strict", secure=secure)
         return answer
 
     async def challenge(self, request: web.Request) -> web.StreamResponse:
@@ -221,6 +232,7 @@ class Pages:
             command.title,
             lambda target: command.run(target, visitor.name, lose=lose),
             command.about,
+            str(form.get("reason", "")),
         )
         return redirect(f"/progress/{job.id}")
 
@@ -231,29 +243,9 @@ class Pages:
         """
         if request.method == "HEAD":
             return web.Response()
-        page, _ = self._page(request.rel_url.raw_path.removeprefix("/live"), request.query, visitor)
-        answer = web.StreamResponse(headers={"Content-Type": "text/event-stream", "X-Accel-Buffering": "no"})
-        await answer.prepare(request)
-        viewer = Viewer(visitor.session, page)
-        stream = self._console.watches.stream(visitor.name, viewer, request.query.get("state", ""))
-        links = asyncio.create_task(self._send_ways_out(answer, visitor))
-        try:
-            async with contextlib.aclosing(stream):
-                async for text in stream:
-                    if request.transport is None or request.transport.is_closing():
-                        break
-                    with contextlib.suppress(ConnectionError):
-                        await answer.write(text)
-        finally:
-            links.cancel()
-        return answer
-
-    async def _send_ways_out(self, answer: web.StreamResponse, visitor: Visitor) -> None:
-        """Keep the page's links to other nodes current. This runs beside the updates, so a silent node delays none."""
-        while True:
-            with contextlib.suppress(ApiError, ConnectionError):  # The page shows these problems already.
-                await answer.write(event("elsewhere", json.dumps(await self._console.ways_out(visitor))))
-            await asyncio.sleep(WAYS_OUT_S)
+        path = request.rel_url.raw_path.removeprefix("/live")
+        page = Frame() if path == Frame.address else self._page(path, request.query, visitor)[0]
+        return await Stream(self._console, request, visitor, page).serve()
 
     def _page(self, path: str, query: Mapping[str, str], visitor: Visitor) -> tuple[Page, str]:
         """Return the page at a path, and its title. Raise ApiError if there is no such page.
@@ -302,12 +294,16 @@ def _proof(form: Mapping[str, str]) -> dict[str, str]:
 def _command(query: Mapping[str, str]) -> str:
     """Return the command from the parameters of a request.
 
-    They come from a link, from the form for moves, or from a form for the last word of a command.
+    They come from a link, from a form with a node and a time, or from a form for the last word of a command.
     """
     if "value" in query:
         command = shlex.split(understand(query.get("command", "")).text)
         return shlex.join((*command[:-1], query["value"].strip()))
-    if "move" not in query:
-        return query.get("command", "")
-    words = ("resource", "move", query["move"], query.get("node", ""), query.get("lifetime", ""))
-    return shlex.join(filter(None, words))
+    if "maintain" in query:
+        end = ("--for", query["lifetime"]) if query.get("lifetime", FOREVER) != FOREVER else ()
+        return shlex.join(("maintenance", "on", *filter(None, [query["maintain"]]), *end))
+    for verb in ("move", "ban"):
+        if verb in query:
+            words = ("resource", verb, query[verb], query.get("node", ""), query.get("lifetime", ""))
+            return shlex.join(filter(None, words))
+    return query.get("command", "")

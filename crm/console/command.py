@@ -9,6 +9,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import gc
+import ipaddress
 import logging
 import os
 import signal
@@ -35,6 +36,8 @@ IDLE_S: Final = 75
 """Time in seconds after which a connection without a request is closed."""
 BACKLOG: Final = 128
 """Maximum number of browsers that wait for a connection."""
+MAX_HEADER_BYTES: Final = 256 * 1024
+"""Maximum size of a header. Browsers also send the cookies of other sites in the domain."""
 GRACE_S: Final = 1.0
 """Time in seconds for requests that are running when the console stops."""
 _log = logging.getLogger("vigil.console")
@@ -56,9 +59,11 @@ async def serve(options: argparse.Namespace) -> None:
                 str(answer.get("cluster", "")),
                 str(answer.get("node", "")),
                 clusters=tuple(each.rstrip("/") for each in options.cluster),
+                proxies=tuple(options.proxy),
             )
         ),
         access_log=None,
+        max_field_size=MAX_HEADER_BYTES,
         keepalive_timeout=IDLE_S,
         shutdown_timeout=GRACE_S,
     )
@@ -150,6 +155,14 @@ def start(arguments: Sequence[str]) -> int:
         default=[],
         metavar="URL",
         help="console of another cluster, for the page Clusters; may be repeated",
+    )
+    parser.add_argument(
+        "--proxy",
+        action="append",
+        default=[],
+        type=ipaddress.ip_network,
+        metavar="ADDRESS",
+        help="address or network of a reverse proxy whose X-Forwarded-For is true; may be repeated",
     )
     parser.add_argument("--run-dir", help="whose daemon to ask (also: VIGIL_RUN_DIR)")
     options = parser.parse_args(arguments)

@@ -15,6 +15,7 @@ from crm.console.advice import advice, offer_of
 from crm.verbs.status.headline import Health
 
 FOLDER: Final = Path(__file__).parent / "templates"
+STATIC: Final = Path(__file__).parent / "static"
 SYMBOLS: Final = {
     Health.GOOD: "check",
     Health.BUSY: "busy",
@@ -63,10 +64,12 @@ class Html:
             undefined=StrictUndefined,
             auto_reload=False,
         )
-        self._environment.filters.update(clock=clock, code=code, doing=doing, span=span, state=state)
+        self._environment.filters.update(clock=clock, date=date, code=code, doing=doing, span=span, state=state)
         self._environment.globals.update(
             Health=Health, symbols=SYMBOLS, advice=advice, offer_of=offer_of, MAX_REASON=MAX_REASON
         )
+        # Browsers keep scripts and styles. After an update, these need new addresses.
+        self._environment.globals["edition"] = int(max(each.stat().st_mtime for each in STATIC.iterdir()))
 
     def render(self, name: str, **values: Any) -> Markup:
         """Return the HTML of a template with these values."""
@@ -86,6 +89,11 @@ def clock(seconds: float, now: float | None = None) -> str:
     today = time.localtime(now)
     same = (moment.tm_year, moment.tm_yday) == (today.tm_year, today.tm_yday)
     return time.strftime("%H:%M" if same else "%Y-%m-%d %H:%M", moment)
+
+
+def date(seconds: float, form: str = "%A, %Y-%m-%d") -> str:
+    """Return a day, or other parts of a time, in this node's time zone."""
+    return time.strftime(form, time.localtime(seconds))
 
 
 def code(text: str) -> Markup:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import re
 import secrets
 import time
 from collections.abc import Callable
@@ -20,9 +21,11 @@ if TYPE_CHECKING:
     from crm.verbs.target import Target
 
 MAX_JOBS: Final = 200
-"""Maximum number of actions that are kept. Progress pages of older actions do not exist any more."""
+"""Maximum number of actions that are kept. The outcome of older ones is not known any more."""
 QUICK_S: Final = 1.0
 """Time in seconds within which most actions are accepted or refused. Those that wait for the cluster take longer."""
+_ID: Final = re.compile(r"[0-9a-f]{16}-(?P<began>[0-9]{1,13})-(?P<about>(?:[0-9a-f]{2})*)")
+"""An id has all that another console needs to show what has happened since."""
 
 
 @dataclass(eq=False, slots=True)
@@ -42,6 +45,8 @@ class Job:
     problem: ApiError | None = None
     warnings: list[str] = field(default_factory=list)
     reason: str = ""
+    lost: bool = False
+    """True if another console, or an earlier run of this one, has begun the action."""
 
 
 @dataclass(slots=True)
@@ -57,6 +62,9 @@ class Jobs:
     def find(self, identity: str, user: str) -> Job | None:
         """Return an action of this user, or None if there is none with this id."""
         found = self._known.get(identity)
+        if found is None and (parts := _ID.fullmatch(identity)):
+            about = bytes.fromhex(parts["about"]).decode(errors="replace")
+            return Job(identity, user, "Your action", about, int(parts["began"]), lost=True)
         return found if found is not None and found.user == user else None
 
     async def begin(

@@ -18,20 +18,20 @@ import json
 import time
 from collections.abc import AsyncGenerator, Collection, Mapping
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from crm.api import errors
 from crm.api.errors import ApiError
-from crm.api.users import groups_of
-from crm.cib import acl, xml
+from crm.cib import xml
+from crm.cib.windows import Window, windows
+from crm.verbs.status.headline import Headline, Health, headline
 from crm.verbs.status.merge import is_enough, merged
 from crm.verbs.status.model import ClusterStatus
 from crm.verbs.status.read import read
 from crm.verbs.tickets import Ticket, tickets_in
 
 if TYPE_CHECKING:
-    from lxml import etree
-
     from crm.api.aio import AsyncClient
     from crm.console.daemon import Daemon
     from crm.verbs.target import Target
@@ -61,21 +61,49 @@ PING_S: Final = 3.0
 
 If this event does not come either, the browser continues with another node. A dead machine closes no connection.
 """
+SILENT_S: Final = 9.0
+"""Time in seconds without an answer of the daemon after which pages count as out of date."""
 CHECK_S: Final = 30.0
 """Time in seconds after which the session of an open page is checked again. It may have ended in the meantime."""
+
+VERDICTS: Final = {
+    Health.GOOD: "✓ OK",
+    Health.BUSY: "… Changing",
+    Health.WARNING: "! Warning",
+    Health.UNKNOWN: "? Unknown",
+    Health.DOWN: "✗ Down",
+    Health.OFF: "○ Stopped",
+}
+"""The health of the cluster for the title of a tab."""
+ALIVE: Final = b"event: alive\ndata: \n\n"
 
 Parts = Mapping[str, str]
 """HTML by the id of its element, in the order of the page."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Snapshot:
     """The state of the cluster at one time, limited to what one user may see."""
 
     status: ClusterStatus
     may_change: bool = True
-    """Whether buttons are shown. The daemon decides what they may do."""
+    """Whether the user may change anything at all."""
     tickets: tuple[Ticket, ...] = ()
+    windows: tuple[Window, ...] = ()
+    writes: frozenset[str] | None = None
+    """What access control lists let the user change, as `cib.brief` says it. None: they do not apply."""
+    user: str = ""
+
+    @cached_property
+    def headline(self) -> Headline:
+        return headline(self.status)
+
+    @cached_property
+    def verdict(self) -> Mapping[str, str]:
+        """The state for the frame of every page. `basis` changes when a rehearsal becomes out of date."""
+        status, head = self.status, self.headline
+        facts = (status.version.rpartition(".")[0], [each.state for each in status.nodes], head.health, head.text)
+        return {"health": head.health, "word": VERDICTS[head.health], "basis": digest({"": repr(facts)})}
 
 
 async def take(client: AsyncClient, user: str, known: Snapshot | None = None, names: Collection[str] = ()) -> Snapshot:
@@ -85,17 +113,18 @@ async def take(client: AsyncClient, user: str, known: Snapshot | None = None, na
     """
     names = sorted(names) if known is not None and len(names) <= MAX_CHANGED else []
     overview = await client.call("status")
-    text = (await client.call("cib.brief", resources=names))["xml"]
+    brief = await client.call("cib.brief", resources=names)
+    writes = None if brief.get("writes") is None else frozenset(brief["writes"])
 
     def understand() -> Snapshot:
-        cib = xml.parse(text)
+        cib = xml.parse(brief["xml"])
         status = read(cib, overview, int(time.time()))
         # The policy engine's model of the cluster refers to itself. Without this, several of them would wait to be
         # collected.
         gc.collect()
         if names and known is not None:
             return replace(known, status=merged(known.status, status))
-        return Snapshot(status, may_change(cib, user), tuple(tickets_in(cib)))
+        return Snapshot(status, writes != frozenset(), tuple(tickets_in(cib)), windows(cib), writes, user)
 
     found = await asyncio.to_thread(understand)
     if names and known is not None and not is_enough(known.status, found.status):
@@ -119,16 +148,16 @@ class Page(Protocol):
         """Return the whole page with these parts."""
 
 
-def may_change(cib: etree._Element, user: str) -> bool:
-    """Return whether the access control lists let a user change resources or nodes.
+class Frame:
+    """What a page without live parts follows: only the verdict and the connection."""
 
-    If the user may not read the lists, return True: the daemon decides later.
-    """
-    if not acl.restricted(cib, user) or xml.section(cib, "acls") is None:
-        return True
-    permissions = acl.Permissions(cib, user, groups_of(user))
-    sections = (xml.section(cib, name) for name in ("resources", "constraints", "nodes"))
-    return any(permissions.of(each) is acl.Access.WRITE for each in sections if each is not None)
+    address = "/frame"
+
+    def parts(self, snapshot: Snapshot, target: Target) -> Parts:
+        return {}
+
+    def body(self, parts: Parts) -> str:
+        return ""
 
 
 @dataclass(eq=False, slots=True)
@@ -152,8 +181,14 @@ class Watch:
         self._messages: dict[tuple[str, int, int], bytes] = {}
         self.snapshot: Snapshot | None = None
         self.problem: ApiError | None = None
+        self._reading = False
         self.heard = asyncio.Event()
         """Set when an event may have changed the status."""
+
+    @property
+    def behind(self) -> bool:
+        """True if a newer status is due."""
+        return self._reading or self.heard.is_set()
 
     def enter(self, viewer: Viewer) -> None:
         """Start the updates of a page."""
@@ -168,24 +203,19 @@ class Watch:
             self._task.cancel()
             self._task = self.snapshot = None
 
-    async def parts(self, viewer: Viewer) -> Parts | None:
-        """Return the present parts of a page; None before the first status.
-
-        Equal pages share them, so they are rendered once.
-        """
-        snapshot, page = self.snapshot, viewer.page
-        if snapshot is None:
-            return None
+    def parts(self, viewer: Viewer, snapshot: Snapshot) -> asyncio.Future[Parts]:
+        """Return the present parts of a page. Equal pages share them, so they are rendered once."""
+        page = viewer.page
         if page.address not in self._parts:
             work = self._daemon.verb(viewer.session, lambda target: page.parts(snapshot, target))
             self._parts[page.address] = asyncio.ensure_future(work)
-        return await asyncio.shield(self._parts[page.address])
+        return self._parts[page.address]
 
     def message(self, page: Page, old: Parts | None, new: Parts) -> bytes:
-        """Return the event that updates a browser from `old` to `new`; empty if they are the same."""
+        """Return the event that updates a browser from `old` to `new`, and the digest of `new`."""
         key = (page.address, id(old), id(new))
         if key not in self._messages:
-            self._messages[key] = difference(page, old, new)
+            self._messages[key] = difference(page, old, new) + event("state", digest(new))
         return self._messages[key]
 
     async def _run(self) -> None:
@@ -193,7 +223,6 @@ class Watch:
             viewer = next(iter(self._viewers))
             try:
                 async with self._daemon.user(viewer.session) as client:
-                    self.problem = None
                     await self._follow(client)
             except ApiError as error:
                 if error.code == errors.PERMISSION_DENIED:
@@ -211,13 +240,14 @@ class Watch:
     async def _follow(self, client: AsyncClient) -> None:
         heard = self.heard
         changed = Changed()
-        listener = asyncio.gather(_listen(client, heard, changed), _notice(client, heard, changed))
+        listener = asyncio.gather(_listen(client, heard, changed), _notice(client, heard, changed), self._ping(client))
         try:
             while True:
                 heard.clear()
-                began = time.monotonic()
+                began, self._reading = time.monotonic(), True
                 self.snapshot = await take(client, self._user, self.snapshot, changed.taken())
                 self._parts, self._messages = {}, {}
+                self.problem, self._reading = None, False
                 self._tell()
                 rest = max(SETTLE_S, REST * (time.monotonic() - began))
                 with contextlib.suppress(TimeoutError):
@@ -228,9 +258,26 @@ class Watch:
             listener.cancel()
             await asyncio.gather(listener, return_exceptions=True)
 
+    async def _ping(self, client: AsyncClient) -> None:
+        """Notice a daemon that hangs. It sends no events, just like that of a calm cluster."""
+        while True:
+            await asyncio.sleep(PING_S)
+            try:
+                async with asyncio.timeout(SILENT_S):
+                    with contextlib.suppress(ApiError):  # A refusal is an answer, and `_listen` sees a closed socket.
+                        await client.call("membership")
+            except TimeoutError:
+                self.problem = ApiError(errors.TIMEOUT, "the daemon does not answer")
+                self.heard.set()
+                self._tell()
+
     def _tell(self) -> None:
         for viewer in self._viewers:
             viewer.changed.set()
+
+    @property
+    def sign_of_life(self) -> bytes:
+        return ALIVE if self.problem is None else event("problem", self.problem.message)
 
     @property
     def empty(self) -> bool:
@@ -304,46 +351,62 @@ class Watches:
     def current(self, user: str) -> Snapshot | None:
         """Return the last status, if a page of this user keeps it current."""
         watch = self._of.get(user)
-        return None if watch is None or watch.problem is not None else watch.snapshot
+        return None if watch is None or watch.problem is not None or watch.behind else watch.snapshot
 
     def look_again(self, user: str) -> None:
         """Update the pages of this user, because something outside the cluster has changed."""
         if user in self._of:
             self._of[user].heard.set()
 
-    async def stream(self, user: str, viewer: Viewer, state: str = "") -> AsyncGenerator[bytes, None]:
+    async def stream(
+        self, user: str, viewer: Viewer, state: str = "", linger_s: float = 0
+    ) -> AsyncGenerator[bytes, None]:
         """Yield server-sent events until the browser disconnects or the session ends.
 
-        `state`: the digest of the parts with which the page was loaded.
+        `state`: the digest of the parts with which the page was loaded. `linger_s`: how long the status stays current
+        afterwards, for a browser that will ask again.
         """
         watch = self._of.setdefault(user, Watch(self._daemon, user))
         watch.enter(viewer)
         shown: Parts | None = None
         due = time.monotonic() + CHECK_S
+        if not watch.behind:  # Else the browser may have a newer page than the watch.
+            viewer.changed.set()
         try:
             while watch.has(viewer):
                 if time.monotonic() >= due:
                     if await self._is_over(viewer):
                         break
                     due = time.monotonic() + CHECK_S
-                viewer.changed.clear()
-                if watch.problem is not None:
-                    yield event("problem", watch.problem.message)
-                elif (parts := await self._parts(watch, viewer)) is not None and parts is not shown:
-                    same = shown is None and state == digest(parts)
-                    text = b"" if same else watch.message(viewer.page, shown, parts)
-                    shown = parts
-                    yield text or event("same", "")
-                try:
+                with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(PING_S):
                         await viewer.changed.wait()
-                except TimeoutError:
-                    yield event("alive", "") if watch.problem is None else event("problem", watch.problem.message)
+                if watch.problem is not None or not viewer.changed.is_set() or (snapshot := watch.snapshot) is None:
+                    viewer.changed.clear()
+                    yield watch.sign_of_life
+                    continue
+                viewer.changed.clear()
+                work = watch.parts(viewer, snapshot)
+                while not work.done() and not (await asyncio.wait([work], timeout=PING_S))[0]:
+                    yield watch.sign_of_life
+                verdict = event("verdict", json.dumps(snapshot.verdict))
+                try:
+                    parts = work.result()
+                except ApiError as error:  # For example, the page's resource was deleted.
+                    yield verdict + event("outdated", error.message)
+                    continue
+                same = not parts or (shown is None and state == digest(parts))
+                text = b"" if same else watch.message(viewer.page, shown, parts)
+                shown = parts
+                yield verdict + text + event("same", "")
             yield event("ended", "")
         finally:
-            watch.leave(viewer)
-            if watch.empty and self._of.get(user) is watch:
-                del self._of[user]
+            asyncio.get_running_loop().call_later(linger_s, self._leave, user, watch, viewer)
+
+    def _leave(self, user: str, watch: Watch, viewer: Viewer) -> None:
+        watch.leave(viewer)
+        if watch.empty and self._of.get(user) is watch:
+            del self._of[user]
 
     async def _is_over(self, viewer: Viewer) -> bool:
         """Return whether the session of an open page has ended. It has not ended if the daemon is only unavailable."""
@@ -352,12 +415,6 @@ class Watches:
         except ApiError as error:
             return error.code == errors.PERMISSION_DENIED
         return False
-
-    async def _parts(self, watch: Watch, viewer: Viewer) -> Parts | None:
-        try:
-            return await watch.parts(viewer)
-        except ApiError:  # the watch finds out what is wrong with the daemon
-            return None
 
 
 def digest(parts: Parts) -> str:

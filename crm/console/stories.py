@@ -20,6 +20,10 @@ from crm.verbs.status.services import MAX_NAMED, everything, health, leaves, nam
 
 Record = Mapping[str, Any]
 FAILED: Final = frozenset(("peer_lost", "fenced", "fence_failed", "remote_lost", "crm_absent"))
+REQUESTS: Final = frozenset(("requested", "confirmed_off"))
+"""Records of what a person has asked for. They have no cause, and a remark before them has the reason."""
+REMARK_MS: Final = 10_000
+"""Time in milliseconds within which a request follows its remark."""
 TOGETHER_MS: Final = 1500
 """Time in milliseconds within which equal sentences from several nodes are one step."""
 
@@ -52,18 +56,40 @@ class Story:
     steps: tuple[Step, ...]
     back: str = ""
     setback: str = ""
+    reason: str = ""
+    """What the person who began it gave as the reason."""
+    change: Record | None = None
+    """The record of the change of the configuration with which a person began it."""
 
 
 def stories(records: Iterable[Record], status: ClusterStatus | None = None) -> list[Story]:
     """Return the stories worth reading, newest first."""
     by_cause: dict[str, list[Record]] = {}
+    asked = []
     for record in records:
-        if record.get("cause"):
+        if record["event"] in ("remark", *REQUESTS):
+            asked.append(record)
+        elif record.get("cause"):
             by_cause.setdefault(str(record["cause"]), []).append(record)
     found = [
         tell(cause, [*_before(each, by_cause), *each], status) for cause, each in by_cause.items() if _matters(each)
     ]
-    return sorted(found, key=lambda story: -story.began_ms)
+    return sorted([*found, *_requests(asked)], key=lambda story: -story.began_ms)
+
+
+def _requests(records: Sequence[Record]) -> list[Story]:
+    """Return a story without steps for each request, and for each remark that no request follows."""
+    found: list[Story] = []
+    remark: Record | None = None
+    for record in sorted(records, key=lambda each: (each["node"], each["by"], each["time_ms"], each["order"])):
+        reason = ""
+        same = remark is not None and all(remark[key] == record[key] for key in ("node", "by"))
+        if remark and same and record["event"] in REQUESTS and record["time_ms"] - remark["time_ms"] <= REMARK_MS:
+            found.pop()
+            reason = str(remark["text"])
+        remark = record if record["event"] == "remark" else None
+        found.append(Story("", words.sentence(record), int(record["time_ms"]), 0, 0, words.INFO, (), reason=reason))
+    return found
 
 
 def _before(records: Sequence[Record], by_cause: Mapping[str, Sequence[Record]]) -> list[Record]:
@@ -89,21 +115,34 @@ def tell(cause: str, records: Sequence[Record], status: ClusterStatus | None = N
     told = told or list(records)
     begin = min(_begin(each) for each in told)
     steps: list[Step] = []
+    last: dict[str, int] = {}
     for each in told:
         at, text, node = _begin(each) - begin, plain_events.sentence(each), str(each.get("node", ""))
-        same = next((i for i, step in enumerate(steps) if step.text == text and at - step.at_ms <= TOGETHER_MS), None)
-        if same is not None:
+        if (same := last.get(text)) is not None and at - steps[same].at_ms <= TOGETHER_MS:
             step = steps[same]
             nodes = tuple(dict.fromkeys((*step.nodes, node)))
             steps[same] = Step(step.at_ms, step.took_ms, text, nodes, step.level)
             continue
+        last[text] = len(steps)
         steps.append(Step(at, int(each["time_ms"]) - begin - at, text, (node,), words.level(each)))
     end = max(int(each["time_ms"]) for each in told) - begin
     levels = {step.level for step in steps}
     level = next((each for each in (words.ERROR, words.WARNING) if each in levels), words.INFO)
     story = Story(cause, _title(told), begin, end, 0, level, tuple(steps))
     lost = any(each["event"] in ("peer_late", "peer_lost") for each in told)
-    return _with_outcome(story, told, status) if lost else story
+    if lost:
+        return _with_outcome(story, told, status)
+    own = (each for each in told if each["event"] == "cib_changed" and each.get("cause") == cause)
+    if (change := next((each for each in own if each.get("by") != "the cluster"), None)) is None:
+        return story
+    failed = {_resource(each): None for each in told if _decides(each) and not each.get("ok")}
+    return replace(
+        story,
+        title=plain_events.sentence(change),
+        setback=f"{listed(list(failed), MAX_NAMED)} failed" if failed else "",
+        reason=plain_events.program_and_reason(str(change.get("by")))[1],
+        change=change,
+    )
 
 
 def _with_outcome(story: Story, records: Sequence[Record], status: ClusterStatus | None) -> Story:

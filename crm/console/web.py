@@ -27,6 +27,7 @@ from crm.console.daemon import Daemon, SessionOverError
 from crm.console.html import Html
 from crm.console.jobs import Jobs
 from crm.console.live import ASK_AGAIN_S, Page, Snapshot, Watches, digest, take
+from crm.console.proxies import Network
 from crm.verbs.logins import login_links
 
 COOKIE: Final = web.AppKey("cookie", str)
@@ -44,6 +45,7 @@ STATUS: Final = {
 PAGES: Final = (
     ("/", "Overview"),
     ("/history", "History"),
+    ("/availability", "Availability"),
     ("/what-if", "What if?"),
     ("/configuration", "Configuration"),
 )
@@ -83,6 +85,7 @@ class Console:
     """Name of the cluster in the last status. Pages show it."""
     patience_s: float = 15.0
     """Time in seconds that a form waits for a daemon that restarts."""
+    proxies: tuple[Network, ...] = ()
     watches: Watches = field(init=False)
     jobs: Jobs = field(init=False)
 
@@ -112,7 +115,7 @@ class Console:
         parts = await self.daemon.verb(visitor.session, lambda target: page.parts(snapshot, target))
         body = Markup(page.body(parts))
         live = f"/live{request.path_qs}"
-        return self.page(request, visitor, title, body, live=live, state=digest(parts))
+        return self.page(request, visitor, title, body, live=live, state=digest(parts), snapshot=snapshot)
 
     def page(
         self,
@@ -124,20 +127,24 @@ class Console:
         status: int = 200,
         live: str = "",
         state: str = "",
+        snapshot: Snapshot | None = None,
     ) -> web.StreamResponse:
         """Return a whole page around `body`."""
         first = "/" + request.path.split("/")[1]
+        snapshot = snapshot or (self.watches.current(visitor.name) if visitor else None)
         text = self.html.render(
             "layout.html",
             title=title,
             body=body,
-            cluster=self.name if visitor else "",
+            cluster=(self.name or self.cluster) if visitor else "",
             pages=(*PAGES, *((("/clusters", "Clusters"),) if self.clusters else ())),
             active=first,
             user=visitor.name if visitor else "",
             csrf=visitor.csrf if visitor else "",
             live=live,
             state=state,
+            verdict=snapshot.verdict if snapshot else None,
+            posted=request.method == "POST",
             node=self.node or "this node",
         )
         return web.Response(text=text, status=status, content_type="text/html")
@@ -205,7 +212,7 @@ async def _check(console: Console, visitor: Visitor, *, patient: bool) -> None:
 
 def check_form(visitor: Visitor, form: Mapping[str, object]) -> None:
     """Raise ApiError unless the form comes from a page of this session."""
-    if not hmac.compare_digest(str(form.get("csrf", "")), visitor.csrf):
+    if not hmac.compare_digest(str(form.get("csrf", "")).encode(errors="replace"), visitor.csrf.encode()):
         raise ApiError(
             errors.BAD_REQUEST, "this form is from an earlier login. Load the page again, and repeat your entries"
         )
@@ -247,6 +254,7 @@ def refusal(console: Console, request: web.Request, visitor: Visitor | None, err
         "refusal.html",
         error=error,
         away=error.code == errors.UNAVAILABLE,
+        elsewhere=console.elsewhere,
         missing=error.code == errors.NOT_FOUND,
         node=console.node or "this node",
     )

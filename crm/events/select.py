@@ -67,7 +67,7 @@ GROUPS: Final[Mapping[str, frozenset[str]]] = {
         )
     ),
     "attribute": frozenset(("attributes", "change")),
-    "configuration": frozenset(("cib_changed", "cib_taken", "cib_missing", "kept_aside", "remark")),
+    "configuration": frozenset(("cib_changed", "cib_taken", "cib_missing", "kept_aside", "remark", "requested")),
     "decision": frozenset(
         (
             *("decide", "decision_failed", "transition", "transition_end", "transition_left", "transition_stuck"),

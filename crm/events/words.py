@@ -224,6 +224,7 @@ def _maintenance_ending(record: Record) -> str:
 
 SENTENCES: Final[dict[str, Callable[[Record], str]]] = {
     "maintenance_ending": _maintenance_ending,
+    "requested": lambda r: f"{r['by']} {r['text']}",
     "remark": lambda r: f"{r['by']} gave a reason for {r['about']}: {r['text']}",
     "peer_late": lambda r: f"heartbeat of {r['peer']} missed: silent for {r['silent_ms']} ms",
     "peer_deaf": lambda r: f"{r['peer']} is heard, but does not hear this node or has formed another view",

@@ -287,7 +287,7 @@ def restart(
     if not force and (reason := hands_off.starts_nothing(read(target))):
         raise VerbError(UNSAFE, f"{owner.id} would stop and not start again: {reason}", subject="resource")
     deadline = time.monotonic() + limit_s
-    ban = ban_for_restart(target, resource, node)
+    ban = _Stop(target, owner.id, ban_for_restart(target, resource, node), whole=node is None)
     with ended_as_interrupted(), _held(ban.renew, ban.remove):
         while not _idle_by(target, min(deadline, ban.renewal)) or _active(target, owner.id, node):
             if time.monotonic() >= deadline:
@@ -383,6 +383,48 @@ class TemporaryBan:
         except ApiError as error:
             if error.code != errors.UNSAVED:
                 raise
+
+
+class _Stop:
+    """Keeps a resource stopped for its restart.
+
+    A ban is the first choice, because it ends by itself. Access control lists may only permit the target role, which
+    stops the `whole` resource.
+    """
+
+    def __init__(self, target: Target, resource: str, ban: TemporaryBan, *, whole: bool) -> None:
+        self._target, self._resource, self._ban, self._whole = target, resource, ban, whole
+        self._undo: Callable[[], object] | None = ban.remove
+        self.renewal = 0.0
+
+    def renew(self) -> None:
+        try:
+            self._ban.renew()
+            self.renewal = self._ban.renewal
+        except ApiError as error:
+            if error.code != errors.PERMISSION_DENIED or self.renewal or not self._whole:
+                raise
+            self._stop_by_role()
+
+    def _stop_by_role(self) -> None:
+        before = values.get(self._target, self._resource, TARGET_ROLE, "meta")
+        self._undo, self.renewal = lambda: self._set_role(before), float("inf")
+        try:
+            self._set_role("Stopped")
+        except ApiError as error:
+            if error.code == errors.PERMISSION_DENIED:
+                self._undo = None
+            raise
+
+    def _set_role(self, role: str | None) -> None:
+        if role is None:
+            values.delete(self._target, self._resource, TARGET_ROLE, "meta", exactly=True)
+        else:
+            values.put(self._target, self._resource, TARGET_ROLE, role, "meta", exactly=True)
+
+    def remove(self) -> None:
+        if self._undo is not None:
+            self._undo()
 
 
 @contextmanager

@@ -189,7 +189,7 @@ def test_a_move_shows_its_plan_first_and_its_progress_afterwards(lab: LabCluster
 def test_fencing_a_node_requires_typing_its_name(lab: LabCluster, page: Page) -> None:
     page.goto(f"{lab.lab.console_url('n1')}/do?command=crm node fence n3")
     expect(page.locator("#plan")).to_contain_text("n3 is fenced")
-    page.get_by_role("textbox").fill("n2")
+    page.get_by_label("to confirm").fill("n2")
     page.get_by_role("button", name="Switch n3").click()
     expect(page).to_have_url(re.compile("/do"))  # the browser does not send it
     form = {"command": "crm node fence n3", "typed": "n2", "csrf": page.locator("[name=csrf]").first.input_value()}

@@ -5,10 +5,12 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Final
 
 from crm.commands.costs import Client, Stance, sentences
+from crm.console.changes import Changes
 from crm.console.commands import Command
 from crm.console.pages import grid, lookup
 from crm.console.pages.resource import said
-from crm.verbs.status.headline import Health, headline, health, leaves
+from crm.console.rights import Rights
+from crm.verbs.status.headline import Health, health, leaves, services
 
 if TYPE_CHECKING:
     from crm.console.html import Html
@@ -49,23 +51,29 @@ class PlanPage:
         self._html = html
         self._command = command
         self._csrf = csrf
-        self._may_change = True
         # Another login of the same user has another form, so the two share no page.
         self.address = f"/do?command={command.text}#{csrf}"
 
     def parts(self, snapshot: Snapshot, target: Target) -> Parts:
-        self._may_change = snapshot.may_change
+        allowed = Rights(snapshot, target).run(self._command.text)
         found = self._command.review(target)
         warnings = [each.text for each in found.costs(Client.CONSOLE.kinds(Stance.WARNS))]
         warnings += [f"{each.element}: {each.message}" for each in found.without_effect()]
         lost = sentences(found.costs(Client.CONSOLE.kinds(Stance.ASKS)))
         view = self._html.parts("action.parts.html")
-        return {"plan": str(view.plan(found.plan, warnings, lost, WORDS, place, DISTURBING, self._command))}
+        promoted = {each.what.partition(":")[0] for each in found.steps or () if each.change == "Promote"}
+        standbys = [
+            each
+            for each in snapshot.status.standbys
+            if each.instance in promoted or each.resource == self._command.about
+        ]
+        return {
+            "plan": str(view.plan(found.plan, warnings, lost, WORDS, place, DISTURBING, self._command, standbys)),
+            "consent": str(view.consent(self._command, allowed)),
+        }
 
     def body(self, parts: Parts) -> str:
-        return self._html.render(
-            "plan.html", parts=parts, command=self._command, csrf=self._csrf, may_change=self._may_change
-        )
+        return self._html.render("plan.html", parts=parts, command=self._command, csrf=self._csrf)
 
 
 class ProgressPage:
@@ -79,20 +87,39 @@ class ProgressPage:
     def parts(self, snapshot: Snapshot, target: Target) -> Parts:
         job, status = self._job, snapshot.status
         busy = not job.ended_ms
-        found = said(target, [""], since_ms=job.began_ms, kinds=["resource", "fencing", "configuration"])
+        found = said(
+            target,
+            [""],
+            Changes(target, snapshot.user),
+            since_ms=job.began_ms,
+            kinds=["resource", "fencing", "configuration"],
+        )
         rows = _rows(status, job.about)
         view = self._html.parts("action.parts.html")
-        still_down = any(health is Health.DOWN for _, health, _ in rows)
-        done = Health.WARNING if still_down else Health.GOOD
-        how = Health.DOWN if job.problem is not None else Health.BUSY if busy else done
+        setback = _setback(status, job, rows)
+        done = Health.WARNING if setback else Health.GOOD
+        how = Health.UNKNOWN if job.lost else Health.DOWN if job.problem else Health.BUSY if busy else done
+        first = snapshot.writes is None and len(services(status)) <= 1
+        standbys = [each for each in status.standbys if each.resource == job.about]
         return {
-            "state": str(view.progress(job, how, status.activity, rows)),
-            "headline": str(view.after(headline(status), how)),
+            "state": str(view.progress(job, how, status.activity, rows, setback, first)),
+            "headline": str(view.after(snapshot.headline, how)),
+            "replication": str(self._html.parts("daily.parts.html").replication(standbys)),
             "happened": str(self._html.parts("resource.parts.html").happened(found)),
         }
 
     def body(self, parts: Parts) -> str:
         return self._html.render("progress.html", parts=parts)
+
+
+def _setback(status: ClusterStatus, job: Job, rows: list[tuple[str, Health, str]]) -> tuple[str, str] | None:
+    """Return a resource with which something has gone wrong since the action began, and what."""
+    if down := [name for name, how, _ in rows if how is Health.DOWN]:
+        return down[0], "is still down"
+    if failed := [each for each in status.failures if each.when >= job.began_ms // 1000 and not each.ignored]:
+        return failed[-1].resource, f"failed on {failed[-1].node}"
+    stopped = (each for each in services(status) if any(leaf.since >= job.began_ms // 1000 for leaf in leaves(each)))
+    return next(((each.id, "is down") for each in stopped if health(each) is Health.DOWN), None)
 
 
 def _rows(status: ClusterStatus, name: str) -> list[tuple[str, Health, str]]:

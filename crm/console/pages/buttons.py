@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from urllib.parse import quote
 
+from crm.console.pages.holds import all_in_maintenance
 from crm.verbs.status.headline import leaves
 from crm.verbs.status.model import ClusterStatus, NodeStatus, ResourceStatus, State
 from crm.verbs.status.standby import AFTER_A_FAILURE
@@ -42,10 +43,12 @@ def resource_buttons(status: ClusterStatus, read: ResourceStatus) -> list[Button
         found.append(Button("Stop", f"crm resource stop {name}"))
     if any(ban.resource == name for ban in status.bans):
         found.append(Button("Let the cluster choose the node again", f"crm resource clear {name}"))
-    unmanaged = "unmanaged" in read.flags or "maintenance" in read.flags
+    if all_in_maintenance(status) or "maintenance" in read.flags:
+        # The cluster would not act. `holds` has the button that ends this maintenance.
+        return [each for each in found if each.command.split()[2] not in ("restart", "switchover")]
     found.append(
         Button("Resume automatic start and stop", f"crm resource manage {name}", "")
-        if unmanaged
+        if "unmanaged" in read.flags
         else Button("Pause automatic start and stop", f"crm resource unmanage {name}")
     )
     return found

@@ -79,7 +79,8 @@ def grid(status: ClusterStatus) -> tuple[list[Service], list[Service]]:
     fencing: list[Service] = []
     for number, read in enumerate(status.resources):
         rows = tuple(_rows(read, nodes, 0))
-        search = " ".join(dict.fromkeys(word for row in rows for word in (row.name, row.agent))).lower()
+        words = (word for row in rows for word in (row.name, row.agent, *(cell.node for cell in row.cells)))
+        search = " ".join(dict.fromkeys(words)).lower()
         how = health(read)
         folded = bool(read.children) and (many or (how is Health.GOOD and len(rows) > MANY_NODES))
         found = Service(f"s{number}", rows, how, search, folded)

@@ -2,98 +2,95 @@
 
 from __future__ import annotations
 
+import re
 import time
-from dataclasses import dataclass
+from itertools import islice
 from typing import TYPE_CHECKING, Final
 
 from aiohttp import web
+from markupsafe import Markup
 
 from crm.api import errors
 from crm.api.errors import ApiError
-from crm.cib import xml
-from crm.console.stories import Story, stories, tell
+from crm.console import log_book
+from crm.console.changes import Change, Changes, version
+from crm.console.rights import Rights
+from crm.console.stories import Story, tell
 from crm.editing import difference
 
 if TYPE_CHECKING:
     from crm.console.web import Console, Visitor
     from crm.verbs.target import Target
 
-SPANS: Final = {"1h": 3_600_000, "1d": 86_400_000, "7d": 7 * 86_400_000}
-MAX_RECORDS: Final = 2000
-MAX_VERSIONS: Final = 12
-MAX_CHANGES: Final = 6
-"""Maximum number of changed objects that a line names. The others are counted."""
-
-
-@dataclass(frozen=True, slots=True)
-class Version:
-    """A configuration on this node's disk. `changes`: what was added, deleted or changed, in words."""
-
-    serial: int
-    written: int
-    who: str
-    changes: tuple[str, ...]
+SPANS: Final = {"1h": 3_600_000, "1d": 86_400_000, "7d": 7 * 86_400_000, "all": 0}
+MAX_RECORDS: Final = 5000
+"""Maximum number of records of one story. Its page says so if there are more."""
+FIRST_VERSIONS: Final = 5
+"""Number of versions below the log book."""
 
 
 async def show(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:
-    """Show past events, grouped by cause, and the last versions of the configuration."""
-    span = request.query.get("last", "1d")
-    last_ms = SPANS.get(span, SPANS["1d"])
-    status = (await console.snapshot(visitor)).status
+    """Show a page of the log book, and the last versions of the configuration."""
+    span = request.query["last"] if request.query.get("last") in SPANS else "all"
+    before_ms, snapshot = _before(request), await console.snapshot(visitor)
 
-    def read(target: Target) -> tuple[list[Story], list[str], list[Version]]:
-        found = target.call("events.query", last_ms=last_ms, limit=MAX_RECORDS)
-        return stories(found["events"], status), found["missing"], versions(target)
+    def render(target: Target) -> Markup:
+        changes = Changes(target, visitor.name)
+        sheet = log_book.read(target, snapshot.status, before_ms, SPANS[span])
+        return console.html.render(
+            "history.html",
+            sheet=sheet,
+            entries=[log_book.worded(each, changes) for each in sheet.stories],
+            versions=[] if before_ms else list(islice(changes.below(), FIRST_VERSIONS)),
+            first=not before_ms,
+            spans=SPANS,
+            span=span,
+        )
 
-    told, missing, changes = await console.daemon.verb(visitor.session, read)
-    body = console.html.render(
-        "history.html", stories=told[:60], missing=missing, versions=changes, spans=SPANS, span=span
+    return console.page(request, visitor, "History", await console.daemon.verb(visitor.session, render))
+
+
+async def versions(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:
+    """Show a page of the configurations that this node has on its disk."""
+    before = _before(request)
+    found = await console.daemon.verb(
+        visitor.session, lambda target: list(islice(Changes(target, visitor.name).below(before), log_book.PAGE))
     )
-    return console.page(request, visitor, "History", body)
+    body = console.html.render("versions.html", versions=found, first=not before)
+    return console.page(request, visitor, "Versions", body)
 
 
 async def story(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:
     """Show a cause with all events that it led to."""
-    cause = request.match_info["cause"]
+    cause, snapshot = request.match_info["cause"], await console.snapshot(visitor)
 
-    def read(target: Target) -> list[dict[str, object]]:
-        events: list[dict[str, object]] = target.call("events.query", cause=cause, limit=MAX_RECORDS)["events"]
-        return events
+    def render(target: Target) -> tuple[Story, Markup]:
+        found = target.call("events.query", cause=cause, details=False, limit=MAX_RECORDS)
+        if not found["events"]:
+            raise ApiError(errors.NOT_FOUND, f"nothing is on record about {cause}")
+        told, change = log_book.worded(tell(cause, found["events"], snapshot.status), Changes(target, visitor.name))
+        return told, console.html.render(
+            "story.html",
+            story=told,
+            change=change,
+            lines=differences(target, change) if change else [],
+            may=Rights(snapshot, target),
+            cut=len(found["events"]) >= MAX_RECORDS,
+            missing=found["missing"],
+            day=time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(told.began_ms / 1000)),
+        )
 
-    found = await console.daemon.verb(visitor.session, read)
-    if not found:
-        raise ApiError(errors.NOT_FOUND, f"nothing is on record about {cause}")
-    told = tell(cause, found, (await console.snapshot(visitor)).status)
-    body = console.html.render(
-        "story.html", story=told, day=time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(told.began_ms / 1000))
-    )
+    told, body = await console.daemon.verb(visitor.session, render)
     return console.page(request, visitor, told.title, body)
 
 
-def versions(target: Target) -> list[Version]:
-    """Return the last configurations that this node has on its disk, newest first."""
-    known = target.call("cib.history")["versions"][: MAX_VERSIONS + 1]
-    documents = [xml.parse(target.call("cib.version", serial=each["serial"])["xml"]) for each in known]
-    found = []
-    for place, each in enumerate(known[:MAX_VERSIONS]):
-        document = documents[place]
-        changed = difference.changed_objects(documents[place + 1], document) if place + 1 < len(documents) else []
-        more = [f"and {len(changed) - MAX_CHANGES} more"] if len(changed) > MAX_CHANGES else []
-        who = document.get("update-user") or document.get("update-client") or "the cluster"
-        origin = document.get("update-origin")
-        found.append(
-            Version(
-                each["serial"],
-                each["written"],
-                f"{who} on {origin}" if origin else who,
-                (*map(in_words, changed[:MAX_CHANGES]), *more),
-            )
-        )
-    return found
+def differences(target: Target, change: Change) -> list[str]:
+    """Return the changed lines of the configuration, without secrets."""
+    return difference.unified(version(target, change.previous), version(target, change.serial), ("", ""))[2:]
 
 
-def in_words(change: str) -> str:
-    """Return a changed object in words: `+web` becomes "web added"."""
-    name = change[1:] if change.startswith(("+", "-")) else change
-    shown = "options of the cluster" if name == "cib-bootstrap-options" else name
-    return f"{shown} {'added' if change.startswith('+') else 'deleted' if change.startswith('-') else 'changed'}"
+def _before(request: web.Request) -> int:
+    text = request.query.get("before", "0")
+    if not re.fullmatch("[0-9]{1,15}", text):
+        raise ApiError(errors.BAD_REQUEST, f"before: expected a number, got {text!r}")
+    return int(text)

@@ -6,9 +6,10 @@ from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 from agents import secrecy
-from crm.console.pages import grid, lookup
+from crm.console.pages import grid, holds, lookup
 from crm.console.pages.buttons import node_buttons
 from crm.console.pages.resource import said
+from crm.console.rights import Rights
 from crm.verbs.target import read
 
 if TYPE_CHECKING:
@@ -47,11 +48,14 @@ class NodePage:
         ]
         fenced = [each for each in status.fencing if each.target == self._name]
         view = self._html.parts("node.parts.html")
+        may, daily = Rights(snapshot, target), self._html.parts("daily.parts.html")
         found = {
-            "state": view.state(node, grid.node_look(node), node_buttons(node) if snapshot.may_change else []),
+            "state": view.state(node, grid.node_look(node), may.only(node_buttons(node))),
+            "holds": daily.holds(holds.in_effect(snapshot, target, [node.name]), may),
+            "maintenance": daily.maintenance(node.name, may),
             "running": view.running(here),
             "fenced": view.fenced(fenced[-5:]),
-            "attributes": view.attributes(attributes),
+            "attributes": view.attributes(node.name, attributes, may.edit(*configured)),
             "happened": self._html.parts("resource.parts.html").happened(
                 said(target, [self._name], kinds=["node", "fencing"])
             ),

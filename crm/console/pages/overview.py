@@ -6,9 +6,10 @@ import re
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
-from crm.console.pages import grid
+from crm.console.pages import grid, holds
+from crm.console.rights import Rights
 from crm.verbs.status.findings import Code, Finding, Health
-from crm.verbs.status.headline import Headline, headline
+from crm.verbs.status.headline import Headline
 from crm.verbs.status.services import FENCING, everything, health, leaves
 from crm.verbs.status.standby import AFTER_A_FAILURE
 from crm.verbs.status.verdict import judge
@@ -21,8 +22,6 @@ if TYPE_CHECKING:
     from crm.verbs.status.model import ClusterStatus, Fencing
     from crm.verbs.target import Target
 
-AROUND: Final = frozenset(("headline", "notices", "tickets", "nodes", "columns"))
-"""Parts of the page that are not rows of the grid."""
 LATELY_S: Final = 12 * 3600
 """Time in seconds for which the page of a healthy cluster mentions that a node was switched off."""
 _TERMS: Final = {
@@ -100,18 +99,21 @@ class Overview:
         services, fencing = grid.grid(status)
         nodes = grid.columns(status)
         view = self._html.parts("overview.parts.html")
-        head = headline(status)
+        daily = self._html.parts("daily.parts.html")
+        head, may = snapshot.headline, Rights(snapshot, target)
         if head.health is Health.GOOD and services and all(each.health is Health.OFF for each in services):
             head = replace(head, health=Health.OFF)  # all services are stopped on purpose
         fenced = lately(status) if head.health is Health.GOOD else ()
         narrow = len(nodes) > grid.MANY_NODES
         found = {
             "headline": view.headline(
-                head, status, snapshot.may_change, fenced, ordered(head.steps), explained(head.reason, *head.steps)
+                head, status, may, fenced, ordered(head.steps), explained(head.reason, *head.steps)
             ),
-            "notices": view.notices(
-                further(status, head), MAX_FINDINGS, head, snapshot.may_change, out_of_service(status)
-            ),
+            "notices": view.notices(further(status, head), MAX_FINDINGS, head, may, out_of_service(status)),
+            "start": view.start(not services and may.add("primitive", "resources")),
+            "holds": daily.holds(holds.in_effect(snapshot, target), may),
+            "replication": daily.replication(status.standbys),
+            "maintenance": daily.maintenance("", may, bool(services)),
             "tickets": view.tickets(snapshot.tickets),
             "nodes": view.nodes(nodes, narrow),
             "columns": view.columns(nodes, narrow),
@@ -123,5 +125,5 @@ class Overview:
         return {name: str(text) for name, text in found.items()}
 
     def body(self, parts: Parts) -> str:
-        rows = [text for name, text in parts.items() if name not in AROUND]
+        rows = [text for text in parts.values() if text.startswith("<tbody")]
         return self._html.render("overview.html", parts=parts, rows=rows)

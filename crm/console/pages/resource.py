@@ -2,20 +2,27 @@
 
 from __future__ import annotations
 
+import re
 import time
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote
 
 from crm.api.errors import ApiError
-from crm.console import plain_events
-from crm.console.pages import grid, lookup, parameters
-from crm.console.pages.buttons import delete_button, resource_buttons
+from crm.console import log_book, plain_events
+from crm.console.changes import Change, Changes
+from crm.console.deeds import CLUSTER
+from crm.console.pages import grid, holds, lookup, parameters
+from crm.console.pages.buttons import Button, delete_button, resource_buttons
+from crm.console.pages.history import differences
+from crm.console.rights import Rights
 from crm.console.stories import TOGETHER_MS
 from crm.events import words
+from crm.policy.related import related
 from crm.verbs import constraint_sentences
-from crm.verbs.resources import history, state_in
-from crm.verbs.status.headline import LATER, health, leaves
+from crm.verbs.resources import Record, history, state_in
+from crm.verbs.status.headline import LATER, Health, health, leaves
+from crm.verbs.status.model import State
 from crm.verbs.status.words import once
 from crm.verbs.target import read as whole
 from crm.why.answer import answer as why
@@ -27,15 +34,17 @@ if TYPE_CHECKING:
 
     from crm.console.html import Html
     from crm.console.live import Parts, Snapshot
-    from crm.verbs.status.model import Failure
+    from crm.policy.model import ClusterState
+    from crm.verbs.status.model import ClusterStatus, Failure, ResourceStatus
     from crm.verbs.target import Target
     from crm.why.candidates import Proposal
 
 SAID: Final = 12
 """Maximum number of events on the page."""
+MAX_OPERATIONS: Final = 30
+_KEY: Final = re.compile(r"_(migrate_to|migrate_from|[^_]+)_([0-9]+)$")
 MAX_PARTS: Final = 10
 """Maximum number of parts of a group or clone whose events are shown."""
-LIFETIMES: Final = (("1h", "one hour"), ("8h", "8 hours"), ("1d", "one day"), ("forever", "until somebody ends it"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,29 +124,60 @@ class ResourcePage:
         view = self._html.parts("resource.parts.html")
         names = frozenset({self._name, top.id, *(leaf.id for leaf in leaves(read))})
         failures = [each for each in status.failures if each.resource in names]
-        element = next((each for each in cib.iter("primitive") if each.get("id") == self._name), None)
-        nodes = [
-            each.name
-            for each in grid.columns(status)
-            if snapshot.may_change and each.state == "online" and each.name not in read.nodes
-        ]
-        buttons = resource_buttons(status, read) if snapshot.may_change else []
+        objects = {each.get("id"): each for each in cib.iterfind("configuration//*[@id]") if each.tag != "node"}
+        own = [objects[self._name]] if self._name in objects else []
+        element = own[0] if own and own[0].tag == "primitive" else None
+        may, daily = Rights(snapshot, target), self._html.parts("daily.parts.html")
+        places = {node for leaf in leaves(read) if leaf.state is not State.STOPPED for node in leaf.nodes}
+        nodes = grid.columns(status)
+        free = [each.name for each in nodes if places and each.state == "online" and each.name not in places]
+        buttons = may.only(resource_buttons(status, read))
+        if editable := may.edit(*own):
+            buttons.append(Button("Edit", "", address=f"/configuration/edit/{quote(self._name, safe='')}"))
         explained = answer(cib, self._name, target)
+        changes = Changes(target, snapshot.user)
+        changed = suspects(status, cib, top, changes)
+        rules = [(each, may.edit(objects[each.id])) for each in constraint_sentences.about(cib, names)]
+        settable = editable or (element is not None and may.edit(*element.iterfind("instance_attributes/nvpair")))
+        description = own[0].get("description", "") if own else ""
         found = {
-            "state": view.state(read, health(read), grid.describe(read), buttons, top, bool(explained.facts)),
-            "move": view.move(read, nodes, LIFETIMES),
-            "why": view.why(explained, snapshot.may_change),
+            "state": view.state(
+                read, health(read), grid.describe(read), buttons, top, bool(explained.facts), description
+            ),
+            "suspects": self._html.parts("history.parts.html").suspects(
+                changed, differences(target, changed[0]) if changed else [], may
+            ),
+            "holds": daily.holds(holds.in_effect(snapshot, target, names, places), may),
+            "replication": daily.replication([each for each in status.standbys if each.resource in names], may),
+            "move": daily.placement("move", read.id, free, may),
+            "ban": daily.placement("ban", read.id, [each.name for each in nodes], may),
+            "maintenance": daily.maintenance(top.id, may),
+            "why": view.why(explained, may, bool(rules)),
             "failures": view.failures(alike(failures), bool(explained.repairs)),
             "happened": view.happened(said(target, sorted(names), kinds=["resource", "configuration"])),
-            "constraints": view.constraints(list(constraint_sentences.about(cib, names))),
-            "operations": view.operations(list(history(state_in(cib), self._name))[-30:], timeouts(element)),
-            "deletion": view.deletion([delete_button(read)] if snapshot.may_change else []),
-            "parameters": view.parameters(self._name, parameters.of_resource(element), snapshot.may_change),
+            "constraints": view.constraints(top.id, rules, may.add("rsc_location", "constraints")),
+            "operations": view.operations(operations(state_in(cib), self._name)),
+            "deletion": view.deletion([delete_button(read)] if editable else []),
+            "parameters": view.parameters(self._name, parameters.of_resource(element), settable),
         }
         return {name: str(text) for name, text in found.items()}
 
     def body(self, parts: Parts) -> str:
         return self._html.render("resource.html", parts=parts)
+
+
+def suspects(status: ClusterStatus, cib: etree._Element, top: ResourceStatus, changes: Changes) -> list[Change]:
+    """Return the changes that came soon before a service failed.
+
+    For a service that is down, also those to what it is tied to, to nodes and to the whole cluster.
+    """
+    down = health(top) is Health.DOWN
+    numbers = related(cib) if down else {}
+    tied = [each for each in status.resources if each is top or numbers.get(each.id, -1) == numbers.get(top.id)]
+    names = {each.id.partition(":")[0] for each in lookup.everything(tied)}
+    times = [each.when for each in status.failures if each.resource in names and not each.ignored]
+    times = list(filter(None, (*times, *(leaf.since for leaf in leaves(top) if down))))
+    return changes.suspects({*names, CLUSTER} if down else names, times, down=down) if times else []
 
 
 def alike(failures: Iterable[Failure]) -> list[tuple[Failure, tuple[str, ...]]]:
@@ -150,7 +190,9 @@ def alike(failures: Iterable[Failure]) -> list[tuple[Failure, tuple[str, ...]]]:
     return list(found.values())
 
 
-def said(target: Target, names: Iterable[str], **more: object) -> list[tuple[dict[str, Any], str, str]]:
+def said(
+    target: Target, names: Iterable[str], changes: Changes | None = None, **more: object
+) -> list[tuple[dict[str, Any], str, str]]:
     """Return the last events about these objects: record, sentence and level. Empty if the user may not read events.
 
     Records that several nodes have written at the same time appear once.
@@ -165,6 +207,8 @@ def said(target: Target, names: Iterable[str], **more: object) -> list[tuple[dic
     told: dict[str, tuple[dict[str, Any], str, str]] = {}
     for key in sorted(found, reverse=True):
         record, text = found[key], plain_events.sentence(found[key])
+        if changes and (change := log_book.change_of(record, changes)) and change.deeds:
+            text = change.text
         if record["event"] == "agent_said" and any(
             str(line) in other for line in record["lines"][-1:] for other in told
         ):
@@ -179,13 +223,12 @@ def said(target: Target, names: Iterable[str], **more: object) -> list[tuple[dic
     return list(told.values())
 
 
-def timeouts(element: etree._Element | None) -> dict[str, str]:
-    """Return the configured timeouts by operation and interval, as the history names them: `monitor_10000`."""
-    from agents.durations import milliseconds
-
-    if element is None:
-        return {}
-    return {
-        f"{each.get('name')}_{milliseconds(each.get('interval') or '0') or 0}": each.get("timeout") or ""
-        for each in element.iterfind("operations/op")
-    }
+def operations(state: ClusterState, name: str) -> list[tuple[Record, str, int, int]]:
+    """Return the last recorded operations with task, interval and the timeout in effect, both in milliseconds."""
+    rsc = next((each for each in state.all_resources if each.config_id == name), None)
+    found = []
+    for each in list(history(state, name))[-MAX_OPERATIONS:]:
+        if rsc is not None and (key := _KEY.search(each.key)):
+            task, interval_ms = key[1], int(key[2])
+            found.append((each, task, interval_ms, int(state.operations.meta(rsc, task, interval_ms)[1]["timeout"])))
+    return found

@@ -7,6 +7,7 @@ from urllib.parse import quote
 
 from crm.console.pages import grid, lookup
 from crm.console.pages.buttons import ticket_buttons
+from crm.console.rights import Rights
 from crm.verbs import constraint_sentences
 from crm.verbs.status.headline import health
 from crm.verbs.target import read
@@ -40,7 +41,7 @@ class TicketPage:
         ]
         losses = [(constraint_sentences.describe(each), each.get("loss-policy") or "stop") for each in needing]
         view = self._html.parts("ticket.parts.html")
-        buttons = ticket_buttons(ticket) if snapshot.may_change else []
+        buttons = Rights(snapshot, target).only(ticket_buttons(ticket))
         return {"state": str(view.state(ticket, buttons)), "needed": str(view.needed(rows, losses))}
 
     def body(self, parts: Parts) -> str:

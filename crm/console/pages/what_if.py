@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from crm.verbs.target import Target
 
 MAX_RESOURCES: Final = 200
-"""Maximum number of primitives for a rehearsal. With more of them, users would wait too long."""
+"""Maximum number of primitives for a rehearsal that begins without a question. More of them take long."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,16 +48,19 @@ class Answer:
 async def show(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:
     """Show what each fault would do to the services. With POST, the draft in the form counts as committed."""
     draft = draft_of(await request.post(), visitor.session) if request.method == "POST" else None
-    found = await console.daemon.verb(visitor.session, lambda target: answer(target, current(target), draft))
+    basis, patient = (await console.snapshot(visitor)).verdict["basis"], "wait" in request.query
+    found = await console.daemon.verb(
+        visitor.session, lambda target: answer(target, current(target), draft, patient=patient)
+    )
     kept = sealed(draft, Cover(), visitor.session) if draft is not None else ""
-    body = console.html.render("what_if.html", found=found, sealed=kept, csrf=visitor.csrf)
+    body = console.html.render("what_if.html", found=found, sealed=kept, csrf=visitor.csrf, basis=basis)
     return console.page(request, visitor, "What if?", body)
 
 
-def answer(target: Target, cib: _Element, draft: Draft | None = None) -> Answer | None:
+def answer(target: Target, cib: _Element, draft: Draft | None = None, *, patient: bool = False) -> Answer | None:
     """Rehearse the cluster. With a draft, compare the results with and without it.
 
-    Return None if the cluster is too large to wait for. Raise ApiError if the draft is invalid.
+    Return None if the cluster is large, and the user not `patient`. Raise ApiError if the draft is invalid.
     """
     wanted = cib
     if draft is not None:
@@ -65,7 +68,7 @@ def answer(target: Target, cib: _Element, draft: Draft | None = None) -> Answer 
             wanted = changed(target, cib, draft).root
         except ValueError as error:
             raise ApiError(errors.INVALID, Cover(draft.secret).message(str(error))) from None
-    if max(sum(1 for _ in each.iter("primitive")) for each in (cib, wanted)) > MAX_RESOURCES:
+    if not patient and max(sum(1 for _ in each.iter("primitive")) for each in (cib, wanted)) > MAX_RESOURCES:
         return None
     then = _rehearse(target, wanted)
     results = tuple(sorted(then.results, key=lambda each: -ORDER.index(worst(each))))

@@ -1,8 +1,7 @@
-// Keeps a page current, folds and filters. The pages can be read without it.
+// Folds, filters and logs in. The pages can be read without it.
 "use strict";
 
 const main = document.getElementById("main");
-const link = document.getElementById("link");
 const chosen = JSON.parse(sessionStorage.getItem("folds") || "{}"); // what somebody has opened or closed, by service
 
 function fragment(html) {
@@ -60,124 +59,6 @@ main.addEventListener("click", (event) => {
   sessionStorage.setItem("folds", JSON.stringify(chosen));
 });
 
-// --- staying current -------------------------------------------------------------------------------------------------
-
-// The keyboard's place survives a replacement: the same control of the same element gets it back.
-function keepingFocus(change) {
-  const active = document.activeElement;
-  const holder = active?.closest?.("[id]:not(main)");
-  const place = holder && main.contains(holder) && [...holder.querySelectorAll("a, button, input")].indexOf(active);
-  change();
-  if (holder && !document.contains(active)) {
-    const again = document.getElementById(holder.id);
-    (again?.querySelectorAll("a, button, input")[place] ?? again)?.focus?.({ preventScroll: true });
-  }
-}
-
-function replacePart(id, html) {
-  const old = document.getElementById(id);
-  const parent = old?.tagName === "TBODY" || old?.tagName === "THEAD" ? `<table>${html}</table>` : html;
-  const fresh = fragment(parent).getElementById(id);
-  if (!old || !fresh) return;
-  old.replaceWith(fresh);
-  fresh.classList.add("fresh");
-}
-
-function say(text) {
-  link.textContent = text;
-  link.hidden = !text;
-}
-
-const SILENCE_MS = 8000; // a node sends a sign of life every 3 s
-const elsewhere = []; // the consoles of other nodes; the token in `hash` works once and only for minutes
-const LONGEST_PAUSE_MS = 10000; // between attempts while no node answers
-let silence, source, pause = 1000;
-
-function heard(text) {
-  say(text);
-  pause = 1000;
-  clearTimeout(silence);
-  silence = setTimeout(moveOn, SILENCE_MS);
-}
-
-// The connection is gone: go on with this node if it answers, else with the first other one that does.
-async function moveOn() {
-  clearTimeout(silence);
-  source?.close();
-  say(`${document.body.dataset.node} does not answer. Looking for another node …`);
-  const status = await accepted();
-  if (status === 401) { location.reload(); return; } // the session is over: to the login
-  if (status === 200) { follow(); return; }
-  for (const other of elsewhere) {
-    if (await answers(other)) {
-      location.replace(`${other.origin}/login?next=${encodeURIComponent(location.pathname + location.search)}${other.hash}`);
-      return;
-    }
-  }
-  silence = setTimeout(moveOn, pause);
-  pause = Math.min(pause * 1.5, LONGEST_PAUSE_MS);
-}
-
-// Return the status with which this node answers this session; 0 when it does not answer.
-async function accepted() {
-  try {
-    return (await fetch("/live/", { method: "HEAD", cache: "no-store", signal: AbortSignal.timeout(1500) })).status;
-  } catch {
-    return 0;
-  }
-}
-
-function answers({ origin, probe }) {
-  const channel = new MessageChannel();
-  probe.postMessage(origin, [channel.port2]);
-  return new Promise((resolve) => { channel.port1.onmessage = (event) => resolve(event.data); });
-}
-
-// Keep the newest link to each console. A console that is missing stays, because this node may be the one that is cut off.
-function learn(address) {
-  const { origin, hash } = new URL(address);
-  const known = () => elsewhere.find((each) => each.origin === origin);
-  if (known()) { known().hash = hash; return; }
-  const probe = new Worker(`/static/probe.js?for=${encodeURIComponent(origin)}`);
-  probe.onmessage = () => (known() ? probe.terminate() : elsewhere.push({ origin, hash, probe }));
-}
-
-function follow() {
-  const address = new URL(document.body.dataset.live, location.origin);
-  address.searchParams.set("state", document.body.dataset.state);
-  source = new EventSource(address);
-  document.body.dataset.state = "";
-  source.addEventListener("some", (event) => {
-    heard("");
-    keepingFocus(() => {
-      for (const [id, html] of JSON.parse(event.data)) replacePart(id, html);
-      prepare(main);
-    });
-  });
-  source.addEventListener("all", (event) => {
-    heard("");
-    keepingFocus(() => {
-      const search = document.getElementById("search")?.value ?? "";
-      const troubled = document.getElementById("troubled")?.checked ?? false;
-      main.replaceChildren(fragment(JSON.parse(event.data)));
-      if (document.getElementById("search")) {
-        document.getElementById("search").value = search;
-        document.getElementById("troubled").checked = troubled;
-      }
-      prepare(main);
-    });
-  });
-  source.addEventListener("same", () => heard(""));
-  source.addEventListener("alive", () => heard(link.textContent));
-  source.addEventListener("elsewhere", (event) => JSON.parse(event.data).forEach(learn));
-  source.addEventListener("problem", (event) => say(`This page may be out of date: ${event.data}`));
-  source.addEventListener("ended", () => { source.close(); location.reload(); });
-  source.onerror = () => { setTimeout(moveOn, 200); };
-}
-
-if (document.body.dataset.live) follow();
-// Else the news that the session has ended would reload the page, and the login page would call this a surprise.
-document.querySelector('form[action="/logout"]')?.addEventListener("submit", () => source?.close());
 prepare(main);
 
 // --- login by link: the token stands behind the #, so that browsers keep it to themselves ------------------------------
@@ -186,7 +67,10 @@ const form = document.getElementById("login");
 if (form && location.hash.length > 20) {
   const token = location.hash;
   history.replaceState(null, "", location.pathname + location.search);
-  fetch("/login", { method: "POST", headers: { accept: "application/json" }, body: new URLSearchParams({ token }) })
+  const body = new URLSearchParams({ token, moving: new URLSearchParams(location.search).get("moving") ?? "" });
+  const logIn = () => fetch("/login", { method: "POST", headers: { accept: "application/json" }, body });
+  // Tabs that come from a dead node take turns, so that they share one session.
+  (navigator.locks?.request("login", logIn) ?? logIn())
     .then((answer) => answer.json())
     .then((answer) => {
       if (!answer.problem) { location.replace(form.dataset.next); return; }
@@ -231,12 +115,12 @@ if (certificate && crypto.subtle) {
 for (const card of document.querySelectorAll("[data-cluster]")) {
   const tell = (health, title, text) => {
     card.className = `headline ${health}`;
-    const icon = { good: "check", busy: "busy", warning: "warning", down: "cross" }[health] ?? "off";
+    const icon = { good: "check", busy: "busy", warning: "warning", unknown: "warning", down: "cross" }[health] ?? "off";
     card.querySelector("use").setAttribute("href", `/static/icons.svg#${icon}`);
     card.querySelector("h2").textContent = title;
     card.querySelector(".reason").textContent = text;
   };
-  const url = card.dataset.cluster;
+  const url = card.dataset.cluster || location.origin;
   const ask = async () => {
     try {
       const answer = await fetch(`${url}/summary`, { credentials: "include", signal: AbortSignal.timeout(5000) });

@@ -5,7 +5,7 @@
 
 onmessage = async ({ data: origin, ports: [reply] }) => {
   try {
-    await fetch(`${origin}/alive`, { mode: "no-cors", cache: "no-store", signal: AbortSignal.timeout(1500) });
+    await fetch(`${origin}/alive`, { mode: "no-cors", cache: "no-store", signal: AbortSignal.timeout(5000) });
     reply.postMessage(true);
   } catch {
     reply.postMessage(false);

@@ -51,6 +51,7 @@ class FencingMethods(NodeMethods):
                 return {"node": target, "action": action, "text": f"{done.text} a short time ago"}
         params = {"node": target, "action": action, "delay_ms": call.integer("delay_ms", 0) or 0}
         limit_ms = call.integer("timeout_ms", FENCE_LIMIT_MS) or FENCE_LIMIT_MS
+        self.node.journal.record("requested", {"by": name_of(call.peer), "text": f"asked to fence {target} ({action})"})
         try:
             async with asyncio.timeout(limit_ms / 1000):
                 answer: dict[str, Any] = await self.ask_dc("fence", params, self.dc_fence)

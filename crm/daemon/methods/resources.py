@@ -17,6 +17,7 @@ from crm.controller.clearing import clear, primitives_of
 from crm.controller.graph import ResourceDefinition
 from crm.controller.messages import Changes
 from crm.controller.status import Attributes, Operation, Update
+from crm.daemon.access import name_of
 from crm.daemon.clock import epoch_s
 from crm.daemon.methods.base import NodeMethods
 
@@ -56,6 +57,7 @@ class ResourceMethods(NodeMethods):
         if updates and not call.boolean("check"):
             what = resource or "all resources"
             verb = "cleaned up" if only_failed else "refreshed"
+            self.node.journal.record("requested", {"by": name_of(call.peer), "text": f"{verb} {what}"})
             await self.publish(Changes(tuple(updates), (), f"{what} {verb}"))
         return {"cleared": len(cleared), "histories": cleared}
 

@@ -33,7 +33,8 @@ _MAX_DEPTH = 4
 """Maximum length of a chain of causes that is explained."""
 _MAX_OBSTACLES = 2
 """Number of nodes whose obstacles are named, for a resource that is itself only the cause of something else."""
-_IT = re.compile(r"\bit\b")
+_IT = re.compile(r"^([^:(]*?)(?<![\w./-])it(?![\w'./-])")
+"""The first "it" in our own words. An agent's message follows a colon, or stands in parentheses."""
 FOR_ROLES = frozenset(("promotion-location", "promotion-colocation"))
 """Kinds of causes that count for the promoted role only."""
 _CONSEQUENCES = frozenset(("no-slot", "collective", "dependent", "colocation", "anticolocation"))
@@ -179,7 +180,7 @@ class Placement:
                 obstacle = f"{idle.id} {obstacle.replace(' there', f' on {each.name}')}"
             if obstacle is not None:
                 # In a longer sentence, "it" would be the resource that waits.
-                found.append(_IT.sub(rsc.id, obstacle, count=1) if node is None else obstacle)
+                found.append(_IT.sub(rf"\g<1>{rsc.id}", obstacle, count=1) if node is None else obstacle)
         return " and ".join(dict.fromkeys(found[:_MAX_OBSTACLES])) or None
 
     def why_not_promoted(self, rsc: Resource) -> str | None:

@@ -39,6 +39,8 @@ LATER: Final = re.compile(r",? then: crm resource cleanup \S+$")
 _FAILED: Final = re.compile(r"(?:\S+ )?failed (?:too often )?on ")
 """Beginning of a reason that only repeats a failed operation."""
 _NO_AGENT: Final = re.compile(r"agent (\S+) is not installed")
+RECOVERY_S: Final = 300
+"""Time in seconds after a fencing within which a failure belongs to the same outage."""
 AWAY: Final = frozenset(("offline", "UNCLEAN"))
 
 
@@ -66,10 +68,11 @@ def outage(status: ClusterStatus, down: Sequence[ResourceStatus]) -> Headline:
     # A remote node is away because its connection is down. Only after a failure is it the other way round.
     lost = [node for node in status.nodes if node.state in AWAY and (failures or node.name not in parts)]
     unknown = {node for leaf in leaves(first) if ON_LOST_NODE in leaf.flags for node in leaf.nodes}
-    times = [each.when for each in failures if each.when] + [
-        began for node in lost if (began := _lost_since(status, node.name))
-    ]
-    times = times or [leaf.since for leaf in leaves(first) if leaf.since]
+    failed = [each.when for each in failures if each.when]
+    own = min(failed or [leaf.since for leaf in leaves(first) if leaf.since], default=0)
+    times = list(filter(None, (own, *(_lost_since(status, node, own) for node in lost))))
+    if not failed:  # A stop may be that of an earlier move.
+        times = times[bool(own) :] or times
     waiting = waits_for(status, parts | unknown)
     if (error := obstacle(status)) is not None:
         reason, steps = error.text, steps_of(error)
@@ -119,12 +122,18 @@ def failures_of(status: ClusterStatus, found: Sequence[ResourceStatus]) -> list[
     return [each for each in status.failures if each.resource in parts and not each.ignored]
 
 
-def _lost_since(status: ClusterStatus, node: str) -> int:
-    """Return when the fencing of a lost node began, in seconds since 1970; 0: unknown. Earlier losses do not count."""
-    events = [each for each in status.fencing if each.target == node]
-    done = [place for place, each in enumerate(events) if each.outcome == "done"]
-    first = done[-1] + 1 if done and done[-1] + 1 < len(events) else done[-1] if done else 0
-    return events[first].began if events else 0
+def _lost_since(status: ClusterStatus, node: NodeStatus, down_s: int) -> int:
+    """Return when the fencing of a lost node began, in seconds since 1970; 0: unknown.
+
+    Earlier losses do not count. Nor does one that was over long before the service failed or stopped (`down_s`).
+    """
+    events = [each for each in status.fencing if each.target == node.name]
+    done = max((place for place, each in enumerate(events) if each.outcome == "done"), default=-1)
+    if done + 1 < len(events):
+        return events[done + 1].began
+    if not events or node.state == "UNCLEAN" or events[done].ended + RECOVERY_S < down_s:
+        return 0
+    return events[done].began
 
 
 def obstacle(status: ClusterStatus) -> Notice | None:

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from typing import Any
 
-from crm.console.pages.history import in_words
 from crm.console.stories import stories
 
 BEGIN = 1_800_000_000_000
@@ -56,13 +55,3 @@ def test_stories_are_newest_first_and_omit_automatic_changes() -> None:
 def test_records_without_a_cause_or_a_time_to_tell_are_left_out() -> None:
     assert stories([]) == []
     assert stories([record("dc", 1, "", dc="n1"), record("dc", 1, VIEW, dc="n1")]) == []
-
-
-def test_changes_of_a_version_are_shown_in_words() -> None:
-    changes = ["+web", "-db", "a-b", "cib-bootstrap-options"]
-    assert [in_words(each) for each in changes] == [
-        "web added",
-        "db deleted",
-        "a-b changed",
-        "options of the cluster changed",
-    ]

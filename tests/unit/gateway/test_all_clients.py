@@ -248,7 +248,9 @@ def send(site: Site, client: Client, shared: Shared, *, agrees: bool = True) -> 
                 return True, " ".join(each.message for each in shared.call(cluster) or ())
         with Cluster(str(site.folder)) as target:
             button = understand(shared.words)
-            page = PlanPage(pages(), button, "").parts(SimpleNamespace(may_change=True), target)["plan"]
+            page = PlanPage(pages(), button, "").parts(
+                SimpleNamespace(may_change=True, writes=None, status=SimpleNamespace(standbys=())), target
+            )["plan"]
             button.run(target, "alice", lose=agrees)
             return True, html.unescape(page)
     except ApiError as error:

@@ -1,0 +1,136 @@
+"""Read who has changed what and why, from the versions of the configuration on this node's disk."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cached_property, lru_cache, partial
+from itertools import pairwise
+from typing import TYPE_CHECKING, Any, Final
+
+from crm.api.errors import ApiError
+from crm.cib import xml
+from crm.console.deeds import MAX_NAMED, Deed, deeds
+from crm.console.plain_events import program_and_reason
+from crm.policy.reasons.words import listed
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+    from crm.verbs.target import Target
+
+SOON_S: Final = 1800
+"""Time in seconds after a change within which a failure may be its consequence."""
+WRITING_S: Final = 2
+"""Time in seconds by which a version may reach the disk later than its first consequence."""
+MAX_SUSPECTS: Final = 3
+MAX_SEARCHED: Final = 30
+"""Maximum number of versions that a page with live updates looks through."""
+MAX_REMEMBERED: Final = 1000
+Entry = dict[str, Any]
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """The step from the version `previous` to `serial`. `user` is empty if the node has missed versions in between."""
+
+    serial: int
+    previous: int
+    written: int
+    user: str
+    reason: str
+    deeds: tuple[Deed, ...]
+
+    @property
+    def what(self) -> str:
+        return listed([each.text for each in self.deeds], MAX_NAMED) if self.deeds else ""
+
+    @property
+    def text(self) -> str:
+        if not self.deeds:
+            return "No visible change" if self.previous else "The oldest version on this node"
+        return f"{self.user or 'Several changes'} {self.what}"
+
+    @property
+    def can_be_undone(self) -> bool:
+        return any(each.about for each in self.deeds)
+
+
+_remembered: Final[dict[tuple[str, int, str], Change]] = {}
+"""Changes by reader and version. A version never changes, and open pages ask at every update."""
+_lock: Final = threading.Lock()
+
+
+def version(target: Target, serial: int) -> _Element:
+    return xml.parse(target.call("cib.version", serial=serial)["xml"])
+
+
+def _epochs(text: str) -> tuple[int, int]:
+    admin_epoch, epoch, _ = map(int, text.split("."))
+    return admin_epoch, epoch
+
+
+class Changes:
+    """The changes that one user may see, newest first. Versions are only read when they are needed."""
+
+    def __init__(self, target: Target, user: str) -> None:
+        self._target, self._user = target, user
+        self._version = lru_cache(2)(partial(version, target))
+
+    @cached_property
+    def _steps(self) -> list[tuple[Entry, Entry]]:
+        try:
+            known = self._target.call("cib.history")["versions"]
+        except ApiError:
+            return []
+        return list(pairwise([*known, {}]))
+
+    def _read(self, after: Entry, before: Entry) -> Change:
+        if not before:
+            return Change(after["serial"], 0, after["written"], "", "", ())
+        key = (self._user, after["serial"], after["sha256"] + before["sha256"])
+        if (found := _remembered.get(key)) is None:
+            new, old = self._version(after["serial"]), self._version(before["serial"])
+            single = _epochs(after["version"])[1] - _epochs(before["version"])[1] == 1
+            user = (new.get("update-user") or "the cluster") if single else ""
+            reason = program_and_reason(new.get("update-client", ""))[1] if single else ""
+            at_s = after["written"]
+            found = Change(after["serial"], before["serial"], at_s, user, reason, deeds(old, new, at_s))
+            with _lock:
+                _remembered[key] = found
+                if len(_remembered) > MAX_REMEMBERED:
+                    del _remembered[next(iter(_remembered))]
+        return found
+
+    def _each(self, steps: Sequence[tuple[Entry, Entry]]) -> Iterator[Change]:
+        for step in steps:
+            with suppress(ApiError):  # The node has removed the version meanwhile, or it is damaged.
+                yield self._read(*step)
+
+    def below(self, serial: int = 0) -> Iterator[Change]:
+        """Yield the changes before a version, by default all."""
+        return self._each([step for step in self._steps if not serial or step[0]["serial"] < serial])
+
+    def leading_to(self, number: str, user: str = "") -> Change | None:
+        """Return the change that an event names by its version, such as `0.7.0`. None if it is not on the disk."""
+        steps = [step for step in self._steps if _epochs(step[0]["version"]) == _epochs(number)]
+        return next((each for each in self._each(steps) if each.user and user in ("", each.user)), None)
+
+    def beginning(self, hold: str) -> Change | None:
+        """Return the recent change that began a move, a ban or a maintenance (`Deed.holds`)."""
+        recent = self._each(self._steps[:MAX_SEARCHED])
+        return next((each for each in recent if any(deed.holds == hold for deed in each.deeds)), None)
+
+    def suspects(self, names: Collection[str], failed: Collection[int], *, down: bool) -> list[Change]:
+        """Return the changes to these objects that came soon before one of the times of a failure.
+
+        If the service is not `down` and was changed again afterwards, somebody has seen to it already.
+        """
+        steps = [step for step in self._steps[:MAX_SEARCHED] if step[0]["written"] >= min(failed) - SOON_S]
+        found = [each for each in self._each(steps) if any(deed.about.intersection(names) for deed in each.deeds)]
+        if found and not down and found[0].written > max(failed):
+            return []
+        soon = (each for each in found if any(-WRITING_S <= at - each.written <= SOON_S for at in failed))
+        return list(soon)[:MAX_SUSPECTS]
