@@ -115,7 +115,6 @@ def application(console: Console) -> web.Application:
             web.post("/do", for_users(console, pages.do)),
             web.get("/history", at("history")),
             web.get("/versions", at("history", "versions")),
-            web.get("/availability", at("availability")),
             web.get("/history/{cause}", at("history", "story")),
             web.get("/what-if", at("what_if")),
             web.post("/what-if", at("what_if")),

@@ -13,8 +13,8 @@ from typing import TYPE_CHECKING, Any, Final
 from crm.api.errors import ApiError
 from crm.cib import xml
 from crm.console.deeds import MAX_NAMED, Deed, deeds
-from crm.console.plain_events import program_and_reason
 from crm.policy.reasons.words import listed
+from crm.verbs.status.given_reason import reason_in
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -95,7 +95,7 @@ class Changes:
             new, old = self._version(after["serial"]), self._version(before["serial"])
             single = _epochs(after["version"])[1] - _epochs(before["version"])[1] == 1
             user = (new.get("update-user") or "the cluster") if single else ""
-            reason = program_and_reason(new.get("update-client", ""))[1] if single else ""
+            reason = reason_in(new.get("update-client", "")) if single else ""
             at_s = after["written"]
             found = Change(after["serial"], before["serial"], at_s, user, reason, deeds(old, new, at_s))
             with _lock:

@@ -53,12 +53,6 @@ def _fenced(record: Record) -> str:
     return f"{done}: {text}" if text else done
 
 
-def program_and_reason(client: str) -> tuple[str, str]:
-    """Split the author of a change. `crm.api.client` writes it as `crm (new kernel)`."""
-    found = re.fullmatch(r"(\S+) \((?!pid \d+\)$)(.*)\)", client, re.DOTALL)
-    return (found[1], found[2]) if found else (client, "")
-
-
 def _changed(record: Record) -> str:
     sections = ", ".join(str(name) for name in record["sections"])
     if record.get("user"):

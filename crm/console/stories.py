@@ -15,6 +15,7 @@ from crm.console import plain_events
 from crm.events import words
 from crm.policy.reasons.words import listed
 from crm.verbs.status.findings import Health
+from crm.verbs.status.given_reason import reason_in
 from crm.verbs.status.model import ClusterStatus, ResourceStatus
 from crm.verbs.status.services import MAX_NAMED, everything, health, leaves, names_of, services
 
@@ -140,7 +141,7 @@ def tell(cause: str, records: Sequence[Record], status: ClusterStatus | None = N
         story,
         title=plain_events.sentence(change),
         setback=f"{listed(list(failed), MAX_NAMED)} failed" if failed else "",
-        reason=plain_events.program_and_reason(str(change.get("by")))[1],
+        reason=reason_in(str(change.get("by"))),
         change=change,
     )
 

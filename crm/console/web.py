@@ -45,7 +45,6 @@ STATUS: Final = {
 PAGES: Final = (
     ("/", "Overview"),
     ("/history", "History"),
-    ("/availability", "Availability"),
     ("/what-if", "What if?"),
     ("/configuration", "Configuration"),
 )

@@ -16,7 +16,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
@@ -38,6 +38,7 @@ LIMIT_MS = 120_000
 """Time limit for a wait. Only a failing test reaches it."""
 SERVICE_USER = "nobody"
 """The user in `api.gateway`. Only a machine with the package has vigil-gateway."""
+PROXY = "127.0.68.100"
 DESKTOP, PHONE = 1280, 360
 
 
@@ -74,7 +75,7 @@ class Site:
         command = [
             *("setpriv", f"--reuid={user.pw_uid}", f"--regid={user.pw_gid}", "--clear-groups", "--no-new-privs"),
             *(sys.executable, "-P", "-m", "crm.console.command", "--listen", f"{self.host(node)}:{self.port}"),
-            *("--url", self.url(node)),
+            *("--url", self.url(node), "--proxy", PROXY),
         ]
         with self.log(node).open("ab") as log:
             process = subprocess.Popen([*prefix, *command], env=environment, stdout=log, stderr=log)
@@ -120,10 +121,11 @@ def site(nodes: int = 3, consoles: int | None = None, **options: Any) -> Iterato
         return replace(usual(lab, node), api=config.Api(gateway=SERVICE_USER))
 
     expect.set_options(timeout=LIMIT_MS)
-    with make_labs() as make, sync_playwright() as playwright:
+    with ExitStack() as afterwards, make_labs() as make, sync_playwright() as playwright:
         with pytest.MonkeyPatch.context() as patched:
             patched.setattr(configuration, "node_configuration", with_service_user)
             made = Site(make(nodes=nodes, **options), free_port("127.0.68.1"))
+        afterwards.callback(lambda: [each.wait() for each in made.consoles.values()])
         for node in made.lab.lab.nodes[:consoles]:
             made.start_console(node)
         home = made.lab.lab.folder / "browser"
@@ -131,8 +133,6 @@ def site(nodes: int = 3, consoles: int | None = None, **options: Any) -> Iterato
         environment: dict[str, Any] = os.environ | {"HOME": str(home)}
         with playwright.chromium.launch(executable_path=needs.browser(), args=FLAGS, env=environment) as made.browser:
             yield made
-    for process in made.consoles.values():
-        process.wait()
 
 
 def _trust(home: Path, certificate: str) -> None:

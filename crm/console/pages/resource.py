@@ -18,6 +18,7 @@ from crm.console.pages.history import differences
 from crm.console.rights import Rights
 from crm.console.stories import TOGETHER_MS
 from crm.events import words
+from crm.policy.model import ClusterState, Primitive
 from crm.policy.related import related
 from crm.verbs import constraint_sentences
 from crm.verbs.resources import Record, history, state_in
@@ -34,7 +35,6 @@ if TYPE_CHECKING:
 
     from crm.console.html import Html
     from crm.console.live import Parts, Snapshot
-    from crm.policy.model import ClusterState
     from crm.verbs.status.model import ClusterStatus, Failure, ResourceStatus
     from crm.verbs.target import Target
     from crm.why.candidates import Proposal
@@ -225,7 +225,7 @@ def said(
 
 def operations(state: ClusterState, name: str) -> list[tuple[Record, str, int, int]]:
     """Return the last recorded operations with task, interval and the timeout in effect, both in milliseconds."""
-    rsc = next((each for each in state.all_resources if each.config_id == name), None)
+    rsc = next((each for each in state.all_resources if isinstance(each, Primitive) and each.config_id == name), None)
     found = []
     for each in list(history(state, name))[-MAX_OPERATIONS:]:
         if rsc is not None and (key := _KEY.search(each.key)):

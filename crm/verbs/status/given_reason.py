@@ -15,13 +15,15 @@ SHOWN_S: Final = 24 * 3600
 """Time in seconds for which the status shows a reason. `crm cib history` keeps it."""
 
 
-def given_reason(state: ClusterState) -> list[Notice]:
-    """Return a notice with the reason of the last change, if it is recent.
+def reason_in(client: str) -> str:
+    """Return the reason that follows the name of a program: `crm (new kernel)`."""
+    return client.partition(" (")[2].removesuffix(")")
 
-    The reason follows the name of the program: `crm (new kernel)`.
-    """
+
+def given_reason(state: ClusterState) -> list[Notice]:
+    """Return a notice with the reason of the last change, if it is recent."""
     client, written = state.cib.get("update-client", ""), state.cib.get("cib-last-written", "")
-    reason = client.partition(" (")[2].removesuffix(")")
+    reason = reason_in(client)
     if not reason:
         return []
     try:
