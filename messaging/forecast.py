@@ -226,3 +226,15 @@ def read_standing(document: dict[str, Any]) -> Standing:
         frozenset(document.get("silent", ())),
         bool(document.get("excused", False)),
     )
+
+
+def needed_votes(answer: Mapping[str, Any]) -> int:
+    """Return the fewest votes of nodes with which a side has quorum, if it wins the tie-breaker.
+
+    `answer`: that of `query("quorum")`. `auto_tie_breaker` does not lower the number.
+    """
+    expected = int(answer.get("expected_votes") or 0)
+    if theirs := answer.get("standing", {}).get("rules", {}).get("tie_breaker_votes"):
+        return max(1, quorum.majority(expected + theirs) - int(theirs))
+    half_is_enough = answer.get("two_node") or answer.get("tie_breaker", "none") != "none"
+    return (expected + 1) // 2 if half_is_enough else quorum.majority(expected)

@@ -68,8 +68,6 @@ def _ring(view: str) -> str:
 
 def _state(found: Quorum, local: str, ring: str) -> str:
     answer, ids = found.answer, {name: node for node, name in found.answer["names"].items()}
-    half_is_enough = answer.get("two_node") or answer.get("tie_breaker", "none") != "none"
-    needed = (found.expected_votes + 1) // 2 if half_is_enough else found.expected_votes // 2 + 1
     flags = ["Quorate"] if found.quorate else []
     flags += [word for key, word in _FLAGS.items() if answer.get(key)]
     return f"""\
@@ -87,7 +85,7 @@ Votequorum information
 Expected votes:   {found.expected_votes}
 Highest expected: {found.configured_votes}
 Total votes:      {found.present_votes}
-Quorum:           {needed}
+Quorum:           {found.needed_votes}
 Flags:            {" ".join(flags)}"""
 
 

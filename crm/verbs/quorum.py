@@ -49,6 +49,10 @@ class Quorum:
     members: frozenset[int]
     answer: Mapping[str, Any]
 
+    @property
+    def needed_votes(self) -> int:
+        return forecast.needed_votes(self.answer)
+
 
 def messaging(target: Target, name: str, **parameters: Any) -> dict[str, Any]:
     """Return the messaging daemon's answer to a question: `quorum`, `links`, `keys`, `watchdog`, `doctor`..."""

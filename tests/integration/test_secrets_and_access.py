@@ -47,6 +47,8 @@ COMMANDS = (
     *("crm configure show", "crm configure verify", "crm resource param app show", "crm cib diff", "crm cib history"),
     *("crm events --all --limit 1000", "crm cluster health", "crm fencing check", "crm rehearse"),
     *("crm_resource --force-start --force -r app", "cibadmin -Q -o status", "crm cib rollback --preview 1"),
+    *(f"crm {each} --json" for each in ("verify", "configure verify", "why app", "why power", "fencing check")),
+    *("crm cluster health --json", "crm cluster quorum --json"),
 )
 PAGES = (
     *("/", "/configuration", "/resource/app", "/resource/app/parameters", "/resource/power", "/node/n1", "/history"),
@@ -103,6 +105,7 @@ def test_no_output_has_a_planted_secret(lab: LabCluster) -> None:
     said = {"declare": run(lab, "cibsecret -C set app licence -", "planted-declared\n")}
     said["apply"] = run(lab, "crm --force --wait configure apply -f -", SITE)
     said["set"] = run(lab, "crm --force --wait configure set app.pin planted-changed")
+    said["plan"] = run(lab, "crm --force configure apply --plan --json -f -", SITE)
     said |= {command: run(lab, command) for command in COMMANDS}
     browser = Browser(lab)
     said |= {path: browser.open(path) for path in PAGES}
@@ -122,6 +125,8 @@ def test_no_output_has_a_planted_secret(lab: LabCluster) -> None:
     assert run(lab, "cibsecret get app licence") == "planted-declared\n"
     assert "refused *** *** *** pg://app:***@db/shop ***" in said["cibadmin -Q -o status"]
     assert all("pg://app:******@db/shop" in said[name] for name in ("apply", "/configuration", "report/cib.xml"))
+    assert '"result": "would be changed"' in said["plan"]
+    assert [said[each] for each in COMMANDS if "--json" in each and not said[each].endswith("}\n")] == []
     assert any("decisions/" in name and "bindpw" in text for name, text in said.items())
 
 

@@ -7,8 +7,10 @@ from typing import Annotated, Any
 import typer
 
 from crm.api.client import socket_path
+from crm.shell import for_programs
 from crm.shell.cluster.daemons import answers, load
 from crm.shell.cluster.level import CONFIG, MARKS, ConfigPath, app
+from crm.shell.for_programs import AsJson
 from crm.shell.shell import shell_of
 
 
@@ -46,12 +48,8 @@ def watchdog_line(answer: dict[str, Any]) -> str:
 
 
 @app.command()
-def health(
-    context: typer.Context,
-    as_json: Annotated[bool, typer.Option("--json", help="For programs: the verdict and its findings.")] = False,
-) -> None:
+def health(context: typer.Context, as_json: AsJson = False) -> None:
     """Check everything that must be right. Exit code 1: something is wrong."""
-    import json
     from dataclasses import asdict
 
     from crm.shell.cluster.health import examine, lines
@@ -59,7 +57,7 @@ def health(
     shell = shell_of(context)
     verdict = examine(shell)
     if as_json:
-        print(json.dumps({"good": not verdict.problems, **asdict(verdict)}, indent=2))
+        for_programs.answer(good=not verdict.problems, **asdict(verdict))
     else:
         for line in lines(verdict, local=not shell.host):
             shell.say(line, MARKS)

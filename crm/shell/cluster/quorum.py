@@ -99,6 +99,27 @@ def report(answer: Mapping[str, Any]) -> list[str]:
     return lines
 
 
+def fields(answer: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the same as `report`, for programs."""
+    standing, names = votes_of(answer)
+    members, counted = answer.get("members", ()), standing.roll.current.members
+    tie_breaker = {
+        "type": standing.rules.tie_breaker,
+        "evidence_at": answer.get("evidence_at", []),
+        "silent_at": [name for node_id, name in sorted(names.items()) if node_id in standing.silent],
+    }
+    return {
+        **{key: answer.get(key) for key in ("quorate", "reason", "present_votes", "expected_votes")},
+        "needed_votes": forecast.needed_votes(answer),
+        "nodes": [
+            {"name": names[node_id], "votes": votes, "here": node_id in members, "counted": node_id in counted}
+            for node_id, votes in sorted(standing.votes.items())
+        ],
+        "tie_breaker": tie_breaker if standing.rules.tie_breaker else None,
+        "risks": answer.get("risks", []),
+    }
+
+
 def danger_of(answer: Mapping[str, Any], votes: int) -> tuple[str, str]:
     """Return the danger of this number of expected votes, and the question about it. Both are empty if there is none.
 
@@ -208,12 +229,7 @@ def what_if(
     `away`: nodes that are absent now. They stay absent unless `question.split` names them. After a boot of all nodes,
     no node is absent. Raise ShellError if the question names a node twice, or an unknown node.
     """
-    away = frozenset() if question.cold else away.difference(_ids(names, question.split.replace("/", ","), "--split"))
-    sides = _sides(names, question, away)
-    seeing = None if question.seeing is None else frozenset(_ids(names, question.seeing, "--seeing"))
-    if question.cold:
-        standing = replace(standing, seen_all=frozenset())
-    answers = forecast.forecast(standing, sides, seeing)
+    answers, away = _forecast(standing, names, question, away)
     winners = [answer for answer in answers if answer.quorate is not False]
     stays = away.difference(_ids(names, question.down, "--down"))
     lines = [f"not here now, and taken to stay away unless named in --split: {_called(names, stays)}"] if stays else []
@@ -223,6 +239,28 @@ def what_if(
         lines.extend(f"    {text}" for text in _then(answer, winners, then, everybody_else, names))
     lines.append(f"an even split is decided by {forecast.tie_rule(standing, names)}")
     return lines
+
+
+def sides_as_fields(
+    standing: Standing, names: Mapping[int, str], question: Question, away: frozenset[int]
+) -> list[dict[str, Any]]:
+    """Return the verdicts of `what_if`, for programs."""
+    return [
+        {"nodes": [names[each] for each in sorted(side.members)], "quorate": side.quorate, "reason": side.reason}
+        for side in _forecast(standing, names, question, away)[0]
+    ]
+
+
+def _forecast(
+    standing: Standing, names: Mapping[int, str], question: Question, away: frozenset[int]
+) -> tuple[Sequence[Side], frozenset[int]]:
+    """Return the forecast for each side, and the nodes that stay absent."""
+    away = frozenset() if question.cold else away.difference(_ids(names, question.split.replace("/", ","), "--split"))
+    sides = _sides(names, question, away)
+    seeing = None if question.seeing is None else frozenset(_ids(names, question.seeing, "--seeing"))
+    if question.cold:
+        standing = replace(standing, seen_all=frozenset())
+    return forecast.forecast(standing, sides, seeing), away
 
 
 def _verdict(answer: Side, standing: Standing) -> str:

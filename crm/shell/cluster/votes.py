@@ -9,7 +9,9 @@ from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
+from crm.shell import for_programs
 from crm.shell.cluster.level import MARKS, app
+from crm.shell.for_programs import AsJson
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
 
@@ -37,6 +39,7 @@ def quorum(
     config: Annotated[
         str | None, typer.Option("--config", help="what-if: use this vigil.toml instead of the running cluster.")
     ] = None,
+    as_json: AsJson = False,
 ) -> None:
     """Show the votes, and why there is quorum or not.
 
@@ -52,7 +55,8 @@ def quorum(
         case "":
             if question != words.Question() or config is not None:
                 raise ShellError("these options belong to: crm cluster quorum what-if")
-            lines = words.report(shell.live.call("messaging.query", name="quorum"))
+            answer = shell.live.call("messaging.query", name="quorum")
+            lines, fields = words.report(answer), words.fields(answer)
         case "what-if":
             if config is None:
                 answer = shell.live.call("messaging.query", name="quorum")
@@ -62,14 +66,21 @@ def quorum(
                 if then.fencing:
                     away = {*words.away(answer), *(name.strip() for name in down.split(","))}
                     then = replace(then, unfenced=fencing.unreachable(shell.live.target, cib, away))
-                lines = words.what_if(standing, names, question, then, words.absent(answer, names))
+                absent = words.absent(answer, names)
             else:
                 standing, names = _standing_of(config)
-                lines = words.what_if(standing, names, question, words.Consequences())
+                then, absent = words.Consequences(), frozenset()
+            lines = words.what_if(standing, names, question, then, absent)
+            fields = {"sides": words.sides_as_fields(standing, names, question, absent), "text": lines}
         case "unblock":
-            lines = _unblock(shell)
+            with for_programs.only_json(as_json):
+                lines = _unblock(shell)
+            fields = words.fields(shell.live.call("messaging.query", name="quorum")) if as_json else {}
         case _:
             raise ShellError(f"{action}: expected what-if, unblock or nothing")
+    if as_json:
+        for_programs.answer(**fields)
+        return
     for line in lines:
         shell.say(line, MARKS)
 

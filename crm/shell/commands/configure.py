@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
+from dataclasses import asdict
 from pathlib import Path
 from typing import Annotated, Final, TypeVar
 
@@ -25,10 +26,11 @@ from crm.editing.grammar.statements import READERS
 from crm.editing.group_members import change_group
 from crm.editing.review import preview
 from crm.editing.selection import select
-from crm.shell import changes, loading, printing, run_by_hand, text_editor, textfile, verification
+from crm.shell import changes, for_programs, loading, printing, run_by_hand, text_editor, textfile, verification
 from crm.shell.commandline import force
 from crm.shell.commandline.level import make_level
 from crm.shell.error_text import suggestion
+from crm.shell.for_programs import AsJson
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
 from crm.verbs.documents import DocumentTarget
@@ -159,6 +161,7 @@ def apply(
     file: Annotated[str, typer.Option("--file", "-f", help="The statements; '-' is standard input.")],
     plan: Annotated[bool, typer.Option("--plan", help="Change nothing. Exit code 3: something would change.")] = False,
     exactly: Annotated[bool, typer.Option("--exactly", help="Also remove objects that are not in the file.")] = False,
+    as_json: AsJson = False,
 ) -> None:
     """Make the configuration match a file, for automation. Prints the difference, then "changed" or "unchanged"."""
     shell = shell_of(context)
@@ -170,16 +173,31 @@ def apply(
     for note in loading.kept_records(parsed, wanted.base):
         shell.warn(note)
     lines = difference.unified(wanted.base, wanted.root, ("now", file)) if wanted.changed else []
-    if not lines:
-        shell.say("unchanged")
-        return
-    shell.say("\n".join(lines))
-    if plan:
-        changes.dry_run(shell, wanted)
-        shell.say("would be changed")
+    dry = plan or (as_json and shell.preview)
+    if lines and not as_json:
+        shell.say("\n".join(lines))
+    with for_programs.only_json(as_json):
+        if lines and dry:
+            changes.dry_run(shell, wanted)
+        elif lines:
+            changes.change(shell, lambda configuration: configuration.apply(parsed, mode))
+    result = "unchanged" if not lines else "would be changed" if dry else "changed"
+    if as_json:
+        objects = sorted(wanted.changed_ids()) if lines else []
+        steps = _steps(wanted) if lines and shell.session.live else []
+        for_programs.answer(result=result, changed=bool(lines), objects=objects, difference=lines, steps=steps)
+    else:
+        shell.say(result)
+    if lines and plan:
         raise typer.Exit(WOULD_CHANGE)
-    changes.change(shell, lambda configuration: configuration.apply(parsed, mode))
-    shell.say("changed")
+
+
+def _steps(edited: Configuration) -> list[dict[str, object]]:
+    """Return what the cluster does because of an edit."""
+    from crm.commands.review import Review
+
+    plan = Review(edited.base, edited.root, thorough=True).plan
+    return [] if plan is None else [asdict(each) for each in plan.steps]
 
 
 @app.command()
@@ -323,11 +341,12 @@ def erase(
 
 
 @app.command()
-def verify(context: typer.Context) -> None:
+def verify(context: typer.Context, as_json: AsJson = False) -> None:
     """Check the configuration, and say what is wrong. Exit code 1: there are errors."""
     shell = shell_of(context)
     configuration = changes.current(shell)
-    if verification.print_report(shell, configuration) and not changes.may_commit(shell, configuration):
+    report = verification.print_json if as_json else verification.print_report
+    if report(shell, configuration) and not changes.may_commit(shell, configuration):
         raise typer.Exit(1)
 
 

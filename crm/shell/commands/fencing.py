@@ -3,12 +3,15 @@
 from __future__ import annotations
 
 import time
+from dataclasses import asdict
 from typing import TYPE_CHECKING, Annotated, Any, Final, cast
 
 import typer
 
 from crm.api.client import Client
+from crm.shell import for_programs
 from crm.shell.commandline.level import make_level
+from crm.shell.for_programs import AsJson
 from crm.shell.session import FileSession, ShellError
 from crm.shell.shell import Shell, shell_of
 from crm.verbs import fencing as verbs
@@ -25,7 +28,7 @@ COLOURS: Final = {"error": "bold red", "warning": "yellow", "ok": "green"}
 
 
 @app.command()
-def check(context: typer.Context) -> None:
+def check(context: typer.Context, as_json: AsJson = False) -> None:
     """Show how each node would be fenced, how long that may take, and what is wrong.
 
     Exit code 1: a node cannot be fenced.
@@ -33,9 +36,14 @@ def check(context: typer.Context) -> None:
     shell = shell_of(context)
     session = shell.session
     found = verbs.check(FileTarget(str(session.path)) if isinstance(session, FileSession) else _live(shell))
-    for node in found.nodes:
-        _say_node(shell, node)
-    _say_findings(shell, found)
+    if as_json:
+        # The devices are left out, because their parameters have passwords.
+        reviewed = [{**asdict(node), "longest_ms": node.longest_ms if node.ways else None} for node in found.nodes]
+        for_programs.answer(good=found.good, nodes=reviewed, findings=[asdict(each) for each in found.findings])
+    else:
+        for node in found.nodes:
+            _say_node(shell, node)
+        _say_findings(shell, found)
     if not found.good:
         raise typer.Exit(1)
 

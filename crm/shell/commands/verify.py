@@ -8,6 +8,7 @@ import typer
 
 from crm.editing.review import preview
 from crm.shell import changes, verification
+from crm.shell.for_programs import AsJson
 from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
 
@@ -18,6 +19,7 @@ app = typer.Typer(add_completion=False)
 def verify(
     context: typer.Context,
     words: Annotated[list[str] | None, typer.Argument(metavar="[scores]", help="Also every score.")] = None,
+    as_json: AsJson = False,
 ) -> None:
     """Check the configuration, say what is wrong, and show what the cluster is about to do.
 
@@ -27,8 +29,13 @@ def verify(
     if set(words or ()) - {"scores"}:
         raise ShellError(f"{' '.join(words or ())!r} is not known; expected verify or verify scores")
     configuration = changes.current(shell)
-    wrong = verification.print_report(shell, configuration)
-    for line in [*preview.details(configuration.root, words or ()), *preview.report(configuration.root)]:
-        shell.say(line)
+    if as_json:
+        plan = [line.strip(" *") for line in preview.of(configuration.root)]
+        scores = [line.strip() for line in preview.details(configuration.root, words or ())[1:]]
+        wrong = verification.print_json(shell, configuration, plan=plan, scores=scores)
+    else:
+        wrong = verification.print_report(shell, configuration)
+        for line in [*preview.details(configuration.root, words or ()), *preview.report(configuration.root)]:
+            shell.say(line)
     if wrong:
         raise typer.Exit(1)

@@ -11,12 +11,16 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from crm.editing.grammar.resources import RESOURCE_TAGS
+from crm.shell import for_programs
 from crm.shell.error_text import suggestion
+from crm.shell.for_programs import AsJson
 from crm.shell.session import LiveSession, ShellError
 from crm.shell.shell import Shell, shell_of
 
 if TYPE_CHECKING:
     from lxml import etree
+
+    from crm.why.answer import Answer
 
 app = typer.Typer(add_completion=False)
 
@@ -34,22 +38,49 @@ def why(
             "--at", help="Explain the decision at this time: a date, or a time of today. Uses the inputs on this node."
         ),
     ] = "",
+    as_json: AsJson = False,
 ) -> None:
     """Explain why a resource runs where it does, or why it does not run.
 
     Shows the constraints and failures behind it, and what would change it.
     """
-    from crm.why.answer import answer
+    from crm.why.answer import Answer, answer
 
     shell = shell_of(context)
-    cib, now = _past(shell, at) if at else (shell.session.query_cib(), int(time.time()))
+    with for_programs.only_json(as_json):
+        cib, now = _past(shell, at) if at else (shell.session.query_cib(), int(time.time()))
     about = shell.session.overview() if isinstance(shell.session, LiveSession) and not at else None
     try:
         found = answer(cib, now, resource, node, about, shell.session.target if about is not None else None)
     except KeyError as error:
         raise ShellError(_unknown(cib, resource, node, str(error.args[0]))) from None
+    if at:
+        found = Answer(found.facts)  # Commands for a past state would be wrong now.
+    if as_json:
+        _print_json(resource, node, now, found)
+        return
     for line in found.lines() if not at else found.facts:
         shell.say(line)
+
+
+def _print_json(resource: str, node: str | None, now: int, found: Answer) -> None:
+    ways = [
+        {
+            "commands": [{"command": each.command, "condition": each.condition} for each in way.proposals],
+            "nodes": way.nodes,
+            "moved": way.moved,
+        }
+        for way in found.ways or ()
+    ]
+    for_programs.answer(
+        resource=resource,
+        node=node,
+        time_s=now,
+        facts=found.facts,
+        waiting=[{"kind": each.kind, "text": each.text} for each in found.waiting],
+        hints=found.hints,
+        ways=None if found.ways is None else ways,
+    )
 
 
 def _unknown(cib: etree._Element, resource: str, node: str | None, name: str) -> str:
