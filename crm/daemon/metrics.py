@@ -33,6 +33,7 @@ from crm.daemon.node import Node
 from crm.metrics import exposition
 from crm.metrics.counts import Counts
 from crm.metrics.exposition import Family, Kind, counter, gauge
+from messaging import forecast
 from messaging.client import QueryFailed
 
 FRESH_S: Final = 60
@@ -55,8 +56,8 @@ MAX_REQUEST_BYTES: Final = 8 * 1024
 CLIENT_LIMIT_S: Final = 10.0
 """Time from the connection to the end of the answer, without the collection."""
 LISTEN_AGAIN_S: Final = 30.0
-_JUDGED: Final = ("dc", "view", "quorum", "fencing", "cib", "unanswered", "silent_links", "crashing")
-"""Parts of the daemon's status that can change the verdict of health while the CIB stays the same."""
+_JUDGED: Final = ("dc", "view", "quorum", "fencing", "cib", "unanswered", "silent_links", "crashing", "measurements")
+"""Parts of the daemon's status that can change the description while the CIB stays the same."""
 _TICKS: Final = os.sysconf("SC_CLK_TCK")
 _PAGE: Final = os.sysconf("SC_PAGE_SIZE")
 
@@ -127,8 +128,10 @@ class Collector:
             self._description.get(), self._ask_messaging("quorum"), self._ask_messaging("links")
         )
         messaging = quorum is not None and links is not None
+        settings = self._node.settings
+        self.counts.expect([name for _, name in settings.nodes], settings.node_name)
         families = [*self._corosync(quorum, links), *self._own(), *self._messaging(links), *self.counts.families()]
-        families += [*self._observers(), *self._processes()]
+        families += [self.counts.fencing_failures(epoch_s()), *self._observers(), *self._processes()]
         families += scrapes({"pacemaker": (fresh, took_s), "corosync": (messaging, max(quorum_s, links_s))})
         page: str = (cluster if fresh else outdated(cluster)) + exposition.render(families)
         return page
@@ -155,9 +158,9 @@ class Collector:
             expected = int(quorum["expected_votes"])
             votes = gauge("ha_cluster_corosync_quorum_votes", "Votes, by what they are of")
             votes.add(expected, type="expected_votes")
-            votes.add(expected, type="highest_expected")
+            votes.add(int(quorum["configured_votes"]), type="highest_expected")
             votes.add(int(quorum["present_votes"]), type="total_votes")
-            votes.add(expected // 2 + 1, type="quorum")
+            votes.add(forecast.needed_votes(quorum), type="quorum")
             members = gauge("ha_cluster_corosync_member_votes", "The votes of each member")
             ids = {name: number for number, name in self._node.settings.nodes}
             present = set(quorum["members"])
@@ -165,7 +168,7 @@ class Collector:
                 if ids.get(name) in present:
                     local = str(name == self._node.settings.node_name).lower()
                     members.add(count, node=name, node_id=str(ids[name]), local=local)
-            families += [votes, members]
+            families += [votes, members, *_tie_breaker(quorum, self._node.settings.node_id)]
         if links is not None:
             silent = gauge("ha_cluster_corosync_ring_errors", "Links on which no other member is heard")
             alive = {peer["name"] for peer in links["peers"] if peer["state"] != "dead"}
@@ -296,6 +299,18 @@ def scrapes(collectors: Mapping[str, tuple[bool, float]]) -> list[Family]:
         success.add(float(ok), collector=name)
         duration.add(took_s, collector=name)
     return [success, duration]
+
+
+def _tie_breaker(quorum: Mapping[str, Any], node_id: int) -> list[Family]:
+    """Return the metrics of this node's tie-breaker, if it has one."""
+    if quorum["tie_breaker"] == "none":
+        return []
+    labels = {"type": quorum["tie_breaker"]}
+    answers = node_id not in forecast.read_standing(quorum["standing"]).silent
+    return [
+        gauge("vigil_tie_breaker_up", "Whether the tie-breaker answers this node", [(int(answers), labels)]),
+        gauge("vigil_tie_breaker_evidence", "Whether it counts for this node", [(int(quorum["evidence"]), labels)]),
+    ]
 
 
 def _quorate(view: Any) -> float:

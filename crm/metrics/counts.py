@@ -1,18 +1,23 @@
-"""Counts records of the event log since the daemon's start, so the log explains every counter."""
+"""Counts records of the event log since the daemon's start, so the log explains every counter.
+
+Prometheus sees an increase only between two samples. So the counters of faults are 0 before their first event.
+"""
 
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
+from itertools import product
 from typing import Any, Final
 
-from crm.metrics.exposition import Family, Kind, counter
+from crm.metrics.exposition import Family, Kind, counter, gauge
 
 MAX_SERIES: Final = 500
 """Number of label values of one counter; further ones are counted together as `other`.
 
 People choose these names, and memory is limited.
 """
+_OPERATIONS: Final = ("start", "stop", "monitor", "promote", "demote", "migrate_to", "migrate_from")
 
 
 class Counts:
@@ -25,10 +30,19 @@ class Counts:
         self.decisions_failed = 0
         self._late: Counter[str] = Counter()
         self._lost: Counter[str] = Counter()
-        self._transitions: Counter[str] = Counter()
-        self._operations: Counter[tuple[str, str]] = Counter()
+        self._transitions = Counter(dict.fromkeys(("complete", "aborted", "incomplete"), 0))
+        self._operations: Counter[tuple[str, str]] = Counter(
+            dict.fromkeys(product(_OPERATIONS, ("ok", "failed", "timeout")), 0)
+        )
         self._seconds: Counter[str] = Counter()
         self._fencing: Counter[tuple[str, str, str]] = Counter()
+        self._fencing_failed_ms: dict[str, int] = {}
+
+    def expect(self, nodes: Collection[str], here: str) -> None:
+        """Begin the counters about these members at 0."""
+        self._fencing.update(dict.fromkeys(product(nodes, ("off", "reboot", "on"), ("ok", "failed")), 0))
+        for each in (self._late, self._lost):
+            each.update({name: 0 for name in nodes if name != here})
 
     def on_record(self, record: Mapping[str, Any]) -> None:
         self.records += 1
@@ -52,8 +66,15 @@ class Counts:
                 target = str(record["target"]) if len(self._fencing) < MAX_SERIES else "other"
                 result = "ok" if record["event"] == "fenced" else "failed"
                 self._fencing[(target, str(record["action"]), result)] += 1
+                if result == "failed":
+                    self._fencing_failed_ms[target] = record.get("time_ms", 0)
             case "decision_failed":
                 self.decisions_failed += 1
+
+    def fencing_failures(self, epoch_s: int) -> Family:
+        """Return the age of each target's last failed fencing. It also shows a failure before the first scrape."""
+        ages = ((max(0, epoch_s - ms // 1000), {"target": name}) for name, ms in self._fencing_failed_ms.items())
+        return gauge("vigil_fencing_failure_age_seconds", "How long ago the fencing of a node failed", ages)
 
     def families(self) -> list[Family]:
         seconds = Family("vigil_operation_seconds", Kind.SUMMARY, "How long this node's agents took, by operation")

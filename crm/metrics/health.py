@@ -7,17 +7,19 @@ from typing import Any
 
 from lxml import etree
 
-from crm.metrics import pacemaker
+from crm.metrics import pacemaker, services
 from crm.metrics.exposition import Family, gauge
 from crm.policy.state import unpack
 from crm.verbs.status.findings import Health
 from crm.verbs.status.read import of_state
+from crm.verbs.tickets import tickets_in
 
 
 def with_cluster(document: etree._Element, overview: Mapping[str, Any] | None, epoch_s: int) -> list[Family]:
     """Return the metrics of the cluster and of its health. `overview`: the answer of the API's `status`."""
     state = unpack(document, epoch_s)
-    verdict = of_state(state, document, overview).verdict
+    status = of_state(state, document, overview)
+    verdict = status.verdict
     health = gauge("vigil_health", "The verdict of health; 1 for the present state, 0 for the others")
     for each in Health:
         if each is not Health.OFF:
@@ -25,4 +27,11 @@ def with_cluster(document: etree._Element, overview: Mapping[str, Any] | None, e
     findings = gauge("vigil_finding", "1 for each finding of the verdict of health")
     for code, severity, subject in dict.fromkeys((each.code, each.severity, each.subject) for each in verdict.findings):
         findings.add(1, code=code, severity=severity, subject=subject)
-    return [*pacemaker.of_state(state, document), findings, health]
+    return [
+        *pacemaker.of_state(state, document),
+        services.of_services(status),
+        *services.of_tickets(tickets_in(document)),
+        *services.of_standbys(status.standbys, epoch_s),
+        findings,
+        health,
+    ]

@@ -1,0 +1,40 @@
+"""Provide metrics of services, tickets and the standbys of replicated data, as `crm status` shows them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from crm.metrics.exposition import Family, gauge
+from crm.verbs.replication import Progress, Standby
+from crm.verbs.status.model import ClusterStatus
+from crm.verbs.status.services import health, services
+from crm.verbs.tickets import Ticket
+
+
+def of_services(status: ClusterStatus) -> Family:
+    samples = ((1, {"service": each.id, "state": health(each)}) for each in services(status))
+    return gauge("vigil_service_health", "1 for the present state of each service", samples)
+
+
+def of_tickets(tickets: Iterable[Ticket]) -> list[Family]:
+    granted = gauge("vigil_ticket_granted", "Whether this site has the ticket")
+    standby = gauge("vigil_ticket_standby", "Whether the ticket is in standby, so that its resources stop")
+    for each in tickets:
+        granted.add(int(each.granted), ticket=each.id)
+        standby.add(int(each.standby), ticket=each.id)
+    return [granted, standby]
+
+
+def of_standbys(standbys: Iterable[Standby], epoch_s: int) -> list[Family]:
+    """Return the metrics of replication. A lag that nothing has measured has no sample, because 0 would mean good."""
+    state = gauge("vigil_replica_state", "How much data a standby has; 1 for the present state, 0 for the others")
+    lag = gauge("vigil_replica_lag_bytes", "Changes that a standby lacked at the last measurement")
+    measured = gauge("vigil_replica_measured_timestamp_seconds", "When the lag was measured, seconds since 1970")
+    for each in standbys:
+        labels = {"service": each.resource, "resource": each.instance, "node": each.node}
+        for progress in Progress:
+            state.add(int(progress is each.progress), **labels, state=progress)
+        if each.lag_bytes is not None and each.age_s is not None:
+            lag.add(each.lag_bytes, **labels)
+            measured.add(epoch_s - each.age_s, **labels)
+    return [state, lag, measured]
