@@ -73,4 +73,6 @@ fi
 /usr/share/bash-completion/completions/vigil
 /usr/share/zsh/site-functions/_vigil
 /usr/share/man/man*/vigil*
+/usr/share/vigil
+/usr/share/ansible/roles/vigil
 /usr/share/doc/vigil
