@@ -7,16 +7,19 @@ import sys
 from dataclasses import asdict, replace
 from typing import Any, Final
 
-from agents.preparation import mariadb, network, redis
+from agents.preparation import mariadb, network, postgresql, redis
 from agents.preparation.job import Found, Job, Obstacle
+from agents.preparation.machine import run
 from agents.secrecy import covered
 
-_SERVICES: Final = {"mariadb": mariadb, "redis": redis}
+_SERVICES: Final = {"postgresql": postgresql, "mariadb": mariadb, "redis": redis}
 
 
 def _perform(service: str, step: str, job: Job) -> dict[str, Any]:
     if step != "inspect":
-        return {"password": getattr(_SERVICES[service], step)(job)}
+        password = getattr(_SERVICES[service], step)(job)
+        run("sync", "--file-system", "/etc")  # After a power cut, the distribution must not start the database again.
+        return {"password": password}
     try:
         found = _SERVICES[service].inspect(job)
     except Obstacle as obstacle:

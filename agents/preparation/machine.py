@@ -42,14 +42,18 @@ def run(*command: object, variables: Mapping[str, str] | None = None, text: str 
     return ended.stdout.strip()
 
 
-def need(programs: Mapping[str, str], agent: str) -> None:
+def need(programs: Mapping[str, str], agent: str = "") -> None:
     """Raise Obstacle if programs or an agent of `resource-agents` are missing. `programs`: the package of each."""
     missing = {name: package for name, package in programs.items() if shutil.which(name) is None}
-    if agent not in catalog.ocf_agents(AgentPaths.from_environment(), "heartbeat"):
+    if agent and agent not in catalog.ocf_agents(AgentPaths.from_environment(), "heartbeat"):
         missing[f"ocf:heartbeat:{agent}"] = "resource-agents"
     if missing:
         packages = " ".join(dict.fromkeys(missing.values()))
         raise Obstacle(f"it lacks {', '.join(missing)}; on Debian:  apt-get install {packages}")
+
+
+def has_systemd() -> bool:
+    return Path("/run/systemd/system").is_dir()
 
 
 def reach(node: str, port: str) -> None:
@@ -114,7 +118,7 @@ class Server:
 
     def disable(self) -> None:
         """Stop the server's units, and keep them from starting at boot."""
-        for unit in self.units if Path("/run/systemd/system").is_dir() else ():
+        for unit in self.units if has_systemd() else ():
             if run("systemctl", "show", "--value", "--property=LoadState", unit) == "loaded":
                 run("systemctl", "disable", "--now", unit)
 

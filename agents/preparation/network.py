@@ -11,24 +11,32 @@ from agents.preparation.job import Job
 from agents.preparation.machine import run
 
 
-def problems(job: Job) -> Iterator[str]:
-    wanted = ipaddress.ip_address(job.ip)
-    own = [
+def _own() -> list[ipaddress.IPv4Interface | ipaddress.IPv6Interface]:
+    return [
         ipaddress.ip_interface(f"{each['local']}/{each['prefixlen']}")
         for interface in json.loads(run("ip", "-json", "address"))
         for each in interface["addr_info"]
         if each.get("scope") == "global"
     ]
+
+
+def network_of(ip: str) -> str:
+    """Return the network of this machine that contains an address, else ""."""
+    return next((str(each.network) for each in _own() if ipaddress.ip_address(ip) in each.network), "")
+
+
+def problems(job: Job) -> Iterator[str]:
+    wanted, own = ipaddress.ip_address(job.ip), _own()
     if any(each.ip == wanted for each in own):
         yield f"it has the address {wanted}; the database needs an unused one"
-    elif not any(wanted in each.network for each in own):
+    elif not network_of(job.ip):
         yield f"{wanted} is in none of its networks ({', '.join(dict.fromkeys(str(each.network) for each in own))})"
     for name in job.servers:
-        if name != job.node and not addresses_of(name):
+        if name != job.node and not _addresses_of(name):
             yield f"it finds no address for the name {name}; add it to /etc/hosts"
 
 
-def addresses_of(name: str) -> list[str]:
+def _addresses_of(name: str) -> list[str]:
     """Return the addresses of another machine."""
     try:
         found = {str(each[4][0]) for each in socket.getaddrinfo(name, None)}

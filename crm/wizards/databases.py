@@ -14,6 +14,21 @@ colocation {id}-ip-with-primary inf: {id}-ip {id}-copies:Promoted
 order {id}-promoted-first Mandatory: {id}-copies:promote {id}-ip:start
 """
 RECIPES: Final = {
+    "postgresql": "PostgreSQL with standbys and an address\n%% id=db: what the names begin with"
+    + _COMMON
+    + """%% replication=sync: sync; strict, which stops writes without a standby; or async
+%% folder? /var/lib/postgresql/15/main: the data, if the nodes have several databases
+primitive {id} ocf:vigil:PostgreSQL \\
+  params [[pgdata={folder}]] [[config={config}]] [[bindir=/usr/lib/postgresql/{version}/bin]] [[port={port}]] \\
+    [[first_primary={primary}]] replication={replication} [[clients={network}]] password=lrm:// \\
+  op start timeout=60s op stop timeout=120s op promote timeout=300s op demote timeout=120s \\
+  op monitor interval=1s role=Promoted timeout=30s op monitor interval=2s role=Unpromoted timeout=30s
+clone {id}-copies {id} meta promotable=true failure-timeout=60s [[clone-max={count}]]
+primitive {id}-ip ocf:vigil:IPaddr params ip={ip} op monitor interval=10s timeout=20s
+colocation {id}-ip-with-primary inf: {id}-ip {id}-copies:Promoted
+order {id}-promoted-first Mandatory: {id}-copies:promote {id}-ip:start symmetrical=false
+order {id}-demoted-first Mandatory: {id}-copies:demote {id}-ip:stop symmetrical=false
+""",
     "mariadb": "MariaDB with standbys and an address\n%% id=db: what the names begin with"
     + _COMMON
     + """primitive {id} ocf:heartbeat:mariadb \\
@@ -38,6 +53,7 @@ clone {id}-delays {id}-delay [[meta clone-max={count}]]"""
     + _ADDRESS,
 }
 STEPS: Final = {
+    "postgresql": "Each server listens on all its addresses. Clients in the network of {ip} can log in by password.",
     "mariadb": "Each server gets /etc/mysql/vigil.cnf and the account vigil, and listens on all its addresses.",
     "redis": "Each server gets /etc/redis/vigil.conf, and listens on all its addresses. Clients need a password: "
     "that of requirepass, or a new one. To see it:  crm resource secret {id}-delay show password",

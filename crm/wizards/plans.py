@@ -5,6 +5,7 @@ Most wizards only have statements. One for a database first asks all its servers
 
 from __future__ import annotations
 
+import re
 import socket
 import time
 from collections.abc import Iterator, Mapping
@@ -12,6 +13,8 @@ from copy import deepcopy
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from agents.postgresql import record
+from agents.postgresql.rules import Mode as Replication
 from agents.preparation.job import Found
 from crm.editing.configuration import Configuration, ConfigurationError, Mode
 from crm.editing.grammar.statements import LanguageError, parse
@@ -61,7 +64,7 @@ def plan(target: Target, recipe: Recipe, values: Mapping[str, str]) -> Plan:
     names = given["servers"].replace(",", " ") or " ".join(n.name for n in state_in(cib).nodes if not n.is_remote)
     request = {"service": recipe.name, "servers": names, "ip": given["ip"], "folder": given.get("folder", "")}
     found = {node: Found(**each) for node, each in target.call("database.inspect", **request).items()}
-    if problems := [*_of_cluster(cib, found, given["ip"]), *_of_servers(found, given["primary"])]:
+    if problems := [*_of_values(cib, given), *_of_cluster(cib, found), *_of_servers(found, given["primary"])]:
         raise WizardError(f"{recipe.name} cannot be set up yet; nothing was changed", problems)
 
     first = given["primary"] or next((node for node in found if found[node].has_data), next(iter(found)))
@@ -87,7 +90,7 @@ def missing_interface(nic: str) -> str:
     return f"this node has no interface {nic!r}; it has {', '.join(known)}" if nic and nic not in known else ""
 
 
-def _of_cluster(cib: _Element, servers: Mapping[str, Found], ip: str) -> Iterator[str]:
+def _of_cluster(cib: _Element, servers: Mapping[str, Found]) -> Iterator[str]:
     state = state_in(cib)
     if not state.options.fencing_enabled or fence_reach.without_device(cib):
         yield "the cluster has no fencing, so two primaries could accept writes; see:  crm script show ipmi"
@@ -97,6 +100,18 @@ def _of_cluster(cib: _Element, servers: Mapping[str, Found], ip: str) -> Iterato
             yield f"{node.name}: nothing can fence it; see:  crm fencing check"
         if node.standby or node.maintenance or state.options.maintenance_mode:
             yield f"{node.name}: it is {'on standby' if node.standby else 'in maintenance'}, so nothing starts there"
+
+
+def _of_values(cib: _Element, given: Mapping[str, str]) -> Iterator[str]:
+    """Yield the problems that would show only at the commit or the start, when the servers are already stopped."""
+    ip, identity = given["ip"], given["id"]
+    if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_-]*", identity):
+        yield f"id is {identity!r}; expected letters, digits, - and _"
+    if given.get("replication", Replication.SYNC) not in tuple(Replication):
+        yield f"replication is {given['replication']!r}; expected one of {', '.join(Replication)}"
+    for pair in cib.iterfind("configuration/crm_config//nvpair"):
+        if (name := pair.get("name")) in (record.PROPERTY.format(identity), f"{identity}_REPL_INFO"):
+            yield f"the property {name} belongs to an earlier database; choose another id"
     for pair in cib.iterfind("configuration/resources//primitive/instance_attributes/nvpair[@name='ip']"):
         if pair.get("value") == ip:
             yield f"{next(pair.iterancestors('primitive')).get('id')} already uses {ip}"

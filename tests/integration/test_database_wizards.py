@@ -32,7 +32,9 @@ class Site(LabCluster):
         return node
 
     def remove(self, name):
-        self.sh("n1", f"crm --force --wait resource stop {name}-copies; crm --force configure delete {name}-ip")
+        self.sh("n1", f"crm --force --wait resource stop {name}-copies {name}-delays")
+        self.sh("n1", f"crm --force --wait configure delete {name}-ip {name}-servers {name} {name}-delay")
+        self.sh("n1", f"crm_attribute -D -n {name}_REPL_INFO")
 
 
 @pytest.fixture(scope="module")
@@ -101,3 +103,31 @@ def test_mariadb_adopts_the_node_that_has_data(site):
     assert site.everywhere("mariadb -Ne 'select n from old.t'") == ["42"] * 2
     assert "SELECT" not in "".join(site.everywhere("mariadb -Ne 'show grants for vigil'"))
     site.remove("db")
+
+
+@pytest.mark.needs("pg_ctlcluster")
+def test_postgresql_serves_again_after_all_nodes_were_off(site):
+    wizard, use = blocks("postgresql")
+    site.everywhere("pg_dropcluster 15 main; pg_createcluster 15 main -- --no-sync")  # Machines do not share an image.
+    site.everywhere("systemctl start postgresql@15-main")
+    site.sh("n2", "su postgres -c \"psql -c 'create table old as select 42 n'\"")
+    site.sh("n2", "pg_conftool 15 main set max_connections 150")
+    assert "same max_connections: n1 has 100, n2 has 150" in site.sh("n1", f"{wizard} --force", 1)
+    site.sh("n1", f"pg_conftool 15 main set max_connections 150; {wizard} --force")
+    client = f"PGPASSWORD=SECRET psql -h {SUBNET}.101 -U app -qtAc"
+    site.sh("n2", f"{use}; {client} 'create table t as select 1 n'; crm resource switchover db")
+    assert site.primary(101) == "n1"
+    assert site.sh("n2", f"{client} 'insert into t values (2); select sum(n) from t'") == "3"
+
+    site.sh("n1", "crm cluster stop --all --force")
+    for action in ("power-off", "power-on"):
+        for node in site.lab.nodes:
+            site.ask(action, node=node)
+    site.wait_formed()
+    site.everywhere("systemctl start postgresql")  # A server does this at boot.
+    site.sh("n1", "crm cluster start --all")
+    senders = "su postgres -c \"psql -qtAc 'select sync_state from pg_stat_replication'\" || true"
+    site.wait(lambda: "sync" in site.everywhere(senders), "no standby follows")
+    site.wait_idle("n1")
+    assert site.sh("n2", f"{client} 'select sum(n) from t'") == "3"
+    assert site.everywhere("su postgres -c \"psql -qtAc 'table old'\"") == ["42"] * 2

@@ -274,7 +274,7 @@ def test_the_entry_to_a_kubernetes_control_plane(room: Room, tmp_path: Path) -> 
 
 
 def test_postgresql_with_a_standby(room: Room) -> None:
-    page, lab = "postgresql.md", room.lab
+    page, lab = "pgsql.md", room.lab
     for node in lab.nodes:
         room.on(node, block(page, "both"))
     room.on("n1", here(block(page, "first")))

@@ -1,0 +1,85 @@
+"""What the wizards for databases decide from the answers of the servers."""
+
+from dataclasses import asdict
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from agents.preparation import redis
+from agents.preparation.job import Found, Obstacle
+from crm.cib import xml
+from crm.editing.configuration import Configuration, Mode
+from crm.editing.grammar.statements import parse
+from crm.verbs.documents import DocumentTarget
+from crm.wizards import plans, recipes
+
+NODES = "node 1: n1\nnode 2: n2\nnode 3: n3\n"
+POWER = 'primitive power stonith:fence_vigil_lab params pcmk_host_list="n1 n2 n3"\n'
+SETTINGS = {"version": "15", "folder": "/srv/my data", "port": "1"}
+USED = Found((), SETTINGS, has_data=True)
+
+
+def plan(name="postgresql", text=POWER, found=None, **values):
+    class Servers(DocumentTarget):
+        def call(self, method, /, **params):
+            if method != "database.inspect":
+                return super().call(method, **params)
+            return {node: asdict((found or {}).get(node, Found((), SETTINGS))) for node in params["servers"].split()}
+
+    configuration = Configuration(xml.empty())
+    configuration.apply(parse(NODES + text), Mode.CREATE)
+    return plans.plan(Servers(configuration.root), recipes.named(name), {"ip": "192.0.2.9", **values})
+
+
+@pytest.mark.parametrize("name", ["postgresql", "mariadb", "redis"])
+def test_the_only_node_with_data_is_copied_without_a_question(name):
+    made = plan(name, found={"n3": USED})
+    assert (made.request["servers"], made.questions) == ("n3 n1 n2", ())
+    assert len(made.passwords) == made.text.count("lrm://") > 0
+
+
+def test_an_empty_primary_beside_data_needs_consent():
+    assert plan(found={"n3": USED}, primary="n1").questions == ("n3 has data of its own, which will not be served.",)
+
+
+def test_other_nodes_get_no_copy():
+    text = plan("mariadb", servers="n2,n3").text
+    assert "clone-max=2" in text and "-inf: #uname ne n2 and #uname ne n3" in text and "n1" not in text
+
+
+@pytest.mark.parametrize(
+    ("arguments", "problem"),
+    [
+        ({"text": ""}, "no fencing"),
+        ({"text": f"{POWER}property stonith-enabled=false"}, "no fencing"),
+        ({"text": POWER.replace(" n3", "")}, "n3: nothing can fence it"),
+        ({"text": f"{POWER}primitive db-ip ocf:vigil:Dummy"}, "choose another id"),
+        ({"text": f"{POWER}primitive web ocf:vigil:IPaddr params ip=192.0.2.9"}, "web already uses"),
+        ({"text": f"{POWER}property db_replication: db-copies=x"}, "earlier database"),
+        ({"found": {"n2": Found(("n2 is no member of the cluster now",))}}, "n2 is no member"),
+        ({"found": {"n2": Found((), {**SETTINGS, "version": "16"})}}, "same version: n1 has 15, n2 has 16"),
+        ({"found": {"n1": USED, "n2": USED}}, "primary=NODE"),
+        ({"primary": "n4"}, "expected one of n1, n2, n3"),
+        ({"replication": "fast"}, "expected one of sync, strict, async"),
+        ({"id": "my db"}, "expected letters"),
+    ],
+)
+def test_an_obstacle_is_named_before_anything_changes(arguments, problem):
+    with pytest.raises(recipes.WizardError, match=problem):
+        plan(**arguments)
+
+
+@given(st.text("abc #/ä", min_size=1), st.sampled_from(["\n", "\r\n"]), st.sampled_from(["dir", " DIR\t"]))
+def test_the_last_directive_of_redis_counts_also_in_an_included_file(tmp_path_factory, value, end, name):
+    folder = tmp_path_factory.mktemp("redis")
+    (folder / "more.conf").write_text(f'# it\'s ours{end}{name} "{value}"{end}', encoding="utf-8")
+    (folder / "main").write_text(f"dir /first{end}include {folder}/*.conf")
+    assert redis.settings(folder / "main") == {"dir": value}
+
+
+@pytest.mark.parametrize(("text", "problem"), [("include {}", "levels deep"), ('\ndir "open', "line 2")])
+def test_a_broken_file_of_redis_is_refused(tmp_path, text, problem):
+    (tmp_path / "main").write_text(text.format(tmp_path / "main"))
+    with pytest.raises(Obstacle, match=problem):
+        redis.settings(tmp_path / "main")
