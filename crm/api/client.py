@@ -102,7 +102,7 @@ class Client:
         if reason := self.reason or os.environ.get(ENV_REASON):
             if method == "cib.apply":
                 params["client"] = f"{params.get('client') or 'crm'} ({reason})"
-            elif method in _REMARKED:
+            elif method in _REMARKED and not params.get("private"):
                 self._remark(method, reason)
         return self._exchange(method, params)
 

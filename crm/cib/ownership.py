@@ -3,7 +3,8 @@
 Theory of operation. A file or an earlier version describes services. The configuration also holds facts about the
 present, which no such copy can know:
 
-- Grants: the accepted certificates and the maintenance windows. A copy neither gives nor takes them.
+- Grants: the accepted certificates, the maintenance windows, and a rolling update with its standby. A copy neither
+  gives nor takes them.
 - Records: what the daemons and the agents write, such as the name of the present primary. A copy neither changes nor
   removes them. A file may bring a record that the cluster lacks, because that is how a cluster is moved.
 
@@ -20,7 +21,7 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Final
 
-from crm.cib import certificates, windows, xml
+from crm.cib import certificates, updates, windows, xml
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -45,6 +46,7 @@ class Kind(Enum):
     CERTIFICATE = auto()
     WINDOW = auto()
     RECORD = auto()
+    UPDATE = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,6 +109,9 @@ def put_back(root: _Element, taken: Sequence[Part]) -> None:
         owner, tag = owners.get(part.owner), str(part.holder.tag)
         if owner is None:
             continue
+        if part.pair is not None and updates.is_standby(part.pair):
+            updates.hold(root, owner)  # The copy may say `standby=off`.
+            continue
         holder = next((each for each in owner.iterchildren(tag) if each.get("id") == part.holder.get("id")), None)
         if holder is None:
             holder = deepcopy(part.holder)
@@ -137,11 +142,14 @@ def _parts(top: _Element) -> Iterator[tuple[Kind, Part]]:
             yield Kind.WINDOW, Part(owner, holder, position)
         elif of_cluster or owner[0]:
             for number, pair in enumerate(holder):
-                if pair.tag == "nvpair" and (kind := _kind(holder, pair.get("name", ""), pair.get("value", ""))):
+                if pair.tag == "nvpair" and (kind := _kind(holder, pair)):
                     yield kind, Part(owner, holder, position, pair, number)
 
 
-def _kind(holder: _Element, name: str, value: str) -> Kind | None:
+def _kind(holder: _Element, pair: _Element) -> Kind | None:
+    name, value = pair.get("name", ""), pair.get("value", "")
+    if name == updates.NAME or updates.is_standby(pair):
+        return Kind.UPDATE
     if holder.tag == "cluster_property_set":
         if name.startswith(certificates.PREFIX):
             return Kind.CERTIFICATE

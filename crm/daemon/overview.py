@@ -7,8 +7,9 @@ from typing import Any
 from lxml import etree
 
 from agents import measurement
-from crm.cib import without_fencing, xml
+from crm.cib import updates, without_fencing, xml
 from crm.cib.history import is_pending
+from crm.cib.integers import parse_integer
 from crm.controller import remote, status
 from crm.daemon import clock
 from crm.daemon.access import Visitor
@@ -27,7 +28,18 @@ def overview(node: Node, dc: dict[str, Any] | None, visitor: Visitor | None) -> 
     if visitor is not None and not visitor.reads_everything:
         hidden = {"controller": {"state": controller.state}, "transition": None, "cib": {}, "restricted": True}
         return {**_overview(node, dc, view, document), **hidden}
-    return {**_overview(node, dc, view, document), "measurements": _measurements(node)}
+    return {
+        **_overview(node, dc, view, document),
+        "measurements": _measurements(node),
+        "update_heartbeats": _heartbeats(node),
+    }
+
+
+def _heartbeats(node: Node) -> dict[str, int]:
+    """Return when `crm cluster update` was last alive on each node, in seconds since 1970."""
+    table = node.controller.attributes
+    values = {name: table.unwritten(identity).get(updates.NAME) or "" for identity, name in _names(node).items()}
+    return {name: parse_integer(value) or 0 for name, value in values.items() if value}
 
 
 def _measurements(node: Node) -> dict[str, dict[str, str]]:

@@ -2,42 +2,54 @@
 
 For each node:
 
-    check     all nodes are online, nothing has failed, and the others keep the quorum and every service without
+    check     the verdict of health has no obstacle, and the others keep the quorum and every service without
               this node; the standbys of its primaries have caught up
     standby   its services move, and none fails; it stays a member and keeps its vote
     command   runs there, by ssh (on this node directly); or the node reboots, and the update waits for it
     online    the update's standby ends, the cluster is idle again, and the node's standbys follow
 
-The first problem ends the update and leaves the node in its current state. The progress is written to a file before
-each step, so `--resume` continues wherever the update ended. A node is done only if its command has ended without an
-error. This also works after a reboot of the node where the command runs, because that node is always the last.
+The first problem ends the update and leaves the node in its current state. The progress and the standby are in the
+configuration (`crm.cib.updates`), so they survive every restart, and `--resume` continues on any node. A node is done
+only if its command has ended without an error.
 """
 
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 import time
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated, Any, Final
 
 import typer
 
+from crm.api import errors
 from crm.api.errors import ApiError
+from crm.cib import updates
+from crm.shell.cluster import rolling_state
 from crm.shell.cluster.level import CONFIG, ConfigPath, Force, app, program
-from crm.shell.cluster.rolling_steps import Progress, Step, resumed, take
+from crm.shell.cluster.rolling_steps import Progress, Step, ordered, resumed, take
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of, wait_idle
+from crm.verbs.target import edit
 
 if TYPE_CHECKING:
+    from crm.config import Config
     from crm.shell.cluster.everywhere import Host
     from crm.shell.session import LiveSession
+    from messaging.keyring import Keyring
 
 PROGRESS: Final = "rolling-update.json"
+"""File in STATE_DIR in which earlier versions kept the progress."""
 POLL_S: Final = 1.0
+SETTLE_S: Final = 30
+"""Time for the cluster to come to rest after a step, and to accept the note that the update has stopped."""
+_REPEATED: Final = (errors.UNAVAILABLE, errors.UNCERTAIN, errors.TIMEOUT, errors.CONFLICT)
 REBOOT: Final = "systemctl reboot"
 SSH_CLOSED: Final = 255
 """Exit code of ssh when the connection ends. A node that reboots closes it."""
@@ -55,61 +67,154 @@ def update(
     reboot: Annotated[
         bool, typer.Option("--reboot", help="Reboot each node, after the command if there is one.")
     ] = False,
-    resume: Annotated[bool, typer.Option("--resume", help="Continue an update that has stopped.")] = False,
+    resume: Annotated[bool, typer.Option("--resume", help="Continue an update that has stopped, on any node.")] = False,
     timeout_s: Annotated[int, typer.Option("--timeout", help="Seconds until a node must be back.")] = 1800,
     config: ConfigPath = CONFIG,
     force: Force = False,
+    cancel: Annotated[bool, typer.Option("--cancel", help="Give up an update that has stopped.")] = False,
 ) -> None:
     """Update one node after the other: move its services away, run a command or reboot, and wait until it is back.
 
     Stops at the first problem.
     """
-    from crm import config as configuration
-    from crm.shell.cluster import everywhere
+    from crm.shell.cluster import daemons, everywhere
 
     shell = shell_of(context)
-    try:
-        loaded = configuration.load(config)
-    except configuration.ConfigError as error:
-        raise ShellError(f"{config} cannot be used", tuple(str(error).splitlines())) from None
-    place = loaded.state_dir / PROGRESS
+    force = force or shell.force
+    if cancel and (resume or run or reboot or nodes):
+        raise ShellError("--cancel takes no nodes, and none of --resume, --run and --reboot")
+    loaded = daemons.load(config)
+    here, place = loaded.node.name, loaded.state_dir / PROGRESS
+    if not (run or reboot or resume or cancel):
+        raise ShellError("expected --run COMMAND, --reboot, or both")
+    named = tuple(dict.fromkeys(host.node for host in everywhere.hosts(config, nodes or (), with_this=True)))
+    if resume or cancel:
+        _await_member(shell.live, SETTLE_S)  # A node that has just booted may have an outdated configuration.
+    cib = shell.live.query_cib()
+    earlier, held = updates.read(cib), updates.held(cib)
+    if earlier is not None:
+        rolling_state.check_stopped(shell.live, earlier)
+    if cancel:
+        _cancel(shell, place, held, exists=earlier is not None or place.exists())
+        return
+    keys = _keys(loaded)
     if resume:
-        progress = read_progress(place)
+        progress = read_progress(place) if earlier is None else _progress_of(earlier, run, keys)
+    elif (earlier is not None or place.exists()) and not force:
+        left = ", ".join((earlier or read_progress(place)).left)
+        raise ShellError(f"an update has stopped before {left}; go on with --resume, or begin anew with --force")
     else:
-        if place.exists() and not (force or shell.force):
-            before = read_progress(place)
-            raise ShellError(
-                f"an update has stopped before {', '.join(before.left)}; go on with --resume, "
-                f"or begin anew with --force"
-            )
-        if not (run or reboot):
-            raise ShellError("expected --run COMMAND, --reboot, or both")
-        names = [host.node for host in everywhere.hosts(config, nodes or (), with_this=True)]
-        progress = Progress(tuple(sorted(names, key=lambda name: name == loaded.node.name)), run, reboot)
-    hosts = {host.node: host for host in everywhere.hosts(config, progress.nodes, with_this=True)}
-    others = [host for name, host in hosts.items() if name != loaded.node.name]
-    if not resume and (strangers := everywhere.failures(others, "true")):
+        progress = Progress(named, run, reboot)
+    progress = ordered(progress, here, held)
+    hosts = {host.node: host for host in everywhere.hosts(config, progress.left, with_this=True)}
+    untouched = progress.left if progress.step is Step.LEAVE else progress.left[1:]
+    if strangers := everywhere.failures([hosts[name] for name in untouched if name != here], "true"):
         texts = tuple(f"{node}: {why}" for node, why in strangers.items())
         raise ShellError("the update needs ssh to these nodes, without a password; no node was touched", texts)
-    worker = Worker(shell, loaded.node.name, hosts, timeout_s, reboots=progress.reboot, force=force or shell.force)
-    if resume:
-        progress = resumed(progress, worker)
+    worker = Worker(shell, here, hosts, timeout_s, reboots=progress.reboot, force=force)
+    state = updates.Update(
+        progress.nodes,
+        reboot=progress.reboot,
+        sealed_command=rolling_state.seal(progress.command, keys),
+        driver=here,
+        began_s=earlier.began_s if resume and earlier else int(time.time()),
+    )
+    stored = rolling_state.Stored(shell.live, state, earlier)
+    with rolling_state.heartbeat(shell.run_dir):
+        if resume and earlier is None:
+            worker.adopt(progress.left[0])
+        try:
+            _drive(shell, resumed(progress, worker) if resume else progress, worker, stored)
+        finally:
+            if stored.begun:
+                place.unlink(missing_ok=True)
+
+
+def _drive(shell: Shell, progress: Progress, worker: Worker, stored: rolling_state.Stored) -> None:
+    """Take all steps that are left. If one fails, tell the cluster why."""
+
+    def keep(current: Progress) -> None:
+        worker.change(lambda: stored.keep(current))
+
     try:
         while progress.left:
             node, last = progress.left[0], progress.step is Step.RETURN
-            progress = take(progress, worker, lambda current: write_progress(place, current))
+            progress = take(progress, worker, keep)
+            keep(progress)
             if last:
                 shell.say(f"{node}: done")
-    except KeyboardInterrupt:
-        shell.warn(f"interrupted at {progress.left[0]}. To go on:  {program()} cluster update --resume")
-        shell.warn(f"To give up, let it run services again:  {program()} node online {progress.left[0]}")
+    except (KeyboardInterrupt, ShellError, ApiError) as error:
+        if isinstance(error, KeyboardInterrupt):
+            problem = "it was interrupted"
+            shell.live.close()
+            shell.warn(f"interrupted at {node}. To go on:  {program()} cluster update --resume")
+            shell.warn(f"To give up, let it run services again:  {program()} node online {node}")
+        else:
+            # The rest is advice, or output of the command, which may contain passwords.
+            problem = re.split(r"[.;] |\n", error.message.removeprefix(f"{node}: "))[0].rstrip(".")
+        if stored.begun:
+            with suppress(ShellError, ApiError):  # The end of the heartbeat tells it too.
+                worker.change(lambda: stored.stop(problem), SETTLE_S)
         raise
-    place.unlink(missing_ok=True)
     shell.say(f"all done: {', '.join(progress.done)}")
 
 
+def _cancel(shell: Shell, place: Path, held: Sequence[str], *, exists: bool) -> None:
+    if not exists:
+        raise ShellError("there is no update to cancel")
+    edit(shell.live, updates.remove, rolling_state.CLIENT)
+    place.unlink(missing_ok=True)
+    shell.say("the update is cancelled")
+    for node in held:
+        shell.say(f"{node} may be half updated, and stays on standby. To end that:  {program()} node online {node}")
+
+
+def _keys(loaded: Config) -> Keyring:
+    from messaging import keyring
+    from messaging.errors import SetupError
+
+    try:
+        return keyring.load(Path(loaded.key_file))
+    except SetupError as error:
+        raise ShellError(f"an update needs the cluster's key: {error}") from None
+
+
+def _progress_of(stored: updates.Update, run: str, keys: Keyring) -> Progress:
+    """Return the progress of the cluster's update. `run`: a command that replaces the stored one."""
+    command = run or rolling_state.unseal(stored.sealed_command, keys)
+    return Progress(stored.nodes, command, stored.reboot, stored.done, stored.step, stored.before)
+
+
+def _is_member(session: LiveSession) -> bool:
+    """Return whether this node has joined a cluster that makes decisions."""
+    about = session.call("status")
+    online = any(each["name"] == about["node"] and each["state"] == "online" for each in about["nodes"])
+    return online and bool(about["dc"] and about["quorum"]["quorate"])
+
+
+def _await_member(session: LiveSession, limit_s: int) -> None:
+    if not _holds(session, lambda: _is_member(session), limit_s):
+        raise ShellError(f"this node is no member of a cluster with quorum after {limit_s} s; use another node")
+
+
+def _holds(session: LiveSession, condition: Callable[[], bool], limit_s: int) -> bool:
+    """Return whether the condition holds within the limit. The update may restart this node's daemons meanwhile."""
+    deadline = time.monotonic() + limit_s
+    while True:
+        try:
+            if condition():
+                return True
+        except ApiError as error:
+            if error.code not in _REPEATED:
+                raise
+            session.close()
+        if time.monotonic() >= deadline:
+            return False
+        time.sleep(POLL_S)
+
+
 def read_progress(place: Path) -> Progress:
-    """Return the progress that was written last. Raise ShellError if there is no update to continue."""
+    """Return the progress that an earlier version has left. Raise ShellError if there is no update to continue."""
     try:
         found = json.loads(place.read_text(encoding="utf-8"))
         return Progress(
@@ -121,13 +226,13 @@ def read_progress(place: Path) -> Progress:
             int(found["before"]),
         )
     except FileNotFoundError:
-        raise ShellError("no update has stopped on this node; begin one with --run COMMAND or --reboot") from None
+        raise ShellError("no update has stopped; begin one with --run COMMAND or --reboot") from None
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise ShellError(f"{place} cannot be read: {error}; remove it, and name the nodes that are left") from None
 
 
 def write_progress(place: Path, progress: Progress) -> None:
-    """Write the progress to the disk durably, because this node may be rebooted next."""
+    """Write the progress in the form of earlier versions, from which `--resume` continues too."""
     from crm.shell.cluster import setup
 
     setup.write_all([setup.File(place, json.dumps(asdict(progress)), 0o600)], force=True)
@@ -155,6 +260,7 @@ class Worker:
         self._here = here
         self._hosts = hosts
         self._timeout_s = timeout_s
+        self._warned: set[str] = set()
 
     def check(self, node: str) -> None:
         from crm.commands.costs import Client, Kind, Stance, sentences
@@ -164,7 +270,7 @@ class Worker:
         from crm.verbs import catching_up
 
         session = self._shell.live
-        if troubles := problems(session):
+        if troubles := self._troubles():
             raise ShellError(f"{node} was not touched", troubles)
         self._await_data(lambda: catching_up.before(session.target, Leave((node,)).assume), f"{node} was not touched")
         # A reboot also ends the services that the cluster leaves alone, as fencing does.
@@ -175,20 +281,21 @@ class Worker:
             raise ShellError(f"{node} was not touched: {sentences(costs)}{way}")
         if staying := changes.left_running(found):
             self._shell.warn(staying)
+        self._warn()
         self._shell.say(f"{node}: moving its services away")
 
     def leave(self, node: str) -> None:
-        from crm.verbs import catching_up, nodes
+        from crm.verbs import catching_up
 
         self._until(lambda: states(self._shell.live).get(node) == "online", f"{node} is not online")
         target = self._shell.live.target
         promoted = catching_up.promoted_on(target, node)
-        nodes.standby(target, node, "reboot")
+        self.change(lambda: self._hold(node))
         wait_idle(self._shell.live, self._timeout_s * 1000)
         if promoted:
             self._await_data(lambda: catching_up.electing(target, promoted), f"{node} stays on standby")
             wait_idle(self._shell.live, self._timeout_s * 1000)
-        if troubles := problems(self._shell.live):  # Only a start shows whether another node can run a service.
+        if troubles := self._troubles():  # Only a start shows whether another node can run a service.
             raise ShellError(
                 f"the cluster is not well without {node}, which stays on standby. To let it run services again:  "
                 f"{program()} node online {node}. After a repair, go on:  {program()} cluster update --resume",
@@ -210,7 +317,9 @@ class Worker:
     def reboot(self, node: str, before: int) -> None:
         self._shell.say(f"{node}: {REBOOT}")
         if node == self._here:
-            self._shell.say(f"{node} is this node. When it is back, type there:  {program()} cluster update --resume")
+            self._shell.say(
+                f"{node} is this node. When it is back, type on any node:  {program()} cluster update --resume"
+            )
             sys.stdout.flush()  # nothing of this process is left after the reboot
         ended = self._sh(node, REBOOT)
         if ended.returncode not in (0, SSH_CLOSED):
@@ -224,15 +333,69 @@ class Worker:
         from crm.verbs import catching_up, nodes
 
         self._until(lambda: states(self._shell.live).get(node) == "online", f"{node} is not online")
-        nodes.unset_until_restart(self._shell.live.target, node, "standby")  # A permanent standby is not the update's.
+        session = self._shell.live
+        self.change(lambda: edit(session, lambda cib: updates.release(nodes.node_in(cib, node)), rolling_state.CLIENT))
         wait_idle(self._shell.live, self._timeout_s * 1000)
-        if troubles := problems(self._shell.live):
+        if troubles := self._troubles():
             raise ShellError(
                 f"{node} is back, but the cluster is not well; when it is:  {program()} cluster update --resume",
                 troubles,
             )
         self._await_data(lambda: catching_up.on_node(self._shell.live.target, node), f"{node} is back")
         wait_idle(self._shell.live, self._timeout_s * 1000)  # A preference for the node applies only now.
+
+    def adopt(self, node: str) -> None:
+        """Replace the standby of an earlier version's update, which ends when the daemons restart."""
+        from crm.verbs import attributes, nodes
+
+        target = self._shell.live.target
+        if attributes.get(target, attributes.transient(node, "standby")) == "on":
+            self._hold(node)
+            nodes.unset_until_restart(target, node, "standby")
+
+    def _hold(self, node: str) -> None:
+        from crm.policy.values import truthy
+        from crm.verbs import attributes, nodes
+
+        target = self._shell.live.target
+        edit(target, lambda cib: updates.hold(cib, nodes.node_in(cib, node)), rolling_state.CLIENT)
+        if not truthy(attributes.get(target, attributes.transient(node, "standby"))):
+            nodes.unset_until_restart(target, node, "standby")  # It would take precedence.
+
+    def change(self, action: Callable[[], object], limit_s: int = 0) -> None:
+        """Make a change that may be repeated, as soon as this node is a member. Before that, it could be lost."""
+
+        def made() -> bool:
+            if member := _is_member(self._shell.live):
+                action()
+            return member
+
+        self._until(made, f"{self._here} is no member of a cluster with quorum", limit_s)
+
+    def _troubles(self) -> tuple[str, ...]:
+        """Return the obstacles that are left when the cluster has come to rest."""
+        from crm.shell.status import show
+        from crm.verbs.status import updating
+        from crm.verbs.status.findings import Code
+
+        session = self._shell.live
+        deadline = time.monotonic() + min(SETTLE_S, self._timeout_s)
+        while codes := {each.code for each in updating.obstacles(show.get(session))}:
+            # An idle cluster may still wait for an agent that elects a primary in its next monitor.
+            if codes - updating.PASSING - {Code.SERVICE_DOWN} or time.monotonic() >= deadline:
+                return problems(session)
+            time.sleep(POLL_S)
+        return ()
+
+    def _warn(self) -> None:
+        """Print the warnings of health with which the update goes on, each once."""
+        from crm.shell.status import show
+        from crm.verbs.status.findings import Code
+
+        for each in show.get(self._shell.live).verdict.problems:
+            if each.code is not Code.UPDATE_STOPPED and each.cause not in self._warned:
+                self._warned.add(each.cause)
+                self._shell.warn(each.cause)
 
     def _await_data(self, obstacle: Callable[[], str], state: str) -> None:
         """Wait until replicated data are ready. `state`: that of the node, for the error."""
@@ -257,34 +420,18 @@ class Worker:
             return subprocess.run(["/bin/sh", "-c", command], capture_output=True, check=False)
         return everywhere.over_ssh(self._hosts[node], command, limit_s=self._timeout_s)
 
-    def _until(self, condition: Callable[[], bool], problem: str) -> None:
-        """Wait until the condition holds.
-
-        An update may restart this node's own daemons in the meantime, so API errors are ignored.
-        """
-        deadline = time.monotonic() + self._timeout_s
-        while time.monotonic() < deadline:
-            try:
-                if condition():
-                    return
-            except ApiError:
-                self._shell.live.close()
-            time.sleep(POLL_S)
-        raise ShellError(f"{problem} after {self._timeout_s} s; when it is:  {program()} cluster update --resume")
+    def _until(self, condition: Callable[[], bool], problem: str, limit_s: int = 0) -> None:
+        limit_s = limit_s or self._timeout_s
+        if not _holds(self._shell.live, condition, limit_s):
+            raise ShellError(f"{problem} after {limit_s} s; when it is:  {program()} cluster update --resume")
 
 
 def problems(session: LiveSession) -> tuple[str, ...]:
-    """Return the reasons not to take a node away now, as in `crm cluster health`."""
+    """Return the reasons not to take a node away now, from the verdict of health."""
     from crm.shell.status import show
-    from crm.verbs.status.model import Level
+    from crm.verbs.status import updating
 
-    current = show.get(session)
-    # A remote node or a guest is offline if somebody has stopped it. If it has failed, so has its connection.
-    nodes = [node for node in current.nodes if not (node.kind and node.state == "offline")]
-    found = [f"{node.name} is {node.state}" for node in nodes if node.state not in ("online", "standby")]
-    found += [f"{failure.resource} has failed on {failure.node}" for failure in current.failures if not failure.ignored]
-    found += [notice.text for notice in current.notices if notice.level is Level.ERROR]
-    return tuple(dict.fromkeys(found))
+    return tuple(dict.fromkeys(each.cause for each in updating.obstacles(show.get(session))))
 
 
 def states(session: LiveSession) -> dict[str, str]:

@@ -8,19 +8,11 @@ rebooted is not rebooted again.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, replace
-from enum import StrEnum
 from typing import Protocol
 
-
-class Step(StrEnum):
-    """Steps of an update on one node, in their order."""
-
-    LEAVE = "leave"
-    RUN = "run"
-    REBOOT = "reboot"
-    RETURN = "return"
+from crm.cib.updates import Step as Step
 
 
 @dataclass(frozen=True, slots=True)
@@ -87,7 +79,7 @@ def take(progress: Progress, nodes: Nodes, keep: Callable[[Progress], None]) -> 
     if progress.step is Step.LEAVE:
         nodes.check(node)
     elif progress.step is Step.REBOOT:
-        nodes.leave(node)  # The command may have restarted the daemons, which ends the standby.
+        nodes.leave(node)  # An administrator may have ended the standby since the command.
         progress = replace(progress, before=nodes.incarnation(node))
     keep(progress)
     match progress.step:
@@ -107,6 +99,19 @@ def resumed(progress: Progress, nodes: Nodes) -> Progress:
     if progress.step is Step.RUN:
         return replace(progress, step=Step.LEAVE)
     if progress.step is Step.REBOOT and progress.before:
-        same = nodes.incarnation(progress.left[0]) == progress.before
-        return replace(progress, before=0) if same else progress.next()
+        if nodes.incarnation(progress.left[0]) != progress.before:
+            return progress.next()
+        progress = replace(progress, before=0)
+    if progress.step is Step.REBOOT:
+        nodes.check(progress.left[0])
     return progress
+
+
+def ordered(progress: Progress, here: str, held: Collection[str]) -> Progress:
+    """Return the progress with this node last, because its reboot ends the command.
+
+    A node that is half done comes first, so that no two nodes are away at the same time. `held`: those on standby.
+    """
+    begun = () if progress.step is Step.LEAVE else progress.left[:1]
+    left = sorted(progress.left, key=lambda node: (node not in begun, node not in held, node == here))
+    return replace(progress, nodes=(*progress.done, *left))

@@ -6,6 +6,7 @@ from dataclasses import asdict, dataclass
 from enum import StrEnum
 from typing import Any, Final
 
+from crm.cib.updates import Update
 from crm.verbs.replication import Standby
 from crm.verbs.status.findings import Code, Health, Verdict
 from crm.verbs.status.findings import Level as Level
@@ -225,6 +226,7 @@ class ClusterStatus:
     daemons: tuple[Daemon, ...] = ()
     standbys: tuple[Standby, ...] = ()
     verdict: Verdict = _NOT_JUDGED
+    update: Update | None = None
 
     @property
     def good(self) -> bool:

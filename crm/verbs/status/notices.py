@@ -15,7 +15,7 @@ from crm.policy.reasons.facts import last_words
 from crm.policy.reasons.words import listed
 from crm.verbs import fence_reach, ticket_users
 from crm.verbs.hands_off import left_alone_on
-from crm.verbs.status import copies, spare, waiting
+from crm.verbs.status import copies, spare, updating, waiting
 from crm.verbs.status.findings import Code
 from crm.verbs.status.given_reason import given_reason
 from crm.verbs.status.model import BETWEEN, MAKE_SURE, REJOINING, REPAIR_FENCING, WAITS, Effect, Level, Notice
@@ -59,6 +59,7 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     found.extend(_held_up(state))
     found.extend(spare.read(state))
     found.extend(_switched_off(state))
+    found.extend(updating.notices(state, about))
     if live and not about.get("dc"):
         found.append(Notice(Level.WARNING, "There is no DC: nothing is decided until one is elected.", code=Code.NO_DC))
     if about.get("unsafe"):

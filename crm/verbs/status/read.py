@@ -24,7 +24,7 @@ from crm.policy.reasons.outcomes import outcome
 from crm.policy.state import unpack
 from crm.policy.values import parse_score, show_score
 from crm.verbs import replication
-from crm.verbs.status import notices, standby
+from crm.verbs.status import notices, standby, updating
 from crm.verbs.status.bans import read_bans
 from crm.verbs.status.findings import Health
 from crm.verbs.status.missing_address import missing_address
@@ -77,6 +77,7 @@ def of_state(state: ClusterState, cib: etree._Element, overview: Mapping[str, An
         failures=tuple(_failures(state, {each.id for each in resources if health(each) is Health.DOWN})),
         fail_counts=tuple(_fail_counts(state)),
         fencing=tuple(_fencing(about)),
+        update=updating.read(state, about),
         daemons=tuple(_daemons(about)),
         standbys=() if about.get("restricted") else tuple(replication.read(state, about)),
     )

@@ -1,0 +1,71 @@
+"""Shows a rolling update in the status, and says which findings of health stop one."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final
+
+from crm.cib import updates
+from crm.cib.updates import Step, Update
+from crm.verbs.status.findings import UNCERTAIN, Code, Finding, Level
+from crm.verbs.status.model import ClusterStatus, Notice
+
+if TYPE_CHECKING:
+    from crm.policy.model import ClusterState
+
+SILENT_S: Final = 30
+"""Time without a heartbeat of the command after which the status calls its update stopped."""
+PASSING: Final = UNCERTAIN | {Code.SERVICE_CHANGING, Code.NODE_JOINING, Code.DAEMON_DOWN}
+"""Warnings that are normal for a moment after a step."""
+_STOPPING: Final = PASSING | {Code.OPERATION_FAILED, Code.NODE_OFFLINE, Code.NODE_HELD_UP}
+"""Warnings that stop an update, as every error does."""
+_DOING: Final = {
+    Step.LEAVE: "its services move away",
+    Step.RUN: "the command runs",
+    Step.REBOOT: "it reboots",
+    Step.RETURN: "its services may return",
+}
+
+
+def read(state: ClusterState, about: Mapping[str, Any]) -> Update | None:
+    """Return the cluster's update. If its command has ended without a word, `problem` says so."""
+    found = updates.read(state.cib)
+    heard = about.get("update_heartbeats")  # A file and a daemon of an earlier version have none.
+    if found is None or found.problem or heard is None:
+        return found
+    if state.now - heard.get(found.driver, 0) > SILENT_S:
+        return replace(found, problem=f"crm cluster update on {found.driver} does not answer")
+    return found
+
+
+def notices(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
+    """Yield the notice about an update. One that has stopped needs attention while it keeps a node on standby."""
+    found = read(state, about)
+    if found is None:
+        return
+    node = found.left[0]
+    place = f"{node} ({len(found.done)} of {len(found.nodes)} nodes done)"
+    if not found.problem:
+        text = f"A rolling update is at {place}: {_DOING[found.step]}."
+        yield Notice(Level.NOTICE, text, f"Its output is on {found.driver}.", code=Code.UPDATE_RUNNING)
+        return
+    steps = [
+        "To go on, on any node:  crm cluster update --resume",
+        "To give up:  crm cluster update --cancel",
+        *(f"To let {each} run services as it is:  crm node online {each}" for each in found.held),
+    ]
+    text = f"A rolling update has stopped at {place}: {found.problem}."
+    yield Notice(Level.WARNING if found.held else Level.NOTICE, text, "\n".join(steps), code=Code.UPDATE_STOPPED)
+
+
+def obstacles(status: ClusterStatus) -> list[Finding]:
+    """Return the findings with which an update does not go on.
+
+    The passive one of two sites needs updates too. There, services wait for a ticket, and others wait for these. So
+    stopped services are no obstacle while a ticket is missing. Failed operations still are.
+    """
+    problems = status.verdict.problems
+    passive = any(each.code is Code.TICKET_MISSING for each in problems)
+    serious = (each for each in problems if each.severity is Level.ERROR or each.code in _STOPPING)
+    return [each for each in serious if not (passive and each.code is Code.SERVICE_DOWN)]
