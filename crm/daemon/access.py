@@ -55,6 +55,7 @@ READING: Final = frozenset(
         "events",
         "events.recent",
         "events.query",
+        "availability.record",
         "messaging.query",
         "metrics",
         "fencing.history",

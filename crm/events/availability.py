@@ -1,5 +1,7 @@
 """Computes how long each service was available, from the records of the event log. No I/O here.
 
+This serves copied logs, and the time before a cluster had an availability record (`crm.availability`).
+
 Theory of operation. Each record of an operation shows the new state of a resource on one node. `_Instance` has these
 states for one resource on one node. `_Ledger.spans` merges the instances into spans: a service is up while one instance
 runs, or is promoted if the resource was ever promoted. Spans follow each other without a gap, so they add up to the
@@ -12,14 +14,16 @@ The log does not record everything. These rules apply to the rest:
   and these count.
 - If all nodes lose power, no record has the time. The time from a node's last record to its next start is `UNKNOWN`,
   unless the services continued to run.
+- A member whose log is missing, or begins later, may have run the service. Downtime is `UNKNOWN` from then on.
 - A service counts from its first start. After it was deleted, it is `ABSENT`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from enum import StrEnum
+from itertools import groupby
 from typing import Any, Final
 
 from crm.events import follow, words
@@ -36,6 +40,9 @@ MAX_SILENCE_MS: Final = 120_000
 """Maximum time between a missed heartbeat and the loss of the node. Older missed heartbeats had another reason."""
 REFRESH_MS: Final = 60_000
 """If a resource is found again within this time after its history was deleted, it was refreshed, not removed."""
+
+MAX_ROOTS: Final = 1000
+"""Number of recent causes whose words are kept."""
 
 _RUNNING: Final = frozenset((0, 190))
 _PROMOTED: Final = frozenset((8, 191))
@@ -119,6 +126,11 @@ class Row:
 
 def report(records: Iterable[Record], periods: Sequence[Period]) -> tuple[Row, ...]:
     """Return a row for each period and each service that existed in this period, sorted by period and name."""
+    return rows(logged(records), periods)
+
+
+def logged(records: Iterable[Record]) -> dict[str, list[Span]]:
+    """Return the spans of each service that event logs know."""
     ledger = _Ledger()
     last = None
     for record in sorted(records, key=follow.place):
@@ -127,14 +139,57 @@ def report(records: Iterable[Record], periods: Sequence[Period]) -> tuple[Row, .
             ledger.on_record(record)
         last = place
     ledger.finish()
-    services = {name: ledger.spans(name) for name in sorted(ledger.begun)}
-    rows = []
-    for period in periods:
-        for name, spans in services.items():
-            row = Row(name, period, tuple(_within(spans, period)))
-            if any(span.state is not State.ABSENT for span in row.spans):
-                rows.append(row)
-    return tuple(rows)
+    return {name: list(ledger.without_guesses(ledger.spans(name))) for name in ledger.begun}
+
+
+def rows(services: Mapping[str, Sequence[Span]], periods: Sequence[Period]) -> tuple[Row, ...]:
+    """Return the rows of a report for the spans of each service."""
+    found = (Row(name, each, tuple(_within(services[name], each))) for each in periods for name in sorted(services))
+    return tuple(row for row in found if any(span.state is not State.ABSENT for span in row.spans))
+
+
+class Reasons:
+    """Says why the cluster has stopped a resource, from the records that have begun recent causes."""
+
+    def __init__(self) -> None:
+        self._roots: dict[str, Why] = {}
+
+    def on_record(self, record: Record) -> None:
+        cause = _cause(record)
+        if cause and cause not in self._roots and (why := _root(record)):
+            self._roots[cause] = why
+            if len(self._roots) > MAX_ROOTS:
+                del self._roots[next(iter(self._roots))]
+
+    def of_stop(self, node: str, cause: str) -> Why:
+        """Return the reason of a stop or demotion. Without a record of its cause, the id tells the kind."""
+        root, sort = self._roots.get(cause), cause.partition("-")[0]
+        if root is not None and sort != "change":
+            return root
+        kind, text = (root.kind, f": {root.text}") if root else _SORTS.get(sort, (Kind.OTHER, ""))
+        return Why(kind, f"the cluster stopped it on {node}{text}", cause)
+
+
+_SORTS: Final = {
+    "op": (Kind.FAILURE, ", after the failure of another resource"),
+    "cib": (Kind.CHANGE, ", after a change of the configuration"),
+    "change": (Kind.CHANGE, ", after a clean-up or a change of a node attribute"),
+    "shutdown": (Kind.CHANGE, ", because a node was shut down"),
+    "view": (Kind.NODE, ", after a node had joined or left"),
+    "time": (Kind.CHANGE, ", because a rule or a time limit became due"),
+}
+
+
+def _root(record: Record) -> Why | None:
+    match record["event"]:
+        case "cib_changed" | "change" | "shutdown_requested" | "fence_requested":
+            return Why(Kind.CHANGE, words.sentence(record), _cause(record))
+        case "action_result" if not record.get("ok"):
+            return Why(Kind.FAILURE, words.sentence(record), _cause(record))
+        case "view" if record.get("left") or record.get("joined"):
+            parts = (f"{', '.join(map(str, record[verb]))} {verb}" for verb in ("left", "joined") if record.get(verb))
+            return Why(Kind.NODE, " and ".join(parts), _cause(record))
+    return None
 
 
 def _within(spans: Sequence[Span], period: Period) -> Iterator[Span]:
@@ -222,12 +277,17 @@ class _Ledger:
         self._left: set[str] = set()
         self._first_ms: dict[str, int] = {}
         self._seen_ms: dict[str, int] = {}
-        self._roots: dict[str, Why] = {}
+        self._reasons = Reasons()
+        self._unlogged: list[tuple[int, int, str]] = []
+        """Beginning and end of the times in which a member had no log, with its name."""
+        self._unlogged_since: dict[str, int] = {}
 
     def on_record(self, record: Record) -> None:
         """Process the next record."""
         node, at_ms = str(record["node"]), int(record["time_ms"])
-        self._first_ms.setdefault(node, at_ms)
+        if node not in self._first_ms:
+            self._on_first(record, node, at_ms)
+        self._reasons.on_record(record)
         match record["event"]:
             case "action_result":
                 self._on_result(record, str(record.get("on") or node), at_ms)
@@ -243,8 +303,6 @@ class _Ledger:
                 self._on_start(node, at_ms)
             case "fenced" | "confirmed_off" if record.get("action") != "on":
                 self._on_fenced(str(record.get("target")), at_ms, _cause(record))
-            case "cib_changed" | "change" | "shutdown_requested" | "fence_requested":
-                self._roots.setdefault(_cause(record), Why(Kind.CHANGE, words.sentence(record), _cause(record)))
         self._seen_ms[node] = at_ms
 
     def finish(self) -> None:
@@ -259,12 +317,26 @@ class _Ledger:
             for instance in places.values():
                 instance.settle()
 
+    def without_guesses(self, spans: Iterable[Span]) -> Iterator[Span]:
+        """Yield the spans. An outage is unknown from the moment when a member without a log may have ended it."""
+        gaps = [*self._unlogged, *((since_ms, FOREVER_MS, name) for name, since_ms in self._unlogged_since.items())]
+        parts = (part for span in spans for part in _doubted(span, gaps))
+        for _, same in groupby(parts, lambda each: each.state):
+            run = list(same)
+            yield replace(run[0], end_ms=run[-1].end_ms)
+
+    def _on_first(self, record: Record, node: str, at_ms: int) -> None:
+        self._first_ms[node] = at_ms
+        rotated = record["event"] != "crm_started" and record.get("seq", 1) != 1
+        since_ms = self._unlogged_since.pop(node, at_ms)
+        self._unlogged.append((0 if rotated else since_ms, at_ms, node))
+
     def _on_view(self, record: Record, node: str, at_ms: int) -> None:
-        cause = _cause(record)
-        left, joined = ([str(name) for name in record.get(key) or ()] for key in ("left", "joined"))
-        if left or joined:
-            parts = [f"{', '.join(names)} {verb}" for names, verb in ((left, "left"), (joined, "joined")) if names]
-            self._roots.setdefault(cause, Why(Kind.NODE, " and ".join(parts), cause))
+        left, joined, members = ([str(name) for name in record.get(key) or ()] for key in ("left", "joined", "members"))
+        for name in {*members, *left} - self._first_ms.keys():
+            self._unlogged_since.setdefault(name, at_ms if name in joined or self._was_unlogged(name) else 0)
+            if name not in members:
+                self._unlogged.append((self._unlogged_since.pop(name), at_ms, name))
         for name in left:
             silent_ms = self._silent_ms.get(name, 0)
             since_ms = silent_ms if 0 <= at_ms - silent_ms <= MAX_SILENCE_MS else at_ms
@@ -273,6 +345,9 @@ class _Ledger:
         for name in joined:
             if name != node:
                 self._lost.pop(name, None)
+
+    def _was_unlogged(self, node: str) -> bool:
+        return any(name == node for _, _, name in self._unlogged)
 
     def _on_leaving(self, record: Record, node: str, at_ms: int) -> None:
         """Mark the resources that a node leaves running as uncertain.
@@ -350,12 +425,10 @@ class _Ledger:
     def _why(self, record: Record) -> Why:
         cause = _cause(record)
         if not record.get("ok"):
-            why = Why(Kind.FAILURE, words.sentence(record), cause)
-            self._roots.setdefault(cause, why)
-            return why
+            return Why(Kind.FAILURE, words.sentence(record), cause)
         if record["operation"] == "monitor":
             return Why(Kind.NODE, f"it did not run when {record['node']} was back", cause)
-        return self._roots.get(cause) or Why(Kind.OTHER, words.sentence(record), cause)
+        return self._reasons.of_stop(str(record.get("on") or record["node"]), cause)
 
     def spans(self, name: str) -> list[Span]:
         """Return the spans of a service in order. The first one begins at time 0, and the last one has no end."""
@@ -386,6 +459,18 @@ class _Ledger:
 
 FOREVER_MS: Final = 2**62
 """End of a span that still lasts."""
+
+
+def _doubted(span: Span, gaps: Iterable[tuple[int, int, str]]) -> Iterator[Span]:
+    """Yield a span, or the parts of an outage before and after the beginning of the first gap in it."""
+    within = ((max(begin_ms, span.begin_ms), min(end_ms, span.end_ms), name) for begin_ms, end_ms, name in gaps)
+    first = min((each for each in within if each[0] < each[1]), default=None) if span.state is State.DOWN else None
+    if first is None:
+        yield span
+        return
+    if span.begin_ms < first[0]:
+        yield replace(span, end_ms=first[0])
+    yield Span(first[0], span.end_ms, State.UNKNOWN, Why(Kind.NODE, f"the records of {first[2]} are missing"))
 
 
 def _state(places: Iterable[_Presence], wanted: frozenset[_Presence]) -> State:

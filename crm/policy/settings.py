@@ -54,6 +54,11 @@ class Settings:
         found = None if section is None else self._winner(section, nvpairs.OPTIONS, name)
         return None if found is None or found[2].lower() == "#default" else found[2]
 
+    def own(self, owner: _Element, tag: str, name: str) -> str | None:
+        """Return an object's own value in its sets of one kind; None if it has none now."""
+        found = self._winner(owner, tag, name)
+        return None if found is None else found[2]
+
     def ranked(self, pairs: Iterable[_Element]) -> list[_Element]:
         """Return pairs without those whose rule has ended. A value in effect comes before the others."""
         found = [pair for pair in pairs if self.validity(pair.find("../rule")) is not Validity.ENDED]

@@ -47,6 +47,7 @@ READING: Final = frozenset(
     {
         *("cib.query", "cib.check", "cib.history", "cib.version", "status", "membership", "attribute.query"),
         *("events.recent", "events.query", "metrics", "wait", "messaging.query", "maintenance.check", "secret.get"),
+        "availability.record",
         "database.inspect",
     }
 )

@@ -58,6 +58,7 @@ ALLOWED: dict[str, set[str]] = {
     "crm.client": {"crm.api", "crm.certificates", "crm.credentials", "crm.gateway.proto", "crm.gateway.faults"},
     "crm.cib": {"agents.durations"},
     "crm.events": set(),
+    "crm.availability": {"crm.cib", "crm.controller", "crm.events", "crm.policy"},
     "crm.warm": {"agents.dataclass_cache", "agents.output"},
     "crm.alerts": {"agents.exit_codes", "crm.cib", "crm.policy"},
     "crm.metrics": {"crm.cib", "crm.policy", "crm.verbs"},
@@ -75,6 +76,7 @@ ALLOWED: dict[str, set[str]] = {
         *("agents", "messaging"),
     },
     "crm.daemon": {
+        "crm.availability",
         *("agents.dataclass_cache", "agents.syscalls"),
         *("crm.certificates", "crm.credentials", "crm.remote.link", "crm.resolved", "crm.version"),
         *("messaging", "agents", "fencing", "crm.config", "crm.cib", "crm.policy"),
@@ -112,10 +114,11 @@ ALLOWED: dict[str, set[str]] = {
         "messaging",
     },
     "crm.verbs": {
+        *("crm.availability", "crm.events"),
         *("crm.api", "crm.cib", "crm.policy", "crm.config", "crm.controller", "fencing.cluster"),
         *("messaging", "agents", "agents.durations", "fencing", "fencing.poison"),
     },
-    "crm.why": {"agents", "crm.api", "crm.cib", "crm.policy", "crm.rehearsal", "crm.verbs"},
+    "crm.why": {"agents", "crm.api", "crm.cib", "crm.events", "crm.policy", "crm.rehearsal", "crm.verbs"},
     "crm.editing": {"crm.cib", "crm.policy", "crm.rehearsal", "crm.verbs", "agents", "agents.durations"},
     "crm.commands": {"crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.verbs"},
     "crm.wizards": {"agents", "crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.verbs"},
@@ -125,6 +128,7 @@ ALLOWED: dict[str, set[str]] = {
         *("agents", "agents.durations"),
     },
     "crm.shell": {
+        "crm.availability",
         "crm.wizards",
         "crm.commands",
         *(

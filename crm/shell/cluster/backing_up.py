@@ -1,9 +1,9 @@
 """Implement `crm cluster backup` and `restore`: save the whole cluster to one encrypted file, and create a new cluster
 from it.
 
-The file has this node's vigil.toml, the keys, the arbiter's certificate, the CIB with all passwords, and the secret
-parameters. `restore` runs on each new node. It puts all files in place before the daemons start, so that no resource
-starts without its secrets.
+The file has this node's vigil.toml, the keys, the arbiter's certificate, the CIB with all passwords, the secret
+parameters, and the availability record. `restore` runs on each new node. It puts all files in place before the daemons
+start, so that no resource starts without its secrets.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from crm.cib import xml
+from crm.cib import ownership, xml
 from crm.shell import textfile
 from crm.shell.cluster.init_and_join import RUNS, OnlyFiles, check_replaceable, run_afterwards, warn_of_addresses
 from crm.shell.cluster.level import CONFIG, ConfigPath, Force, app, program
@@ -72,7 +72,7 @@ def _collect(shell: Shell, config: str) -> dict[str, Any]:
     from crm import config as configuration
     from crm.shell.cluster import daemons, secret_files
 
-    if daemons.answers(shell.live):
+    if running := daemons.answers(shell.live):
         cib = shell.live.query_cib()
         secrets, missing = secret_files.read(cib, secret_files.by_daemon(shell.live))
     else:
@@ -84,6 +84,7 @@ def _collect(shell: Shell, config: str) -> dict[str, Any]:
             f"this node does not have the secret values of {', '.join(missing)}; "
             f"make the backup on a node that has them, or give them to all: crm resource secret ... sync"
         )
+    ownership.take(cib, (ownership.Kind.UPDATE,))  # New machines are not half updated.
     status = cib.find(xml.STATUS)
     if status is not None:
         status.clear()
@@ -98,11 +99,40 @@ def _collect(shell: Shell, config: str) -> dict[str, Any]:
             "certificate": Path(certificate).read_text("ascii") if certificate else "",
             "cib": xml.to_bytes(cib).decode(),
             "secrets": secrets,
+            "availability": _availability(shell, loaded.state_dir, running=running),
         }
     except configuration.ConfigError as error:
         raise ShellError(f"{config} cannot be used", tuple(str(error).splitlines())) from None
     except OSError as error:
         raise ShellError(f"cannot read {error.filename}: {error.strerror}") from None
+
+
+def _availability(shell: Shell, state_dir: Path, *, running: bool) -> str:
+    """Return the availability record in its stored form. The rest of a backup is worth having without it."""
+    from crm.api.errors import ApiError
+    from crm.availability import record
+    from crm.verbs import availability
+
+    stored = [str(each) for each in state_dir.glob(record.FOLDER)]
+    try:
+        known = availability.of_cluster(shell.live) if running else availability.of_files(stored)
+    except ApiError as error:
+        shell.warn(f"the backup lacks the availability record: {error.message}")
+        return ""
+    return record.encode(record.merged(known.pieces))
+
+
+def _availability_files(document: dict[str, Any], state_dir: Path) -> list[setup.File]:
+    """Return the files of the availability record. A day that this machine has already keeps what it knows."""
+    from crm.availability import record
+    from crm.shell.cluster import setup
+
+    files = []
+    for name, pieces in record.by_day(record.decode(str(document.get("availability", "")))).items():
+        path = state_dir / record.FOLDER / name
+        own = record.decode(path.read_text("ascii", "replace")) if path.exists() else []
+        files.append(setup.File(path, record.encode(record.merged((*own, *pieces))), 0o600))
+    return files
 
 
 def _stored_cib(folder: Path) -> etree._Element:
@@ -147,7 +177,8 @@ def restore(
     accepted = _accepted_certificates(str(document["cib"]))
     running = run_afterwards(shell, to, only_files)
     secrets = secret_files.files(document.get("secrets") or {})
-    setup.write_all(files, force=force or shell.force, then=first_cib.signed(made, running), over=secrets)
+    over = [*secrets, *_availability_files(document, made.state_dir)]
+    setup.write_all(files, force=force or shell.force, then=first_cib.signed(made, running), over=over)
     warn_of_addresses(shell, made)
     when = time.strftime("%Y-%m-%d %H:%M", time.localtime(document.get("made_s", 0)))
     shell.say(f"{made.node.name} is part of cluster {made.cluster_name}, with the configuration of {when}")

@@ -3,27 +3,17 @@
 from __future__ import annotations
 
 import importlib.resources
-from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator
 from datetime import datetime
 from typing import Any, Final
 
 from crm.events.availability import Row, Span, State
+from crm.verbs.availability import Answer as Answer
 from crm.verbs.overview.words import duration
 
 MARKS: Final = {"DOWN|MONTH|SERVICE|AVAILABLE|OUTAGES|UNKNOWN": "bold", "node|failure|change|other": "yellow"}
 MAX_OUTAGES: Final = 10
 """Maximum number of outages in the text for one service and month. The page and JSON have all."""
-
-
-@dataclass(frozen=True, slots=True)
-class Answer:
-    """Result of a report. `limits` has a sentence for each gap in the records."""
-
-    begin_ms: int
-    end_ms: int
-    rows: Sequence[Row]
-    limits: Sequence[str]
 
 
 def describe(answer: Answer) -> Iterator[str]:

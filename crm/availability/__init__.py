@@ -1,0 +1,1 @@
+"""The availability record: what each member has seen of each service (sans-I/O)."""

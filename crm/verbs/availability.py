@@ -1,0 +1,165 @@
+"""Report how long each service was down in each month, and why.
+
+Theory of operation. The figures come from the cluster's availability record. Earlier versions kept none, so event logs
+tell about the time before its beginning.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Final
+
+from crm.api import errors
+from crm.api.errors import ApiError
+from crm.availability import record
+from crm.availability.record import Piece
+from crm.availability.services import is_part
+from crm.cib.inventory import Inventory
+from crm.events import availability as events
+from crm.events import every_event, files
+from crm.events.availability import Period, Record, Row
+from crm.verbs import target as targets
+from crm.verbs.problems import VerbError, bad_request
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+    from crm.verbs.target import Target
+
+MAX_RECORDS: Final = 500_000
+"""Maximum number of records from event files in one report."""
+MAX_FILE_BYTES: Final = 256 << 20
+"""Maximum size of one file of the availability record."""
+
+
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """Result of a report. `limits` has a sentence for each gap in the records."""
+
+    begin_ms: int
+    end_ms: int
+    rows: Sequence[Row]
+    limits: Sequence[str]
+
+
+@dataclass(frozen=True, slots=True)
+class Known:
+    """Everything that is known about the services between two times."""
+
+    pieces: Sequence[Piece]
+    begin_ms: int
+    end_ms: int
+    limits: Sequence[str]
+
+
+def read(target: Target, services: Sequence[str] = (), since_ms: int = 0, until_ms: int = 0) -> Answer:
+    """Return the report of a running cluster, as `report` does."""
+    return report(of_cluster(target), services, since_ms, until_ms, targets.read(target))
+
+
+def report(
+    known: Known, services: Sequence[str] = (), since_ms: int = 0, until_ms: int = 0, cib: _Element | None = None
+) -> Answer:
+    """Return a row for each service and month. Raise VerbError if a name or the period has no records.
+
+    The `cib` tells the members of groups, clones, bundles and tags, and which resources are fence devices.
+    """
+    if not known.begin_ms:
+        raise VerbError(errors.NOT_FOUND, "there are no records of any service")
+    begin_ms, end_ms = since_ms or known.begin_ms, min(known.end_ms, until_ms or known.end_ms)
+    if begin_ms >= end_ms:
+        raise bad_request("the report would end before it begins; the records end, or --until is, before --since")
+    limits = list(known.limits)
+    if begin_ms < known.begin_ms:
+        limits.append(time.strftime("the records begin at %Y-%m-%d %H:%M:%S", time.localtime(known.begin_ms / 1000)))
+    rows = events.rows(record.spans(known.pieces), tuple(months(begin_ms, end_ms)))
+    names = {row.service for row in rows}
+    if services:
+        names = {member for name in services for member in _meant(name, names, cib)}
+    elif cib is not None:
+        names -= {each.get("id", "") for each in Inventory.of(cib).fence_devices}
+    return Answer(begin_ms, end_ms, [row for row in rows if row.service in names], limits)
+
+
+def months(begin_ms: int, end_ms: int) -> Iterator[Period]:
+    """Yield the calendar months between two moments, in local time; the first and the last may be partial."""
+    while begin_ms < end_ms:
+        year, month = time.localtime(begin_ms / 1000)[:2]
+        next_ms = int(time.mktime((year, month + 1, 1, 0, 0, 0, 0, 0, -1))) * 1000
+        yield Period(f"{year}-{month:02d}", begin_ms, min(next_ms, end_ms))
+        begin_ms = next_ms
+
+
+def _meant(name: str, recorded: Collection[str], cib: _Element | None) -> set[str]:
+    """Return the recorded services that a name stands for."""
+    wanted, bundles = {name.partition(":")[0]}, []
+    if cib is not None:
+        tags = (tag for tag in cib.iterfind("configuration/tags/tag") if tag.get("id") == name)
+        wanted.update(each.get("id", "") for tag in tags for each in tag.iterchildren("obj_ref"))
+        named = [each for each in cib.iter("group", "clone", "master", "bundle") if each.get("id") in wanted]
+        wanted.update(each.get("id", "") for top in named for each in top.iter("primitive"))
+        bundles = [each.get("id", "") for each in named if each.tag == "bundle"]
+    found = {each for each in recorded if each in wanted or any(is_part(each, bundle) for bundle in bundles)}
+    if not found:
+        others = ", ".join(sorted(recorded)) or "none"
+        raise VerbError(errors.NOT_FOUND, f"there are no records of {name!r}; there are some of {others}")
+    return found
+
+
+def of_cluster(target: Target) -> Known:
+    """Return what the members know."""
+    pieces, missing, now_ms = _record(target)
+    first_ms = min((each.begin_ms for each in pieces), default=0)
+    logged, silent, complete = every_event.gather(partial(target.call, "events.query"), events.KINDS, first_ms)
+    limits = [] if complete else [f"only the last {len(logged)} records were read"]
+    if names := ", ".join(sorted(missing | silent)):
+        limits.append(f"{names} did not answer: events that only these nodes recorded are missing")
+    return _joined(pieces, logged, now_ms, limits)
+
+
+def _record(target: Target) -> tuple[list[Piece], set[str], int]:
+    """Return the cluster's record, the nodes that did not answer, and the cluster's time."""
+    try:
+        pages = [target.call("availability.record")]
+    except ApiError as error:
+        if error.code != errors.UNKNOWN_METHOD:
+            raise
+        return [], set(), int(time.time() * 1000)
+    while pages[-1]["next"]:
+        pages.append(target.call("availability.record", after=pages[-1]["next"]))
+    pieces = [piece for page in pages for text in page["texts"] for piece in record.decode(text)]
+    return pieces, set(pages[0]["missing"]), pages[0]["now_ms"]
+
+
+def of_files(paths: Sequence[str]) -> Known:
+    """Return what copies of event logs, or of a node's folder with the record, know. Raise VerbError if unreadable."""
+    folders = [path for path in paths if Path(path).is_dir()]
+    try:
+        pieces = [piece for folder in folders for piece in _stored(Path(folder))]
+        logs = [path for path in paths if path not in folders]
+        logged = files.query(logs, {"kinds": sorted(events.KINDS), "limit": MAX_RECORDS})
+    except OSError as error:
+        raise bad_request(f"cannot read {error.filename}: {error.strerror}") from None
+    limits = [f"only the last {MAX_RECORDS} records were read"] if len(logged) == MAX_RECORDS else []
+    ends = [each.end_ms for each in pieces] or [int(each["time_ms"]) for each in logged]
+    return _joined(pieces, logged, max(ends, default=0), limits)
+
+
+def _stored(folder: Path) -> Iterator[Piece]:
+    for path in folder.iterdir():
+        if path.name == record.RECENT_FILE or record.DAY_FILE.fullmatch(path.name):
+            if path.stat().st_size > MAX_FILE_BYTES:
+                raise bad_request(f"{path} is no availability record; expected at most {MAX_FILE_BYTES >> 20} MiB")
+            yield from record.decode(path.read_text("ascii", "replace"))
+
+
+def _joined(pieces: list[Piece], logged: Sequence[Record], end_ms: int, limits: list[str]) -> Known:
+    """Return the record, with what event logs say about the time before it."""
+    first_ms = min((each.begin_ms for each in pieces), default=end_ms)
+    older = [each for name, spans in events.logged(logged).items() for each in record.of_log(name, spans, first_ms)]
+    begin_ms = min((int(each["time_ms"]) for each in logged), default=first_ms if pieces else 0)
+    return Known([*older, *pieces], min(begin_ms, first_ms), end_ms, limits)
