@@ -68,13 +68,24 @@ def shifted(start_s: int, duration: str, offset_s: int = 0, sign: int = 1) -> in
     )
 
 
+def _span_ms(span: str) -> int | None:
+    """Return the length of a span as people type it: `2h`, `P1D`, or several parts such as `1h30m`."""
+    import re
+
+    from agents.durations import milliseconds
+
+    part = r"[0-9]+ *[A-Za-z]+"
+    parts = re.findall(part, span) if re.fullmatch(f"(?:{part} *)+", span) else [span]
+    lengths = [milliseconds(each, days=True) for each in parts]
+    return None if None in lengths else sum(filter(None, lengths))
+
+
 def after(now_s: int, span: str) -> int | None:
     """Return the end of a span such as `2h`, `1d` or `P1M` from now. None if the text is no span, or an empty one."""
-    from agents.durations import milliseconds
     from crm.policy.dates import LATEST, ahead_of_utc
 
     words = span.strip().upper()
-    length_ms = milliseconds(words, days=True)
+    length_ms = _span_ms(words)
     if not length_ms:
         return None
     if words.startswith("P"):
@@ -91,11 +102,9 @@ def past(text: str, now_s: float) -> float | None:
     """
     import time
 
-    from agents.durations import milliseconds
-
     words = text.strip()
     span = words.removesuffix("ago").strip().upper()
-    ago_ms = None if words.isdigit() else milliseconds(span, days=True)
+    ago_ms = None if words.isdigit() else _span_ms(span)
     if ago_ms is not None and span.startswith("P"):
         from crm.policy.dates import ahead_of_utc
 
