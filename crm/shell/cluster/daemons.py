@@ -119,6 +119,11 @@ def running_processes(run_dir: str | None) -> list[int]:
     return list(_processes(run_dir).values())
 
 
+def are_started(run_dir: str | None) -> bool:
+    """Return whether the daemons run or are about to. `systemctl start` returns before vigild has written its id."""
+    return bool(_processes(run_dir)) or (not service.why_not() and service.state() in ("active", "activating"))
+
+
 def lack_vigild(run_dir: str | None) -> bool:
     """Return whether this node's daemons have outlived their vigild.
 

@@ -12,8 +12,10 @@ import typer
 from crm.shell.cluster import service
 from crm.shell.cluster.daemons import (
     POLL_S,
+    START_LIMIT_S,
     STOP_LIMIT_S,
     answers,
+    are_started,
     await_answer,
     await_end,
     bring_up,
@@ -211,7 +213,10 @@ def wait(
     context: typer.Context,
     timeout_s: Annotated[int, typer.Option("--timeout", help="Maximum number of seconds to wait.")] = 300,
 ) -> None:
-    """Wait until the cluster is idle."""
+    """Wait until the cluster is idle. Daemons that are just starting are waited for."""
     shell = shell_of(context)
+    deadline = time.monotonic() + min(timeout_s, START_LIMIT_S)
+    while not answers(shell.live) and are_started(shell.run_dir) and time.monotonic() < deadline:
+        time.sleep(POLL_S * 4)
     wait_idle(shell.live, timeout_s * 1000)
     shell.say("idle")
