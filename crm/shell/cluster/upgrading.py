@@ -51,12 +51,12 @@ def upgrade_check(
     chosen = range(max(0, len(kept) - last), len(kept))
     for number in chosen:
         asked_s, path = kept[number]
-        then = records.of(path.name, asked_s, kept[number + 1][0] if number + 1 < len(kept) else None)
+        cib = xml.parse(bz2.decompress(path.read_bytes()))
+        next_s = kept[number + 1][0] if number + 1 < len(kept) else None
+        then = records.of(path.name, asked_s, next_s, replay.dc_of(cib))
         if then is None:
             unknown += 1
-        elif (
-            difference := replay.replay(path.name, xml.parse(bz2.decompress(path.read_bytes())), asked_s, then)
-        ) is None:
+        elif (difference := replay.replay(path.name, cib, asked_s, then)) is None:
             same += 1
         else:
             found.append(difference)
