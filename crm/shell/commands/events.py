@@ -17,6 +17,7 @@ import typer
 from crm.events import files, follow, select, words
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
+from crm.verbs.nodes import why_unknown
 from crm.verbs.times import past
 
 app = typer.Typer(add_completion=False)
@@ -120,6 +121,7 @@ def show(
     """Print the records. With `follow_on`, continue with new ones. Raise ShellError if there are none."""
     params = asked.params(follow_on=follow_on)
     answer = found(shell, params, files)
+    _check_names(shell, asked, answer, files)
     if asked.excluded:
         answer["events"] = [each for each in answer["events"] if not re.search(asked.excluded, words.sentence(each))]
     _tell_missing(shell, answer)
@@ -132,6 +134,27 @@ def show(
     if follow_on:
         for fresh in _more(shell, params, answer["events"]):
             printer.show(fresh)
+
+
+def _check_names(shell: Shell, asked: Asked, answer: dict[str, Any], files: tuple[str, ...]) -> None:
+    """Raise ShellError for a name that neither the records nor the cluster know. It would look like a quiet time."""
+    live = not (files or shell.history_file)
+
+    def has_records(**selected: Any) -> bool:
+        return bool(found(shell, Asked(limit=1, everything=True, **selected).params(), files)["events"])
+
+    for name in sorted(set(asked.nodes) - {record["node"] for record in answer["events"]} - set(answer["missing"])):
+        if has_records(nodes=(name,)):
+            continue
+        unknown = why_unknown(shell.session.query_cib(), name) if live else ""
+        others = (
+            f". What other nodes have recorded of it:  crm events --about {name}" if has_records(about=name) else ""
+        )
+        raise ShellError((unknown or f"there are no records that a node {name} has written") + others)
+    if live and asked.about and not answer["events"] and not has_records(about=asked.about):
+        names = {each.get(key) for each in shell.session.query_cib().iter("*") for key in ("id", "uname")}
+        if asked.about not in names:
+            shell.warn(f"crm: there is no resource or node {asked.about}")
 
 
 def found(shell: Shell, params: dict[str, Any], files: tuple[str, ...] = ()) -> dict[str, Any]:
