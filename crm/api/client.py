@@ -103,19 +103,21 @@ class Client:
             if method == "cib.apply":
                 params["client"] = f"{params.get('client') or 'crm'} ({reason})"
             elif method in _REMARKED and not params.get("private"):
-                self._remark(method, reason)
+                params |= self._remark(method, reason)
         return self._exchange(method, params)
 
-    def _remark(self, method: str, reason: str) -> None:
-        """Record the reason for a change.
+    def _remark(self, method: str, reason: str) -> dict[str, str]:
+        """Record the reason for a change. Return it as a parameter, if the daemon's method takes one.
 
         An older daemon does not support this, and the change is made without a reason.
         """
         try:
-            self._exchange("events.remark", {"about": method, "text": reason})
+            answer = self._exchange("events.remark", {"about": method, "text": reason})
         except ApiError as error:
             if error.code != errors.UNKNOWN_METHOD:
                 raise
+            return {}
+        return {"reason": reason} if answer and answer.get("takes_reason") else {}
 
     def _exchange(self, method: str, params: dict[str, Any]) -> Any:
         self._begin(self.timeout_s)

@@ -460,7 +460,8 @@ class CibReplica:
         effects: list[Effect] = []
         if result.sections or result.durable:
             self._digest = self._text = None
-            effects.append(Changed(result.version, result.sections, sender, change.automatic))
+            stamp = () if change.automatic else change.operation.stamp
+            effects.append(Changed(result.version, result.sections, sender, change.automatic, stamp=stamp))
         if result.durable:
             self._note_durable(mark, sender, change.automatic)
         if mine:

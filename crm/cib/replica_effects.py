@@ -57,6 +57,8 @@ class Changed:
     origin: int
     automatic: bool = False
     everything: bool = False
+    stamp: tuple[tuple[str, str], ...] = ()
+    """The author of this change. The document has only that of the last change of the configuration."""
 
     @property
     def configuration(self) -> bool:

@@ -665,9 +665,9 @@ class Controller:
     def fence(self, action: Action, transition_key: str, delay_ms: int, cause: str) -> list[Effect]:
         return self._fencing.for_transition(action, transition_key, delay_ms, self.view, cause)
 
-    def fence_on_request(self, target: str, how: str, delay_ms: int = 0) -> list[Effect]:
+    def fence_on_request(self, target: str, how: str, delay_ms: int = 0, reason: str = "") -> list[Effect]:
         """Fence a node on request. A fencing that is under way already answers this request, too."""
-        return self._fencing.on_request(target, how, self.view, self._memory.new_cause("fence"), delay_ms)
+        return self._fencing.on_request(target, how, self.view, self._memory.new_cause("fence"), delay_ms, reason)
 
     def on_fencing_acts(self, target: str) -> int | None:
         """Return the incarnation that a fence device is about to end. None if the target is in no view."""

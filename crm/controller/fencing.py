@@ -105,7 +105,9 @@ class FencingRequests:
         job = FencingJob(0, target, how, transition_key, incarnation_in(view, target), cause, devices=devices)
         return self._begin(job, action.reason or action.key, delay_ms)
 
-    def on_request(self, target: str, how: str, view: View | None, cause: str = "", delay_ms: int = 0) -> list[Effect]:
+    def on_request(
+        self, target: str, how: str, view: View | None, cause: str = "", delay_ms: int = 0, reason: str = ""
+    ) -> list[Effect]:
         """Fence a node on request. A fencing that is under way already answers this request, too.
 
         A negative delay means none at all.
@@ -113,7 +115,7 @@ class FencingRequests:
         if (target, how == "on") in self._jobs:
             return []
         job = FencingJob(0, target, how, "", incarnation_in(view, target), cause)
-        return self._begin(job, "somebody asked for it", delay_ms, asked=True)
+        return self._begin(job, reason or "somebody asked for it", delay_ms, asked=True)
 
     def acts(self, target: str, view: View | None) -> int | None:
         """Note that a device begins to act on the target, and return the incarnation that it will end.

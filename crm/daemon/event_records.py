@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from lxml import etree
-
 from crm.cib.replica import Changed
 from crm.daemon.group import Observation
 from crm.daemon.journal import Journal
@@ -44,17 +42,17 @@ def _record_losses(journal: Journal, view: View) -> None:
             journal.record("peer_lost", fields, causes.of_view(view.view_id))
 
 
-def record_change(journal: Journal, changed: Changed, document: etree._Element, name_of: NameOf) -> str:
+def record_change(journal: Journal, changed: Changed, name_of: NameOf) -> str:
     """Record who has changed the CIB. Return the causal id of the change."""
     cause = causes.of_cib(changed.version)
-    by = "" if changed.automatic else document.get("update-client", "")
+    stamp = dict(changed.stamp)
     fields = {
         "version": str(changed.version),
         "sections": sorted(changed.sections),
-        "by": by or "the cluster",
-        "on": document.get("update-origin", "") if by else name_of(changed.origin),
+        "by": stamp.get("update-client") or ("the cluster" if changed.automatic else "a client"),
+        "on": stamp.get("update-origin") or name_of(changed.origin),
     }
-    if by:
-        fields["user"] = document.get("update-user", "")
+    if user := stamp.get("update-user"):
+        fields["user"] = user
     journal.record("cib_changed", fields, cause)
     return cause

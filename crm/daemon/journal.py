@@ -21,7 +21,7 @@ from collections.abc import Callable, Mapping
 from typing import Any, Final
 
 from crm.daemon import clock
-from crm.events import words
+from crm.events import given_reasons, words
 from crm.events.bounds import shortened
 from crm.events.clock import STAMP_BYTES, HybridClock
 
@@ -45,6 +45,7 @@ class Journal:
     def __init__(self, node: str, mono_ms: Callable[[], int] = _mono_ms) -> None:
         self.node = node
         self.listeners: list[Callable[[dict[str, Any]], None]] = []
+        self.given = given_reasons.Recent()
         self._mono_ms = mono_ms
         self._clock = HybridClock()
         self._ring: deque[dict[str, Any]] = deque(maxlen=RING)
@@ -65,6 +66,7 @@ class Journal:
         for key, value in (fields or {}).items():
             event[f"{key}_" if key in words.RESERVED else key] = value
         self._ring.append(shortened(event))
+        self.given.on_record(self._ring[-1])
         level = logging.DEBUG if words.is_detail(event) else _LEVELS[words.level(event)]
         if _log.isEnabledFor(level):
             _log.log(level, "%s", words.line(event))

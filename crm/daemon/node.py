@@ -294,7 +294,7 @@ class Node:
             return  # part of a join; the decision that follows it sees the new document
         if "crm_config" in changed.sections and self._leads_quorum:
             self._tasks.start(self.fencing.watchdogs.tell_policy())
-        cause = event_records.record_change(self.journal, changed, document, self.name_of)
+        cause = event_records.record_change(self.journal, changed, self.name_of)
         reason = f"{','.join(sorted(changed.sections)) or 'cib'} changed, version {changed.version}"
         vouch()
         self.perform(self.controller.on_configuration_changed(reason, now_ms(), cause))

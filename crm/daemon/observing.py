@@ -8,6 +8,7 @@ records and sorts them into one order (`crm.events`).
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from typing import Any, Final
 
 from crm import __version__
@@ -18,12 +19,13 @@ from crm.daemon import clock
 from crm.daemon.access import name_of
 from crm.daemon.agentlog import AgentLog
 from crm.daemon.alerting import Alerting
+from crm.daemon.availability import Recorder
 from crm.daemon.drbd_watch import DrbdWatch
 from crm.daemon.eventlog import EventLog, Files, Record
 from crm.daemon.metrics import Collector, Server
 from crm.daemon.node import Node
 from crm.daemon.window_checks import WindowChecks
-from crm.events import follow, select
+from crm.events import follow, given_reasons, select
 
 MAX_RECORDS: Final = 5000
 """Maximum number of records in one answer."""
@@ -48,6 +50,8 @@ class Observers:
         self._server = None if settings.metrics is None else Server(self.metrics.page, *settings.metrics)
         node.api.method("metrics", self.metrics_page)
         node.surroundings.before_end.append(self.log.last_words)
+        self._availability = Recorder(node)
+        self._recalling: asyncio.Task[None] | None = None
         self._window_checks = WindowChecks(node)
         node.journal.listeners.append(self._window_checks.on_record)
         self._drbd = DrbdWatch(node)
@@ -58,12 +62,15 @@ class Observers:
         node.peers.handler("events", self._events_for_peer)
 
     async def start(self) -> None:
-        """Start the HTTP server for metrics, if one is configured."""
+        """Start the availability record, and the HTTP server for metrics if one is configured."""
+        self._availability.start()
+        self._recalling = asyncio.create_task(self._recall_reasons())
         if self._server is not None:
             await self._server.start()
 
     async def close(self) -> None:
         """Close all observers after the node has left, within their time limits."""
+        await self._availability.close()
         if self._server is not None:
             await self._server.close()
         await self._window_checks.close()
@@ -82,6 +89,13 @@ class Observers:
         fields = {"by": name_of(call.peer), "about": call.need_text("about"), "text": call.need_text("text")}
         self.node.journal.record("remark", fields)
         return {}
+
+    async def _recall_reasons(self) -> None:
+        """Let the status show the reasons from before this process began."""
+        recent = select.Selection(since_ms=_now_ms() - given_reasons.SHOWN_S * 1000, kinds=given_reasons.KINDS)
+        with suppress(OSError):
+            for record in await self.log.read(recent):
+                self.node.journal.given.on_record(record)
 
     def _lost(self, count: int, why: str) -> None:
         self.node.journal.record("events_dropped", {"count": count, "text": why})

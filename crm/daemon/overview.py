@@ -32,6 +32,7 @@ def overview(node: Node, dc: dict[str, Any] | None, visitor: Visitor | None) -> 
         **_overview(node, dc, view, document),
         "measurements": _measurements(node),
         "update_heartbeats": _heartbeats(node),
+        "reasons": node.journal.given.reasons,
     }
 
 

@@ -10,6 +10,7 @@ from lxml.etree import _Element
 
 from crm.api.errors import ApiError
 from crm.cib import xml
+from crm.events.given_reasons import reason_in
 
 if TYPE_CHECKING:
     from crm.verbs.target import Target
@@ -60,4 +61,6 @@ def _settings(document: _Element, names: Collection[str]) -> dict[str, dict[str,
 def _words(document: _Element, written: int) -> str:
     user, node = document.get("update-user") or "", document.get("update-origin") or ""
     who = f" by {user}{f' on {node}' if node else ''}" if user else " by the cluster" if node else ""
-    return f"set{who} at {time.strftime('%Y-%m-%d %H:%M', time.localtime(written))}"
+    reason = reason_in(document.get("update-client", ""))
+    why = f", for the reason: {reason}" if reason else ""
+    return f"set{who} at {time.strftime('%Y-%m-%d %H:%M', time.localtime(written))}{why}"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from functools import partial
 from typing import Any
 
 from lxml import etree
@@ -109,9 +110,10 @@ class AttributeMethods(NodeMethods):
 
     async def _permanent(self, call: Call, identity: str, uname: str, name: str, value: str | None) -> None:
         user, groups = user_of(call)
+        change = partial(Operation, user=user, groups=groups, stamp=self.stamp(call))
         where = f"//nodes/node[@id={json.dumps(identity)}]/instance_attributes/nvpair[@name={json.dumps(name)}]"
         if value is None:
-            await self.node.cib.request(Operation(Kind.DELETE, xpath=where, all_matches=True, user=user, groups=groups))
+            await self.node.cib.request(change(Kind.DELETE, xpath=where, all_matches=True))
             return
         set_id, pair_id = self._place(identity, name)
         element = etree.Element("node", {"id": identity, "uname": uname})
@@ -121,8 +123,7 @@ class AttributeMethods(NodeMethods):
         # Every member counts when it applies the change. A value computed here could be outdated by then.
         etree.SubElement(holder, "nvpair", {"id": pair_id, "name": name, "value": for_cib(value)})
         text = etree.tostring(element, encoding="unicode")
-        operation = Operation(Kind.MODIFY, xml=text, scope="nodes", allow_create=True, user=user, groups=groups)
-        await self.node.cib.request(operation)
+        await self.node.cib.request(change(Kind.MODIFY, xml=text, scope="nodes", allow_create=True))
 
     def _place(self, identity: str, name: str) -> tuple[str, str]:
         """Return the ids of the set and the pair: the existing ones, or those that Pacemaker's tools would choose."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import time
 from collections.abc import Callable
 from typing import Any, Final
 
@@ -13,7 +14,7 @@ from crm.api.server import Call
 from crm.cib import xml
 from crm.controller import remote, status
 from crm.controller.messages import Changes
-from crm.daemon.access import Visitor
+from crm.daemon.access import Visitor, name_of
 from crm.daemon.node import Node
 from crm.daemon.peers import Handler
 
@@ -33,6 +34,15 @@ class NodeMethods:
     def visitor(self, call: Call) -> Visitor:
         """Return the client with its permissions, according to the current access control lists."""
         return Visitor(call, self.node.cib.document)
+
+    def stamp(self, call: Call) -> tuple[tuple[str, str], ...]:
+        """Return time and author of a client's change. Without them, it would keep those of the change before it."""
+        return (
+            ("cib-last-written", time.ctime()),  # local time, as in Pacemaker
+            ("update-origin", self.node.settings.node_name),
+            ("update-client", call.text("client", "") or str(call.peer)),
+            ("update-user", name_of(call.peer)),
+        )
 
     def known_node(self, name: str) -> str:
         """Return the name of a node in the configuration, the status or the view, given by name or id.

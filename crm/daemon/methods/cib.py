@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import time
 from dataclasses import replace
 from typing import Any, Final
 
@@ -25,7 +24,7 @@ from crm.cib.store import StoreError
 from crm.cib.upgrade_for_clients import resolved
 from crm.cib.verify import check_changes
 from crm.cib.xml import Version
-from crm.daemon.access import name_of, user_of
+from crm.daemon.access import user_of
 from crm.daemon.clock import epoch_s
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.own_thread import in_own_thread
@@ -52,13 +51,7 @@ class CibMethods(NodeMethods):
             *("operation", "xml", "xpath", "scope", "allow_create", "all_matches", "steps", "client", "user"),
             *("if_version", "if_configuration"),
         )
-        stamp = (
-            ("cib-last-written", time.ctime()),  # local time, as in Pacemaker
-            ("update-origin", self.node.settings.node_name),
-            ("update-client", call.text("client", "") or str(call.peer)),
-            ("update-user", name_of(call.peer)),
-        )
-        change, notes = await self._admitted(_operation(dict(call.params), stamp))
+        change, notes = await self._admitted(_operation(dict(call.params), self.stamp(call)))
         user, groups = user_of(call)
         if lost := self.node.controller.without_cib():
             text = (

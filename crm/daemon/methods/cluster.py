@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import suppress
 from typing import Any, Final
 
 from crm.api import errors
@@ -10,11 +11,13 @@ from crm.api.errors import ApiError
 from crm.api.server import Call
 from crm.daemon import lock_manager
 from crm.daemon.methods.base import NodeMethods
+from crm.daemon.node import Node
 from crm.daemon.overview import membership, overview
 from crm.daemon.replication import DISK_HANGS
+from crm.version import VERSION
 from messaging.client import QueryFailed
 from messaging.silent_links import silent_links
-from messaging.types import READ_ONLY
+from messaging.types import READ_ONLY, View
 
 WAIT_DEFAULT_MS: Final = 120_000
 PING_DEFAULT_MS: Final = 30_000
@@ -32,6 +35,10 @@ STAYS_OUT: Final = "This node joins the cluster as soon as you have repaired tha
 class ClusterMethods(NodeMethods):
     """One method for each API method of the same name."""
 
+    def __init__(self, node: Node) -> None:
+        super().__init__(node)
+        self._versions: tuple[View | None, dict[int, str]] = None, {}
+
     # --- what is going on --------------------------------------------------------------------------------------------
 
     async def status(self, call: Call) -> dict[str, Any]:
@@ -40,8 +47,9 @@ class ClusterMethods(NodeMethods):
 
     async def overview(self, call: Call | None = None) -> dict[str, Any]:
         """Return the answer of `status` to a client; without a call, the complete one."""
-        dc = await self._dc_description()
+        dc, releases = await asyncio.gather(self._dc_description(), self._releases())
         found = overview(self.node, dc, None if call is None else self.visitor(call))
+        found["releases"] = {} if found.get("restricted") else releases
         found["dc_state"] = None if dc is None else dc.get("state")
         found["unanswered"] = [f"the DC {found['dc']}"] if found["dc"] and dc is None else []
         unsaved = [f"{text}. {self._advice(text)}" for text in self.node.cib.replica.unsaved]
@@ -59,6 +67,25 @@ class ClusterMethods(NodeMethods):
             found["dlm_awaits"] = [names.get(each, str(each)) for each in awaited or ()]
             found["unanswered"] += ["DLM"] if awaited is None else []
         return found
+
+    async def _releases(self) -> dict[str, str]:
+        """Return the version of each member that answers. It is empty for those that are too old to tell it.
+
+        Releases can have the same feature set. A member is asked once in a view, since its upgrade makes a new one.
+        """
+        node, view = self.node, self.node.controller.view
+        if self._versions[0] is not view:
+            self._versions = view, {node.settings.node_id: VERSION}
+        known = self._versions[1]
+
+        async def ask(member: int) -> None:
+            with suppress(ApiError, TimeoutError):
+                async with asyncio.timeout(1):
+                    known[member] = (await node.peers.call(member, "describe", {})).get("release", "")
+
+        if view is not None and node.controller.synced:
+            await asyncio.gather(*(ask(member) for member in sorted(view.group) if member not in known))
+        return {node.name_of(member): release for member, release in sorted(known.items())}
 
     def _advice(self, unsaved: str) -> str:
         """Return what the operator can do about a disk that does not save the configuration."""
@@ -109,7 +136,7 @@ class ClusterMethods(NodeMethods):
         return {"state": answer["state"]}
 
     async def dc_describe(self, params: dict[str, Any]) -> dict[str, Any]:
-        return self.node.controller.describe()
+        return {**self.node.controller.describe(), "release": VERSION}
 
     async def events(self, call: Call, feed: Any) -> None:
         call.only("since")

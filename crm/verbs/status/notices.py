@@ -16,6 +16,7 @@ from crm.policy.reasons.words import listed
 from crm.verbs import fence_reach, ticket_users
 from crm.verbs.hands_off import left_alone_on
 from crm.verbs.status import copies, spare, updating, waiting
+from crm.verbs.status.earlier_reasons import earlier_reasons
 from crm.verbs.status.findings import Code
 from crm.verbs.status.given_reason import given_reason
 from crm.verbs.status.model import BETWEEN, MAKE_SURE, REJOINING, REPAIR_FENCING, WAITS, Effect, Level, Notice
@@ -68,14 +69,15 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
                 Level.ERROR, f"Not safe: {about['unsafe']}.", effect=Effect.NOTHING_STARTS, code=Code.FENCING_REQUIRED
             )
         )
-    found.extend(_versions(about.get("controller") or {}))
+    found.extend(_versions(about.get("controller") or {}, about.get("releases") or {}))
     found.extend(_cib(about.get("cib") or {}))
     found.extend(given_reason(state))
+    found.extend(earlier_reasons(state, about))
     order = {Level.ERROR: 0, Level.WARNING: 1, Level.NOTICE: 2}
     return tuple(sorted(found, key=lambda notice: order[notice.level]))
 
 
-def _versions(controller: Mapping[str, Any]) -> list[Notice]:
+def _versions(controller: Mapping[str, Any], releases: Mapping[str, str]) -> list[Notice]:
     found = [
         Notice(Level.ERROR, f"Not taken in: {text}.", code=Code.NODE_REFUSED)
         for text in controller.get("refused") or ()
@@ -92,6 +94,10 @@ def _versions(controller: Mapping[str, Any]) -> list[Notice]:
                 code=Code.MIXED_VERSIONS,
             )
         )
+    elif len(set(releases.values())) > 1:
+        each = ", ".join(f"{name} has {release or 'an earlier one'}" for name, release in releases.items())
+        text = f"Mixed versions: an upgrade is under way ({each})."
+        found.append(Notice(Level.NOTICE, text, "Upgrade the other nodes soon.", code=Code.MIXED_VERSIONS))
     return found
 
 
