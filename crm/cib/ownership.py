@@ -110,7 +110,7 @@ def put_back(root: _Element, taken: Sequence[Part]) -> None:
         if owner is None:
             continue
         if part.pair is not None and updates.is_standby(part.pair):
-            updates.hold(root, owner)  # The copy may say `standby=off`.
+            updates.hold_again(root, owner)
             continue
         holder = next((each for each in owner.iterchildren(tag) if each.get("id") == part.holder.get("id")), None)
         if holder is None:

@@ -136,6 +136,12 @@ def hold(document: etree._Element, node: etree._Element) -> None:
     etree.SubElement(holder, "nvpair", id=identity, name="standby", value=_HELD)
 
 
+def hold_again(document: etree._Element, node: etree._Element) -> None:
+    """Return its standby to a node that a text has replaced. The text may repeat that standby, without its id."""
+    nvpairs.take([pair for pair in nvpairs.pairs(node, nvpairs.PARAMETERS, "standby") if pair.get("value") == _HELD])
+    hold(document, node)
+
+
 def release(node: etree._Element) -> None:
     """End the standby of an update. An administrator's standby stays."""
     nvpairs.take([pair for pair in node.iter("nvpair") if is_standby(pair)])

@@ -88,7 +88,7 @@ class Observers:
         call.only("about", "text")
         fields = {"by": name_of(call.peer), "about": call.need_text("about"), "text": call.need_text("text")}
         self.node.journal.record("remark", fields)
-        return {}
+        return {"takes_reason": True} if fields["about"] == "node.fence" else {}
 
     async def _recall_reasons(self) -> None:
         """Let the status show the reasons from before this process began."""

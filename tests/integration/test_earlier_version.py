@@ -7,6 +7,7 @@ the stored state is tested.
 
 from __future__ import annotations
 
+import json
 import shutil
 import subprocess
 import sys
@@ -105,6 +106,7 @@ if HISTORY.returncode == 0:
         begun = time.time()
         made.crm("n1", "cluster", "stop")
         running["n1"].wait(timeout=60)
+        upgraded = time.time()
         made.ask("start-vigild", node="n1")
         made.wait_formed()
         made.wait_idle("n1")
@@ -112,6 +114,16 @@ if HISTORY.returncode == 0:
         answers = [at for at, _ in made.answers(begun)]
         assert max(after - before for before, after in pairwise(answers)) < MOVE_LIMIT_S
         assert made.fenced_since(begun) == []
+
+        # The earlier version obeys the standby of an update, and its event log is part of the availability report.
+        assert "code 1" in made.crm("n1", "cluster", "update", "n1", "--run", "false", check=False).stderr
+        said = made.crm("n1", "status", check=False).stdout
+        assert "Mixed versions" in said and "update has stopped" in said
+        assert made.server() == "n2"
+        made.crm("n2", "cluster", "update", "--cancel")
+        made.crm("n1", "cluster", "update", "n1", "--run", "true")
+        report = json.loads(made.crm("n1", "availability", "web", "--json").stdout)
+        assert report["begin_ms"] + report["services"][0]["absent_ms"] < upgraded * 1000
 
         # Each version accepts the changes of the other one, and fences it when it is lost.
         for number, (lost, other) in enumerate((("n1", "n2"), ("n2", "n1")), start=1):

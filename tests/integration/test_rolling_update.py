@@ -57,7 +57,8 @@ def test_a_stopped_update_survives_a_power_cut_and_a_file_and_goes_on_elsewhere(
     assert "n2: the command ended with code 1" in stopped.stderr
     assert "hunter2" not in made.crm("n1", "configure", "show", "xml").stdout
     during = made.crm("n1", "configure", "show").stdout
-    made.crm("n1", "--force", "configure", "load", "replace", "-", text=before)
+    for text in (before, during):
+        made.crm("n1", "--force", "configure", "load", "replace", "-", text=text)
     for action in ("crash", "power-on"):
         for node in made.lab.nodes:
             made.ask(action, node=node)
@@ -73,7 +74,6 @@ def test_a_stopped_update_survives_a_power_cut_and_a_file_and_goes_on_elsewhere(
     assert "all done: n2, n1" in resumed.stdout, resumed.stderr
     assert [line == "here" for line in (made.lab.shared / "updated").read_text().split()] == [True, False]
     assert made.crm("n1", "configure", "show").stdout == before
-    made.crm("n1", "--force", "configure", "load", "replace", "-", text=during)
     assert (servers(made), status(made, "n1")["update"]) == (["n2"], None)
 
 

@@ -18,6 +18,7 @@ from crm.controller import properties
 from crm.daemon.access import name_of
 from crm.daemon.clock import epoch_s, now_ms
 from crm.daemon.methods.base import NodeMethods
+from crm.events.bounds import MAX_TEXT
 from fencing.cluster.registered import Stamp
 from fencing.core import parse_list
 from fencing.devices import Device, HostCheck
@@ -41,7 +42,7 @@ class FencingMethods(NodeMethods):
         `tolerance_ms`: accept an earlier success that is not older than this. A negative `delay_ms` skips the devices'
         own delays.
         """
-        call.only("node", "action", "delay_ms", "tolerance_ms", "timeout_ms")
+        call.only("node", "action", "delay_ms", "tolerance_ms", "timeout_ms", "reason")
         target = self.known_node(call.need_text("node"))
         action = call.text("action", "reboot", choices=("reboot", "off", "on")) or "reboot"
         tolerance_ms = call.integer("tolerance_ms", 0) or 0
@@ -50,6 +51,8 @@ class FencingMethods(NodeMethods):
             if done is not None:
                 return {"node": target, "action": action, "text": f"{done.text} a short time ago"}
         params = {"node": target, "action": action, "delay_ms": call.integer("delay_ms", 0) or 0}
+        if reason := " ".join((call.text("reason") or "").split())[:MAX_TEXT]:
+            params["reason"] = f"{name_of(call.peer)} asked for it ({reason})"
         limit_ms = call.integer("timeout_ms", FENCE_LIMIT_MS) or FENCE_LIMIT_MS
         self.node.journal.record("requested", {"by": name_of(call.peer), "text": f"asked to fence {target} ({action})"})
         try:
@@ -103,7 +106,8 @@ class FencingMethods(NodeMethods):
 
         target, action = str(params["node"]), str(params["action"])
         node.fencing.listen(target, done)
-        node.perform(node.controller.fence_on_request(target, action, int(params.get("delay_ms", 0))))
+        delay_ms, reason = int(params.get("delay_ms", 0)), str(params.get("reason", ""))
+        node.perform(node.controller.fence_on_request(target, action, delay_ms, reason))
         ok, text = await ended
         if not ok:
             raise ApiError(errors.FAILED, f"{target} could not be fenced: {text}")

@@ -151,10 +151,6 @@ def _check_names(shell: Shell, asked: Asked, answer: dict[str, Any], files: tupl
             f". What other nodes have recorded of it:  crm events --about {name}" if has_records(about=name) else ""
         )
         raise ShellError((unknown or f"there are no records that a node {name} has written") + others)
-    if live and asked.about and not answer["events"] and not has_records(about=asked.about):
-        names = {each.get(key) for each in shell.session.query_cib().iter("*") for key in ("id", "uname")}
-        if asked.about not in names:
-            shell.warn(f"crm: there is no resource or node {asked.about}")
 
 
 def found(shell: Shell, params: dict[str, Any], files: tuple[str, ...] = ()) -> dict[str, Any]:

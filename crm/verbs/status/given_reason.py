@@ -1,23 +1,18 @@
-"""Show why the configuration was last changed, if somebody gave a reason (`--reason`)."""
+"""Show the reasons that were given for the last changes (`--reason`)."""
 
 from __future__ import annotations
 
 import time
-from typing import TYPE_CHECKING, Final
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any
 
+from crm.events.given_reasons import SHOWN_S as SHOWN_S
+from crm.events.given_reasons import reason_in as reason_in
 from crm.verbs.status.findings import Code
 from crm.verbs.status.model import Level, Notice
 
 if TYPE_CHECKING:
     from crm.policy.model import ClusterState
-
-SHOWN_S: Final = 24 * 3600
-"""Time in seconds for which the status shows a reason. `crm cib history` keeps it."""
-
-
-def reason_in(client: str) -> str:
-    """Return the reason that follows the name of a program: `crm (new kernel)`."""
-    return client.partition(" (")[2].removesuffix(")")
 
 
 def given_reason(state: ClusterState) -> list[Notice]:
@@ -34,3 +29,13 @@ def given_reason(state: ClusterState) -> list[Notice]:
         return []
     user, node = state.cib.get("update-user", ""), state.cib.get("update-origin", "")
     return [Notice(Level.NOTICE, f"Last change, by {user} on {node}: {reason}.", code=Code.LAST_CHANGE)]
+
+
+def earlier_reasons(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
+    """Yield the other recent reasons that the daemon has heard, the newest first."""
+    last = reason_in(state.cib.get("update-client", ""))
+    for each in reversed(about.get("reasons") or ()):
+        at_s = each["time_ms"] / 1000
+        if each["text"] != last and state.now - at_s <= SHOWN_S:
+            when = time.strftime("%a %H:%M", time.localtime(at_s))
+            yield Notice(Level.NOTICE, f"Change on {each['on']}, {when}: {each['text']}.", code=Code.LAST_CHANGE)

@@ -16,9 +16,8 @@ from crm.policy.reasons.words import listed
 from crm.verbs import fence_reach, ticket_users
 from crm.verbs.hands_off import left_alone_on
 from crm.verbs.status import copies, spare, updating, waiting
-from crm.verbs.status.earlier_reasons import earlier_reasons
 from crm.verbs.status.findings import Code
-from crm.verbs.status.given_reason import given_reason
+from crm.verbs.status.given_reason import earlier_reasons, given_reason
 from crm.verbs.status.model import BETWEEN, MAKE_SURE, REJOINING, REPAIR_FENCING, WAITS, Effect, Level, Notice
 from crm.verbs.status.waiting import QUORUM, SURE, TICKET, Waiting
 from crm.verbs.times import moment

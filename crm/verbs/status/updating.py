@@ -20,7 +20,7 @@ PASSING: Final = UNCERTAIN | {Code.SERVICE_CHANGING, Code.NODE_JOINING, Code.DAE
 """Warnings that are normal for a moment after a step."""
 _STOPPING: Final = PASSING | {Code.OPERATION_FAILED, Code.NODE_OFFLINE, Code.NODE_HELD_UP}
 """Warnings that stop an update, as every error does."""
-_DOING: Final = {
+DOING: Final = {
     Step.LEAVE: "its services move away",
     Step.RUN: "the command runs",
     Step.REBOOT: "it reboots",
@@ -47,7 +47,7 @@ def notices(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
     node = found.left[0]
     place = f"{node} ({len(found.done)} of {len(found.nodes)} nodes done)"
     if not found.problem:
-        text = f"A rolling update is at {place}: {_DOING[found.step]}."
+        text = f"A rolling update is at {place}: {DOING[found.step]}."
         yield Notice(Level.NOTICE, text, f"Its output is on {found.driver}.", code=Code.UPDATE_RUNNING)
         return
     steps = [

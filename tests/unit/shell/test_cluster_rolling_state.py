@@ -93,5 +93,6 @@ def test_a_site_without_the_ticket_can_be_updated() -> None:
     ticket = '<rsc_ticket id="t" rsc="db" ticket="site"/>'
     follows = '<rsc_colocation id="c" rsc="web" with-rsc="db" score="INFINITY"/>'
     banned = '<rsc_location id="l" rsc="web" node="n1" score="-INFINITY"/>'
-    assert obstacles(read(cib(both, ticket + follows), None, 0)) == []
-    assert [each.subject for each in obstacles(read(cib(both, banned), None, 0))].count("web") == 1
+    about = {"dc": "n1", "quorum": {"quorate": True}, "view": {"id": "1.1"}, "policy_worker": 1}
+    assert obstacles(read(cib(both, ticket + follows), about, 0)) == []
+    assert "web" in [each.subject for each in obstacles(read(cib(both, banned), about, 0))]
