@@ -277,6 +277,7 @@ class Rig:
         for node in self.running():
             self._reach(node, "paused")
         self.resume()
+        self.boot(*self.running())
 
     def _reach(self, node: str, state: str) -> None:
         until(lambda: f"status: {state}\r" in self._monitor(node, "info status"), f"{node} is {state}", every_s=0.2)
