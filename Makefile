@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: setup demo quick test test-all test-rest test-storage basic units computed machines undisturbed soak check format proto deb clean
+.PHONY: setup demo quick test test-all test-rest test-storage basic units computed machines undisturbed data-faults database-gaps soak check format proto deb clean
 
 setup: $(STAMP)
 
@@ -67,6 +67,20 @@ soak: setup
 		echo "$$scope: $$minutes minutes, from seed $(SEED) on"; \
 		$(BIN)/python -m crm.simulator --scope $$scope --minutes $$minutes --jobs 0 --seeds $(SEED) || failed=1; \
 	done; exit $$failed
+
+# Random faults around a database (docs/data-faults.md).
+WITH_LABS := env -u PYTHONDONTWRITEBYTECODE -u PYTHONUNBUFFERED PYTHONPATH=tests/integration:tests $(BIN)/python
+data-faults: setup
+	$(WITH_LABS) -m data_faults $(or $(OPTIONS),postgresql)
+
+# PostgreSQL's gaps with Vigil and with Patroni. Needs Debian's etcd-server.
+PATRONI := $(VENV)/patroni/bin/patroni
+database-gaps: setup $(PATRONI)
+	$(WITH_LABS) benchmarks/database_gaps.py --patroni $(PATRONI) $(OPTIONS)
+
+$(PATRONI):
+	$(PYTHON) -m venv $(VENV)/patroni
+	$(VENV)/patroni/bin/pip install --quiet 'patroni[etcd3,psycopg2-binary]==4.1.6'
 
 # The code of cluster.proto, for clients and gateway.
 proto: setup

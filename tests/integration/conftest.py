@@ -38,6 +38,7 @@ FORM_LIMIT_S = ANSWER_LIMIT_S
 GONE_LIMIT_S = 60.0
 TEST_LIMIT_S = 900
 LONGEST = (
+    "test_data_faults",
     *("test_database_wizards", "test_replicated_databases", "test_paf"),
     *("test_lab_survival", "test_recipes", "test_packages", "test_messaging_links", "test_daemon_kills"),
     *("test_takeover", "test_exercises", "test_lab_services", "test_ocf_agents", "test_systemd", "test_installed"),
@@ -320,6 +321,7 @@ def make_labs() -> Iterator[Callable[..., LabCluster]]:
         gateways: bool = False,
         consoles: bool = False,
         form: bool = True,
+        power_on: bool = True,
         remotes: int = 0,
         agents: Sequence[Path] = (),
         systemd: bool = False,
@@ -341,8 +343,8 @@ def make_labs() -> Iterator[Callable[..., LabCluster]]:
         each = kind(lab)
         made.append(each)
         evidence.call(each)
-        cluster.up(lab)
-        if form:
+        cluster.up(lab, power_on=power_on)
+        if form and power_on:
             each.wait_formed()
         return each
 

@@ -1,0 +1,9 @@
+"""Makes faults in a lab with a replicated database, and judges from outside what becomes of the data.
+
+plans     the steps of a trial, and random trials from a seed
+stores    connections to the databases
+clients   the recording clients
+services  sets a database up, and says what it promises
+site      the lab and its faults
+trial     carries out the steps, and judges them
+"""

@@ -1,0 +1,101 @@
+"""Makes random faults in a lab with a replicated database. Exit code 1: a check has failed. Needs root."""
+
+from __future__ import annotations
+
+import argparse
+import json
+import signal
+import sys
+import tempfile
+import time
+from collections import deque
+from pathlib import Path
+
+from crm.lab.layout import Timers
+from data_faults import plans
+from data_faults.services import SERVICES
+from data_faults.site import Site, built
+from data_faults.trial import Check, Result, Trial
+
+LASTING = {Check.HEALING, Check.COPIES, Check.STATUS}
+"""After these findings the run goes on in a new lab."""
+KEPT_WRITES = 10_000
+
+
+def say(text: str) -> None:
+    sys.stdout.write(f"{text}\n")
+    sys.stdout.flush()
+
+
+def keep_evidence(site: Site, result: Result, folder: Path) -> None:
+    folder.mkdir(parents=True, exist_ok=True)
+    files = {
+        "steps": "\n".join([*result.diary, *map(str, result.wrongs)]),
+        "writes": "\n".join(map(json.dumps, site.clients.writes[-KEPT_WRITES:])),
+        "status": site.run("n1", "sh", "-c", "crm status; crm why db; crm_mon -1A; crm configure show").stdout,
+        "events": site.run("n1", "crm", "events", "--limit", "400").stdout,
+        "cib.xml": site.run("n1", "cibadmin", "-Q").stdout,
+    }
+    for node in site.nodes:
+        files[f"{node}.log"] = site.lab.lab.log(node).read_text(errors="replace")
+        files[f"{node}-database.log"] = site.run(node, "sh", "-c", f"cat {site.service.logs}").stdout
+    for name, text in files.items():
+        (folder / name).write_text(f"{text}\n", encoding="utf-8")
+    say(f"    evidence: {folder}")
+
+
+def arguments() -> argparse.Namespace:
+    steps = "\n".join(f"  {form:20}{meaning}" for form, meaning in plans.STEPS.items())
+    parser = argparse.ArgumentParser(
+        "data_faults",
+        description=__doc__,
+        epilog=f"steps (node 0 is the primary at the start of the trial):\n{steps}",
+        formatter_class=argparse.RawDescriptionHelpFormatter,
+    )
+    parser.add_argument("service", choices=SERVICES)
+    parser.add_argument("--nodes", type=int, choices=(2, 3), default=2)
+    parser.add_argument("--faults", type=int, default=50)
+    parser.add_argument("--seed", type=int, default=int(time.time()))
+    parser.add_argument("--replay", nargs="+", metavar="STEPS", help="these trials instead of random ones")
+    parser.add_argument("--deadtime-ms", type=int, default=2000)
+    parser.add_argument("--limit", type=float, default=300, help="seconds after which a wait fails")
+    parser.add_argument("--evidence", type=Path, help="the folder for the logs of failed trials")
+    options = parser.parse_args()
+    options.lines = options.replay or list(plans.at_random(options.seed, options.nodes, options.faults))
+    try:
+        options.faults = sum(plans.count_faults(plans.parse(line, options.nodes)) for line in options.lines)
+    except ValueError as error:
+        parser.error(str(error))
+    return options
+
+
+def main() -> int:
+    options = arguments()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the lab is taken down
+    dead_ms = options.deadtime_ms
+    timers = Timers(dead_ms // 5, dead_ms * 3 // 5, dead_ms, dead_ms * 5)
+    say(f"{options.service} on {options.nodes} nodes, {'replay' if options.replay else f'seed {options.seed}'}")
+    waiting, results = deque(enumerate(options.lines, 1)), []
+    while waiting:
+        with built(SERVICES[options.service], options.nodes, timers, options.limit) as site:
+            while waiting:
+                number, line = waiting.popleft()
+                say(f"{number:3} {time.strftime('%T')} '{line}'")
+                results.append(result := Trial(site, line).run())
+                say(f"    {result.acknowledged} acknowledged, {len(result.lost)} lost, gap {result.gap_s:.1f} s")
+                if result.wrongs:
+                    say("\n".join(f"    WRONG: {wrong}" for wrong in result.wrongs))
+                    options.evidence = options.evidence or Path(tempfile.mkdtemp(prefix="data-faults-"))
+                    keep_evidence(site, result, options.evidence / str(number))
+                if any(wrong.check in LASTING for wrong in result.wrongs):
+                    break
+    failed = sum(bool(each.wrongs) for each in results)
+    say(
+        f"{options.faults} faults in {len(results)} trials, of which {failed} failed; "
+        f"{sum(each.acknowledged for each in results)} writes acknowledged, {sum(len(each.lost) for each in results)} lost"
+    )
+    return 1 if failed else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

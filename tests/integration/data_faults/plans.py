@@ -1,0 +1,114 @@
+"""Describes trials as lines of steps, such as `lag:1 wait:2 crash:0`.
+
+Node 0 is the primary at the start of the trial, and the others are its standbys. So a line means the same in each run.
+"""
+
+from __future__ import annotations
+
+import random
+import re
+from collections.abc import Iterator
+from typing import NamedTuple
+
+ACCIDENTS = {
+    "crash:N": "cut the node's power",
+    "pause:N": "freeze the node",
+    "cut:N": "cut the node off from the others",
+    "kill:N": "kill the database's server",
+    "power-cut": "cut the power of all nodes",
+}
+LOSSLESS = {
+    "lag:N": "drop the changes that the standby should get",
+    "switchover:N": "switch to the standby; it has to be refused or safe if the standby lags",
+    "begin-switchover:N": "the same, and go on at once",
+    "update": "update one node after the other",
+    "stop-all": "stop the cluster, switch all nodes off and on, and start it",
+}
+OTHERS = {
+    "wait:S": "let seconds pass",
+    "boot:N": "switch the node on",
+    "heal": "end all faults; each trial ends with this",
+    "noticed:N": "wait until the status admits that the standby lags",
+    "rehearse": "note what status and rehearsal say",
+    "compare": "expect what the rehearsal has said about the last fault",
+}
+STEPS = ACCIDENTS | LOSSLESS | OTHERS
+PATTERNS = (
+    "rehearse crash:0 compare",
+    "rehearse cut:0 compare",
+    "rehearse pause:{any} compare",
+    "rehearse kill:{any} compare",
+    "rehearse {loss}:{standby} compare",
+    "{loss}:{any} wait:{moment}",
+    "switchover:{standby}",
+    "update",
+    "stop-all",
+    "power-cut boot:{any} wait:{moment}",
+    "lag:{standby} wait:{moment} switchover:{standby}",
+    "lag:{standby} wait:{moment} {accident}:0 wait:{later}",
+    "lag:{standby} noticed:{standby} wait:{moment} rehearse crash:0 compare",
+    "begin-switchover:{standby} wait:{moment} {accident}:{any} wait:{later}",
+    "{loss}:0 wait:{later} {accident}:{standby} wait:{moment}",
+    "rehearse {loss}:0 compare heal wait:{later} {accident}:{any} wait:{moment}",
+    "rehearse crash:{any} compare power-cut boot:{any} wait:{later}",
+)
+
+
+class Step(NamedTuple):
+    """`form` is a key of STEPS, and `value` stands for its N or S."""
+
+    form: str
+    value: float = 0
+
+    @property
+    def name(self) -> str:
+        return self.form.partition(":")[0]
+
+
+def parse(line: str, nodes: int) -> list[Step]:
+    """Raise ValueError for a word that is no step."""
+    steps = []
+    for word in line.split():
+        name, _, value = word.partition(":")
+        if f"{name}:N" in STEPS and value in map(str, range(nodes)):
+            steps.append(Step(f"{name}:N", int(value)))
+        elif f"{name}:S" in STEPS and re.fullmatch(r"\d+(\.\d+)?", value):
+            steps.append(Step(f"{name}:S", float(value)))
+        elif word in STEPS and not value:
+            steps.append(Step(word))
+        else:
+            raise ValueError(f"{word!r} is no step: expected one of {', '.join(STEPS)}, with N below {nodes}")
+    return steps
+
+
+def count_faults(steps: list[Step]) -> int:
+    return sum(step.form not in OTHERS for step in steps)
+
+
+def may_hit_primary(steps: list[Step]) -> bool:
+    """Return whether an accident can happen to a primary. Planned work can make any node the primary."""
+    moved = False
+    for step in steps:
+        moved |= step.form in LOSSLESS and step.name != "lag"
+        if step.form in ACCIDENTS and (moved or step.value == 0):
+            return True
+    return False
+
+
+def at_random(seed: int, nodes: int, faults: int) -> Iterator[str]:
+    """Yield trials with at least so many faults. All patterns have their turn before one is repeated."""
+    dice = random.Random(seed)
+    while True:
+        for pattern in dice.sample(PATTERNS, len(PATTERNS)):
+            if faults <= 0:
+                return
+            line = pattern.format(
+                any=dice.choice((0, dice.randrange(1, nodes))),
+                standby=dice.randrange(1, nodes),
+                loss=dice.choice(("crash", "pause", "cut")),
+                accident=dice.choice(("crash", "pause", "cut", "kill")),
+                moment=round(dice.uniform(0.3, 4), 1),
+                later=round(dice.uniform(2, 8), 1),
+            )
+            faults -= count_faults(parse(line, nodes))
+            yield line

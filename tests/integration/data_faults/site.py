@@ -1,0 +1,122 @@
+"""A lab with a database and its clients, and the faults that can happen there."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+from collections.abc import Iterator
+from contextlib import closing, contextmanager, suppress
+from pathlib import Path
+from typing import Any
+
+from conftest import ANSWER_LIMIT_S, UNHURRIED, LabCluster, make_labs
+
+from crm.lab import cluster
+from crm.lab.layout import LabError, TieBreaker, Timers
+from data_faults.clients import Clients
+from data_faults.services import Service
+
+INTERVAL_S = 0.2
+# A fenced node stays off until the trial heals it. After a reboot it would be back sooner than any real server.
+POWER = """
+property fencing-enabled=true fencing-action=off
+primitive power stonith:fence_vigil_lab params ip={address} ipport={port} pcmk_host_list="{nodes}"
+"""
+STALL = "table ip lag {{ chain in {{ type filter hook input priority 0; iif eth0 tcp sport {} drop; }}; }}"
+
+
+class Site:
+    """`lagging`: the standbys that get no changes. `missed`: the keys that earlier trials have lost."""
+
+    def __init__(self, lab: LabCluster, service: Service, clients: Clients, limit_s: float) -> None:
+        self.lab, self.service, self.clients, self.limit_s = lab, service, clients, limit_s
+        self.nodes = lab.lab.nodes
+        self.lagging: set[str] = set()
+        self.missed: set[str] = set()
+        self._paused: set[str] = set()
+
+    def run(self, node: str, *words: str) -> subprocess.CompletedProcess[str]:
+        """Run a command. It fails if the node is off, or if it takes too long."""
+        try:
+            options = {"input": "", "text": True, "capture_output": True, "timeout": self.limit_s}
+            return cluster.run(self.lab.lab, node, list(words), **options)
+        except (LabError, subprocess.TimeoutExpired) as error:
+            return subprocess.CompletedProcess(words, 1, "", str(error))
+
+    def status(self, node: str) -> dict[str, Any]:
+        """Return `crm status --json`. Empty if the node has no answer."""
+        return dict(json.loads(self.run(node, "crm", "status", "--json").stdout or "{}"))
+
+    def off(self) -> list[str]:
+        return [node for node, state in self.lab.ask("status")["nodes"].items() if state["power"] == "off"]
+
+    def crash(self, node: str) -> None:
+        self.lab.ask("crash", node=node)
+
+    def boot(self, node: str) -> None:
+        self.lab.ask("power-on", node=node)
+
+    def cut(self, node: str) -> None:
+        self.lab.ask("partition", nodes=[node])
+
+    def pause(self, node: str) -> None:
+        self._paused.add(node)
+        self.lab.ask("pause", node=node)
+
+    def kill(self, node: str) -> None:
+        """Kill the server's main process. Its children have to notice that by themselves."""
+        parents = {}
+        for pid in self.lab.ask("pids", node=node)["pids"]:
+            with suppress(OSError):
+                name, _, rest = Path(f"/proc/{pid}/stat").read_text().partition("(")[2].rpartition(")")
+                if name == self.service.process:
+                    parents[pid] = int(rest.split()[1])
+        for pid, parent in parents.items():
+            if parent not in parents:
+                with suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
+
+    def lag(self, node: str) -> None:
+        """Drop the changes that a standby should get. Its connection stays, so it believes that it follows."""
+        self.run(node, "nft", STALL.format(self.service.store.PORT)).check_returncode()
+        self.lagging.add(node)
+
+    def heal(self) -> None:
+        while self._paused:
+            self.lab.ask("resume", node=self._paused.pop())
+        while self.lagging:
+            self.run(self.lagging.pop(), "nft", "delete table ip lag")
+        self.lab.ask("heal")
+        for node in self.off():
+            self.boot(node)
+
+
+@contextmanager
+def built(
+    service: Service,
+    nodes: int = 2,
+    timers: Timers = UNHURRIED,
+    limit_s: float = ANSWER_LIMIT_S,
+    interval_s: float = INTERVAL_S,
+    flushes: bool = False,
+) -> Iterator[Site]:
+    """Yield a fenced cluster with the database, whose clients have begun. `limit_s`: the time for each wait.
+
+    `flushes`: the nodes wait for the host's disk. That only changes times: a lab's power cut keeps the page cache.
+    """
+    with make_labs() as make:
+        lab = make(
+            nodes=nodes, timers=timers, tie_breaker=TieBreaker.PING if nodes == 2 else TieBreaker.NONE, power_on=False
+        )
+        room = lab.lab
+        for node in room.nodes:
+            if not flushes:
+                subprocess.run(["tune2fs", "-o", "nobarrier", room.disk(node)], check=True, capture_output=True)
+            lab.ask("power-on", node=node)
+        lab.wait_formed()
+        lab.configure(POWER.format(address=room.power_address, port=room.power_port(), nodes=" ".join(room.nodes)))
+        service.set_up(lab)
+        with closing(Clients(room, service.store, interval_s)) as clients:
+            yield Site(lab, service, clients, limit_s)
