@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 from lxml import etree
 
-from agents.environment import base_environment
+from agents.environment import base_environment, ocf_environment
 from agents.metadata import Descriptions, parse
 from agents.paths import AgentPaths
 from agents.runner import Runner
-from agents.types import AgentId
+from agents.types import AgentId, Operation
 from crm.cib.inventory import Inventory
 from crm.controller.graph import Action, ActionKind, ResourceDefinition
 from crm.controller.status import pending
@@ -44,6 +44,13 @@ def test_agents_find_the_commands_first_and_nothing_else_of_that_folder(tmp_path
     environment = base_environment(AgentPaths(tools=folder), {"PATH": "/usr/bin"})
     assert environment["HA_SBIN_DIR"] == str(folder)
     assert environment["PATH"].split(":")[0] == str(folder)
+
+
+@pytest.mark.parametrize(("agent", "folder"), [("nfsnotify", "/usr/sbin"), ("pgsql", "/run/vigil/commands")])
+def test_each_agent_gets_the_folder_with_the_programs_that_it_calls(agent: str, folder: str) -> None:
+    paths = AgentPaths(tools=Path("/run/vigil/commands"))
+    operation = Operation(AgentId.parse(f"ocf:heartbeat:{agent}"), "start", "it")
+    assert ocf_environment(operation, paths, base_environment(paths, {}))["HA_SBIN_DIR"] == folder
 
 
 def test_the_links_follow_an_installation_that_moved(tmp_path: Path, installed: Path) -> None:
