@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from bare_server import programs_beyond
+from debian_package import built
 from fence_endpoints import HERE, SYSTEM_PYTHON, Plugs, process
 from systemd_lan import Router, Server, lan
 from systemd_machine import SystemdMachine
@@ -46,10 +47,8 @@ def told(step: int | str) -> list[str]:
 
 
 @pytest.fixture(scope="module")
-def package() -> Path:
-    built = subprocess.run([ROOT / "install/deb/build"], capture_output=True, text=True, check=False)
-    assert built.returncode == 0, built.stdout + built.stderr
-    return max((ROOT / "dist").glob("vigil_*.deb"), key=lambda path: path.stat().st_mtime)
+def package(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return built(tmp_path_factory)
 
 
 @pytest.fixture(scope="module")
