@@ -33,6 +33,8 @@ PRIVATE_NAMES: Final = frozenset(("password", "passwd", "user"))
 ALWAYS_ALLOWED: Final = frozenset(("trace_ra", "trace_file", "trace_dir", "OCF_CHECK_LEVEL"))
 SUPPLIED: Final = frozenset(("action", "port", "plug", "nodename"))
 """Parameters of fence agents that the fencer sets. Nobody has to configure them."""
+_FOR_ADDRESS: Final = re.compile(r"(?:^|_)(?:v?ip|ipaddr|addr|address|host|gateway|broadcast|netmask)$")
+"""Names of parameters that take an address. Meta-data have no type for that."""
 _TRUE: Final = frozenset(("1", "true", "yes", "on", "y"))
 _BOOLEANS: Final = _TRUE | frozenset(("0", "false", "no", "off", "n"))
 
@@ -388,6 +390,10 @@ def _wrong_type(parameter: Parameter, value: str) -> str:
         return "a number"
     if parameter.type == "select" and parameter.choices and value not in parameter.choices:
         return f"one of {', '.join(parameter.choices)}"
+    if _FOR_ADDRESS.search(parameter.name) and re.fullmatch(r"[0-9]+(\.[0-9]*)+", value):
+        numbers = value.split(".")
+        if len(numbers) != 4 or not all(0 < len(each) <= 3 and int(each) <= 255 for each in numbers):
+            return "an address of four numbers from 0 to 255"
     return ""
 
 
