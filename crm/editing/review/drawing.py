@@ -1,25 +1,29 @@
 """Draw the graph of a configuration as text, DOT or SVG.
 
 A resource is in a layer below everything that it needs. Groups and clones are boxes around their members. Firm needs
-have solid lines, others dashed ones.
+have solid lines, others dashed ones. The SVG has all boxes in one column and the arrows beside it, so no arrow
+crosses a name.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterator
 from html import escape
 from typing import Any, Final
 
 import networkx  # type: ignore[import-untyped]
 
-from crm.editing.review.dependencies import ORDER, PLACE, TICKET, Dependencies, Need
+from crm.editing.review.dependencies import GROUP, ORDER, PLACE, TICKET, Dependencies, Need
 
-_COLOURS: Final = {ORDER: "#1f6feb", PLACE: "#8250df", TICKET: "#bf8700", "group": "#57606a"}
+_COLOURS: Final = {ORDER: "#1f6feb", PLACE: "#bf8700", TICKET: "#8250df", "group": "#57606a", "apart": "#cf222e"}
+_APART: Final = "apart"
+_LEGEND: Final = {ORDER: "starts after", PLACE: "runs on the node of", TICKET: "needs", _APART: "never runs with"}
 BOX_WIDTH: Final = 150
 BOX_HEIGHT: Final = 34
-GAP_X: Final = 40
-GAP_Y: Final = 70
-MARGIN: Final = 20
+LETTER_WIDTH: Final = 8
+GAP: Final = 12
+"""Distance in pixels between two boxes, and between two arrows."""
 
 
 def text(found: Dependencies) -> list[str]:
@@ -109,70 +113,92 @@ def _dot_resource(found: Dependencies, name: str) -> Iterator[str]:
     yield "}"
 
 
-def svg(found: Dependencies) -> str:
-    """Return the graph as an SVG picture for any browser."""
-    places: dict[str, tuple[float, float]] = {}
-    body: list[str] = []
-    height = float(MARGIN)
-    width = float(MARGIN)
-    for layer in layers(found):
-        left, tallest = float(MARGIN), float(BOX_HEIGHT)
-        for name in layer:
-            size = _box(found, name, left, height, places, body)
-            left += size[0] + GAP_X
-            tallest = max(tallest, size[1])
-        width, height = max(width, left), height + tallest + GAP_Y
-    arrows = [_arrow(need, places) for need in found.needs if need.first in places and need.second in places]
-    head = (
-        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width} {height - GAP_Y + MARGIN}" '
-        f'width="{width}" font-family="sans-serif" font-size="13">'
-    )
+def svg(found: Dependencies, *, only_connected: bool = False) -> str:
+    """Return the graph as an SVG picture with a legend. `only_connected`: leave out resources without an arrow."""
+    needs = [each for each in found.needs if each.kind != GROUP]
+    needs += [Need(each.two, each.one, _APART, each.reason) for each in found.apart]
+    ends = Counter(name for each in needs for name in (each.first, each.second))
+    connected = {_top(found, name) for name in ends}
+    names = [name for layer in layers(found) for name in layer if name in connected or not only_connected]
+    longest = max((len(_label(found, each)) for name in names for each in (name, *found.members(name))), default=0)
+    picture = _Picture(found, ends, max(BOX_WIDTH, longest * LETTER_WIDTH + 4 * GAP))
+    for name in names:
+        picture.box(name, GAP)
+    picture.arrows(needs)
+    for kind, firm in sorted({(each.kind, each.firm) for each in needs}):
+        picture.explain(Need("", "", kind, "", firm))
     markers = "".join(
-        f'<marker id="{kind}" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="8" markerHeight="8" orient="auto">'
-        f'<path d="M0 0 8 4 0 8z" fill="{colour}"/></marker>'
-        for kind, colour in _COLOURS.items()
+        f'<marker id="arrow-{kind}" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="5" markerHeight="5" orient="auto">'
+        f'<path d="M0 0 8 4 0 8z" fill="{_COLOURS[kind]}"/></marker>'
+        for kind in (ORDER, PLACE, TICKET)
     )
-    return "\n".join([head, f"<defs>{markers}</defs>", *body, *arrows, "</svg>"]) + "\n"
+    head = (
+        f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {picture.width} {picture.height}" role="img" '
+        f'aria-label="Dependencies of the resources" width="{picture.width}" font-family="sans-serif" font-size="13">'
+    )
+    return "\n".join([head, f"<defs>{markers}</defs>", *picture.body, "</svg>"]) + "\n"
 
 
-def _box(
-    found: Dependencies, name: str, left: float, top: float, places: dict[str, tuple[float, float]], body: list[str]
-) -> tuple[float, float]:
-    """Draw a resource with its members. Return its width and height."""
+def _label(found: Dependencies, name: str) -> str:
     element = found.resources.get(name)
-    children = [] if element is None else [each.get("id", "") for each in element.iterchildren("primitive", "group")]
-    if not children:
-        places[name] = (left, top)
-        body.append(_rectangle(name, left, top, BOX_WIDTH, BOX_HEIGHT, "#ffffff"))
-        return BOX_WIDTH, BOX_HEIGHT
-    place = len(body)
-    below = top + 24.0
-    inner = 0.0
-    for child in children:
-        size = _box(found, child, left + 10, below, places, body)
-        inner, below = max(inner, size[0]), below + size[1] + 8
-    size = (inner + 20, below - top + 4)
-    places[name] = (left + 10, top)
-    title = f"{'' if element is None else element.tag} {name}"
-    body.insert(place, _rectangle(title, left, top, size[0], size[1], "#f6f8fa", label=16))
-    return size
+    return name if element is None or element.tag == "primitive" else f"{element.tag} {name}"
 
 
-def _rectangle(name: str, left: float, top: float, width: float, height: float, fill: str, label: float = 0) -> str:
-    at = top + (label or height / 2 + 5)
-    return (
-        f'<rect x="{left:g}" y="{top:g}" width="{width:g}" height="{height:g}" rx="5" fill="{fill}" stroke="#57606a"/>'
-        f'<text x="{left + width / 2:g}" y="{at:g}" text-anchor="middle">{escape(name)}</text>'
-    )
+class _Picture:
+    """An SVG that grows downwards. `ends`: how many arrows touch each box."""
 
+    def __init__(self, found: Dependencies, ends: Counter[str], column: int) -> None:
+        self.body: list[str] = []
+        self.width, self.height = column + 2 * GAP, GAP
+        self._found, self._ends, self._edge = found, ends, column + 2 * GAP
+        self._ports: dict[str, list[tuple[int, int]]] = {}
 
-def _arrow(need: Need, places: dict[str, tuple[float, float]]) -> str:
-    (x1, y1), (x2, y2) = places[need.first], places[need.second]
-    middle = BOX_WIDTH / 2
-    start, end = (y1 + BOX_HEIGHT, y2) if y2 > y1 else (y1, y2 + BOX_HEIGHT)
-    dashes = "" if need.firm else ' stroke-dasharray="5 4"'
-    return (
-        f'<path d="M{x1 + middle:g} {start:g} L{x2 + middle:g} {end:g}" fill="none" '
-        f'stroke="{_COLOURS[need.kind]}"{dashes} '
-        f'marker-end="url(#{need.kind})"><title>{escape(_sentence(need) if need.kind != "group" else need.reason)}</title></path>'  # noqa: E501
-    )
+    def box(self, name: str, left: int) -> None:
+        """Draw a resource with its members."""
+        top, place, right, count = self.height, len(self.body), self._edge - left, self._ends[name]
+        own = max(BOX_HEIGHT, (count + 1) * GAP)
+        self._ports[name] = [(right, top + own * (number + 1) // (count + 1)) for number in range(count)]
+        self.height += own
+        element = self._found.resources.get(name)
+        children = [] if element is None else list(element.iterchildren("primitive", "group"))
+        for child in children:
+            self.box(child.get("id", ""), left + GAP)
+        look = 'class="outer" fill="#f6f8fa"' if children else 'fill="#ffffff"'
+        self.body.insert(
+            place,
+            f'<rect x="{left}" y="{top}" width="{right - left}" height="{self.height - top}" rx="6" {look} '
+            f'stroke="#57606a"/><text x="{self._edge // 2}" y="{top + own // 2 + 5}" text-anchor="middle">'
+            f"{escape(_label(self._found, name))}</text>",
+        )
+        self.height += GAP
+
+    def arrows(self, needs: list[Need]) -> None:
+        """Draw an arrow from each resource to what it needs. Each takes the innermost lane that is free."""
+        drawn = [each for each in needs if each.first in self._ports and each.second in self._ports]
+        drawn.sort(key=lambda each: abs(self._ports[each.first][0][1] - self._ports[each.second][0][1]))
+        used: list[tuple[int, int, int]] = []
+        for need in drawn:
+            (x1, y1), (x2, y2) = self._ports[need.second].pop(0), self._ports[need.first].pop()
+            top, bottom = sorted((y1, y2))
+            taken = {lane for lane, begin, end in used if begin <= bottom and top <= end}
+            lane = min(set(range(len(taken) + 1)) - taken)
+            used.append((lane, top, bottom))
+            x = self._edge + (lane + 1) * GAP
+            self._line(need, f"M{x1} {y1}H{x}V{y2}H{x2}")
+            self.width = max(self.width, x + GAP)
+
+    def explain(self, need: Need) -> None:
+        """Add a line to the legend."""
+        words, left = _LEGEND[need.kind] + ("" if need.firm else ", if possible"), 5 * GAP
+        self._line(need, f"M{GAP} {self.height + GAP}H{left - GAP}")
+        self.body.append(f'<text x="{left}" y="{self.height + GAP + 4}">{words}</text>')
+        self.width, self.height = max(self.width, left + len(words) * LETTER_WIDTH), self.height + 2 * GAP
+
+    def _line(self, need: Need, path: str) -> None:
+        look = "" if need.firm else ' stroke-dasharray="5 4"'
+        look += "" if need.kind == _APART else f' marker-end="url(#arrow-{need.kind})"'
+        title = need.reason and f"{need.second} {_LEGEND[need.kind]} {need.first} ({need.reason})"
+        self.body.append(
+            f'<path d="{path}" fill="none" stroke="{_COLOURS[need.kind]}" stroke-width="1.8"{look}>'
+            f"<title>{escape(title)}</title></path>"
+        )
