@@ -1,7 +1,7 @@
 """Prepare changes of the configuration, check them, and commit them.
 
-Theory of operation. A draft is text in the configure language, an earlier version, new values for the parameters of a
-resource, or an object to delete. `examine` tries it on a copy of the configuration. It returns the problems, the
+Theory of operation. A draft is the entries of a form, a text in the configure language, an earlier version, a change to
+undo, or an object to delete. `examine` tries it on a copy of the configuration. It returns the problems, the
 difference, and what the cluster would do. `changed` returns the configuration alone, for a rehearsal. `commit` only
 accepts a draft if the configuration has not changed since the check.
 """
@@ -9,12 +9,12 @@ accepts a draft if the configuration has not changed since the check.
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Mapping
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
-from agents.secrecy import HIDDEN
 from agents.types import AgentError, AgentId
 from crm.api import errors
 from crm.api.errors import ApiError
@@ -23,18 +23,22 @@ from crm.cib import ownership, xml
 from crm.cib.report import ReportItem, Severity
 from crm.commands.costs import Client, Kind, Stance, sentences
 from crm.commands.review import Review
+from crm.console.forms import entries as forms
+from crm.console.forms.entries import Entries
+from crm.console.forms.model import FieldError
 from crm.editing import difference, edited_text
 from crm.editing.catalogue import Installed
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.edited_text import EditConflictError
 from crm.editing.grammar import statements
-from crm.editing.grammar.secrets import restore
 from crm.editing.review import checks, plan
 from crm.editing.review.data_risks import new_risks
 from crm.editing.review.emptied import emptied
 from crm.editing.rollback import rolled_back
+from crm.editing.undo import undone
 from crm.verbs import fencing, values
 from crm.verbs.secrecy import Secrets, marked_by
+from crm.wizards import plans
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -65,9 +69,21 @@ class Draft:
     """True if the text only creates objects. It then replaces none."""
     seen: Mapping[str, str] | None = None
     """The objects when the editor of the whole text was opened (`crm.editing.edited_text`)."""
+    entries: Entries | None = None
+    undo: int = 0
+    """The version that a change has made out of `version`. Only this change is taken back."""
+
+    @property
+    def about(self) -> str:
+        """The resource or constraint that the draft changes, if it is a single one."""
+        return self.entries.subject if self.entries and self.entries.kind == "edit" else self.resource
 
     @property
     def title(self) -> str:
+        if self.entries:
+            return self.entries.title
+        if self.undo:
+            return "Undo this change"
         if self.version:
             return f"Go back to version {self.version}"
         if self.delete:
@@ -92,6 +108,17 @@ class Examined:
     lost: str = ""
     """Warning about data that a standby lacks, if it would replace its primary; "" if there is none."""
     conflict: EditConflictError | None = None
+    problems: Mapping[str, str] = field(default_factory=dict)
+    """The errors in the fields of a form, by their names."""
+    work: plans.Plan | None = None
+    """What a wizard does on the nodes before the commit."""
+
+    @property
+    def effects(self) -> frozenset[str]:
+        """A fingerprint of each step and question. They may change with the state of the cluster."""
+        steps = self.plan.steps if self.plan else ()
+        work = (*self.work.steps, *self.work.questions) if self.work else ()
+        return frozenset(xml.digest(repr(each).encode())[:16] for each in (*steps, *work))
 
     @property
     def possible(self) -> bool:
@@ -106,9 +133,21 @@ def current(target: Target) -> _Element:
 def changed(target: Target, cib: _Element, draft: Draft) -> Configuration:
     """Return a copy of the configuration with the draft. Raise ValueError with a line for each problem."""
     configuration = Configuration(cib)
-    if draft.version:
-        earlier = xml.parse(target.call("cib.version", serial=draft.version)["xml"])
-        configuration.replace_with(rolled_back(cib, earlier))
+    _apply(target, configuration, draft)
+    return configuration
+
+
+def _apply(target: Target, configuration: Configuration, draft: Draft) -> plans.Plan | None:
+    def version(serial: int) -> _Element:
+        return xml.parse(target.call("cib.version", serial=serial)["xml"])
+
+    if draft.entries:
+        return forms.apply(target, configuration, draft.entries)
+    if draft.undo:
+        configuration.replace_with(undone(configuration.base, version(draft.version), version(draft.undo)))
+        configuration.erased = True
+    elif draft.version:
+        configuration.replace_with(rolled_back(configuration.base, version(draft.version)))
     elif draft.delete:
         configuration.delete([draft.delete])
     elif draft.resource:
@@ -119,7 +158,7 @@ def changed(target: Target, cib: _Element, draft: Draft) -> Configuration:
     else:
         mode = Mode.REPLACE if draft.whole else Mode.CREATE if draft.new else Mode.UPDATE
         configuration.apply(statements.parse(draft.text), mode)
-    return configuration
+    return None
 
 
 def _set_parameters(configuration: Configuration, draft: Draft) -> None:
@@ -128,17 +167,14 @@ def _set_parameters(configuration: Configuration, draft: Draft) -> None:
             values.put(configuration.target, draft.resource, name, value)
         else:
             values.delete(configuration.target, draft.resource, name)
-    # The field of a URL has `******` in place of its password.
-    if missing := restore(
-        xml.ensure_section(configuration.root, "resources"), xml.section(configuration.base, "resources")
-    ):
-        raise ValueError(f"{missing[0]} has {HIDDEN}, but there is no old value for it; expected the value itself")
+    forms.restore_secrets(configuration)
 
 
 def secret_names(cib: _Element, draft: Draft) -> tuple[str, ...]:
     """Return the names that are declared secret in the cluster or in a draft, even if its text has mistakes."""
     names = {*draft.secret, *Secrets(cib).names}
-    for agent in set(re.findall(r"\b(?:ocf:[\w.-]+|stonith):[\w.-]+", draft.text)):
+    text = draft.entries.subject if draft.entries else draft.text
+    for agent in set(re.findall(r"\b(?:ocf:[\w.-]+|stonith):[\w.-]+", text)):
         with suppress(AgentError):
             names |= marked_by(AgentId.parse(agent))
     return tuple(sorted(names))
@@ -147,11 +183,13 @@ def secret_names(cib: _Element, draft: Draft) -> tuple[str, ...]:
 def examine(target: Target, cib: _Element, draft: Draft) -> Examined:
     """Try a draft on a copy of the configuration. Return its problems and effects."""
     digest = xml.configuration_digest(cib)
+    configuration = Configuration(cib)
     try:
-        configuration = changed(target, cib, draft)
+        work = _apply(target, configuration, draft)
     except ValueError as error:
         conflict = error if isinstance(error, EditConflictError) else None
-        return Examined(tuple(str(error).splitlines()), (), (), plan.Plan((), ()), digest, cib, conflict=conflict)
+        problems = error.problems if isinstance(error, FieldError) else {}
+        return Examined(tuple(str(error).splitlines()), (), (), plan.Plan((), ()), digest, cib, "", conflict, problems)
     items = [*checks.new_items(configuration), *checks.new_relations(configuration)]
     items += checks.new_agent_items(configuration, Installed())
     without_effect = Review(cib, configuration.root).without_effect()
@@ -162,8 +200,7 @@ def examine(target: Target, cib: _Element, draft: Draft) -> Examined:
     if not wrong:
         harm = [each.text for each in review.costs(Client.CONSOLE.kinds(Stance.REFUSES))]
         if harm:
-            edit = f"delete {draft.delete}" if draft.delete else "edit"
-            command = f"crm cib rollback {draft.version}" if draft.version else f"crm configure {edit}"
+            command = short_command(draft) or "crm configure edit"
             wrong = tuple(f"{each} To do it all the same: {command}" for each in harm)
         elif refusal := emptied(configuration):
             wrong = (refusal,)
@@ -178,7 +215,25 @@ def examine(target: Target, cib: _Element, draft: Draft) -> Examined:
     lines = tuple(difference.unified(cib, configuration.root, ("now", "then"))[2:])
     found = plan.Plan((), ()) if wrong else review.plan
     lost = "" if wrong else sentences(review.costs(Client.CONSOLE.kinds(Stance.ASKS)))
-    return Examined(wrong, warnings, lines, found, digest, configuration.root, lost)
+    return Examined(wrong, warnings, lines, found, digest, configuration.root, lost, work=work)
+
+
+def short_command(draft: Draft) -> str:
+    """Return the `crm` command for a draft that needs no statements; "" for other drafts."""
+    if draft.delete:
+        return f"crm configure delete {shlex.quote(draft.delete)}"
+    if draft.version and not draft.undo:
+        return f"crm cib rollback {draft.version}"
+    return "crm configure edit" if draft.whole else ""
+
+
+def refusal_of(target: Target, cib: _Element, wanted: _Element) -> str:
+    """Return why the daemon would refuse a change from this user; "" if it would accept it."""
+    try:
+        target.call("cib.check", steps=changes.steps(cib, wanted))
+    except ApiError as error:
+        return "" if error.code == errors.UNKNOWN_METHOD else error.message
+    return ""
 
 
 def _duels(target: Target, cib: _Element, wanted: _Element) -> list[str]:
@@ -187,13 +242,15 @@ def _duels(target: Target, cib: _Element, wanted: _Element) -> list[str]:
     return []
 
 
-def commit(target: Target, cib: _Element, draft: Draft, digest: str, *, lose: bool = False) -> None:
+def commit(
+    target: Target, cib: _Element, draft: Draft, digest: str, *, lose: bool = False, found: Examined | None = None
+) -> None:
     """Replace the configuration by a draft.
 
     Raise ApiError (conflict) if somebody has changed the configuration since the draft was checked. `lose`: the user
-    has agreed to lose data that a standby lacks.
+    has agreed to lose data that a standby lacks. `found`: the result of `examine`, if the caller has it.
     """
-    found = examine(target, cib, draft)
+    found = found or examine(target, cib, draft)
     if found.digest != digest:
         text = "somebody has changed the configuration meanwhile: look at the plan again"
         raise ApiError(errors.CONFLICT, text)
@@ -201,7 +258,16 @@ def commit(target: Target, cib: _Element, draft: Draft, digest: str, *, lose: bo
         raise ApiError(errors.INVALID, found.errors[0])
     if found.lost and not lose:
         raise ApiError(errors.CONFLICT, f"{found.lost} Nothing was changed: look at the plan again, and agree there")
-    put(target, cib, found.wanted)
+    wanted = found.wanted
+    if found.work and found.work.steps:
+        found.work.prepare(target)
+        # That may take hours. A wizard only adds objects, so what others have changed meanwhile can stay.
+        cib = current(target)
+        try:
+            wanted = changed(target, cib, Draft(found.work.text, new=True)).root
+        except ValueError as error:
+            raise ApiError(errors.CONFLICT, f"the nodes are prepared, but nothing was committed: {error}") from None
+    put(target, cib, wanted)
 
 
 def put(target: Target, cib: _Element, wanted: _Element) -> None:

@@ -5,6 +5,9 @@ has typed, including passwords. A saved page or a screenshot must not show them.
 encrypted form (`sealed`). Only this console can decrypt it, with a key that is derived from the session. A text that
 the user can continue to edit has a mark such as `******1` in place of each secret. `restored` puts the secrets back.
 
+A sealed draft also names its session, encrypted with a key that only this process has (`sealed_in`). So the console can
+tell whose draft it is after the session has ended.
+
 `agents.secrecy` says what is secret.
 """
 
@@ -24,8 +27,10 @@ from agents.secrecy import HIDDEN
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.console.drafts import Draft
+from crm.console.forms.entries import Entries
 
 NONCE_BYTES: Final = 12
+_PROCESS_KEY: Final = secrets.token_bytes(32)
 _MARK: Final = re.compile(re.escape(HIDDEN) + r"\d+")
 
 
@@ -43,6 +48,10 @@ class Cover:
     def text(self, text: str) -> str:
         """Return a text in the configure language, or in XML, without its secrets."""
         return secrecy.replaced(text, self._mark, self.names)
+
+    def value(self, name: str, value: str) -> str:
+        """Return the value of a field without its secrets."""
+        return self._mark(value) if value and secrecy.is_secret(name, value, self.names) else self.text(value)
 
     def hides(self, name: str) -> bool:
         """Return whether a parameter of this name is secret."""
@@ -62,11 +71,13 @@ class Cover:
 
 def sealed(draft: Draft, cover: Cover, session: str) -> str:
     """Return a draft and its secrets in encrypted form. Only this console can read it, and only in this session."""
-    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+    plain = json.dumps({"draft": asdict(draft), "marks": cover.values})
+    return f"{_encrypted(_PROCESS_KEY, session)}.{_encrypted(_key(session), plain)}"
 
-    nonce = secrets.token_bytes(NONCE_BYTES)
-    plain = json.dumps({"draft": asdict(draft), "marks": cover.values}).encode()
-    return base64.b64encode(nonce + AESGCM(_key(session)).encrypt(nonce, plain, None)).decode()
+
+def sealed_in(text: str) -> str:
+    """Return the session in which this process has sealed a draft; "" if it has not."""
+    return _decrypted(_PROCESS_KEY, text.partition(".")[0])
 
 
 def opened(text: str, session: str) -> tuple[Draft, Mapping[str, str]]:
@@ -74,18 +85,32 @@ def opened(text: str, session: str) -> tuple[Draft, Mapping[str, str]]:
 
     Raise ApiError if the form is damaged or from another login.
     """
+    plain = _decrypted(_key(session), text.rpartition(".")[2])
+    if not plain:
+        raise ApiError(errors.BAD_REQUEST, "this form is from an earlier login: begin the change again")
+    found = json.loads(plain)
+    draft = found["draft"]
+    draft |= {"parameters": tuple(map(tuple, draft["parameters"])), "secret": tuple(draft["secret"])}
+    return Draft(**draft | {"entries": draft.get("entries") and Entries(**draft["entries"])}), found["marks"]
+
+
+def _encrypted(key: bytes, text: str) -> str:
+    from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+
+    nonce = secrets.token_bytes(NONCE_BYTES)
+    return base64.b64encode(nonce + AESGCM(key).encrypt(nonce, text.encode(), None)).decode()
+
+
+def _decrypted(key: bytes, text: str) -> str:
+    """Return the plain text; "" if the text is damaged, or was made with another key."""
     from cryptography.exceptions import InvalidTag
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
     try:
         data = base64.b64decode(text, validate=True)
-        found = json.loads(AESGCM(_key(session)).decrypt(data[:NONCE_BYTES], data[NONCE_BYTES:], None))
+        return AESGCM(key).decrypt(data[:NONCE_BYTES], data[NONCE_BYTES:], None).decode()
     except (ValueError, InvalidTag):
-        raise ApiError(errors.BAD_REQUEST, "this form is from an earlier login: begin the change again") from None
-    draft = found["draft"]
-    return Draft(
-        **draft | {"parameters": tuple(map(tuple, draft["parameters"])), "secret": tuple(draft["secret"])}
-    ), found["marks"]
+        return ""
 
 
 def restored(text: str, marks: Mapping[str, str]) -> str:

@@ -13,8 +13,8 @@ from crm.policy.values import parse_score
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
-_ACTIONS: Final = {"start": "starts", "stop": "stops", "promote": "is promoted", "demote": "is demoted"}
-_COMPARED: Final = {
+ACTIONS: Final = {"start": "starts", "stop": "stops", "promote": "is promoted", "demote": "is demoted"}
+COMPARED: Final = {
     "eq": "is",
     "ne": "is not",
     "lt": "is less than",
@@ -111,7 +111,7 @@ def _joint(rule: _Element) -> str:
 def _expression(found: _Element) -> str:
     name, operation = found.get("attribute", ""), found.get("operation", "")
     name = "the name" if name == "#uname" else name
-    return " ".join(filter(None, (name, _COMPARED.get(operation, operation), found.get("value"))))
+    return " ".join(filter(None, (name, COMPARED.get(operation, operation), found.get("value"))))
 
 
 def _wish(text: str | None, where: str) -> str:
@@ -151,7 +151,7 @@ def _order(constraint: _Element) -> str:
     first, then = constraint.get("first", ""), constraint.get("then", "")
     action = constraint.get("first-action", "start")
     following = constraint.get("then-action", action)
-    said = f"{first} {_ACTIONS.get(action, action)} before {then} {_ACTIONS.get(following, following)}"
+    said = f"{first} {ACTIONS.get(action, action)} before {then} {ACTIONS.get(following, following)}"
     if kind == "serialize":
         return f"{first} and {then} never start or stop at the same time"
     optional = kind == "optional" or (not kind and parse_score(constraint.get("score")) == 0)

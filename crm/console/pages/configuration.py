@@ -1,4 +1,4 @@
-"""The page Configuration: a form for new resources, the configuration as text, and a review before each commit."""
+"""The page Configuration: all objects with links to their forms, the graph, and the text."""
 
 from __future__ import annotations
 
@@ -8,18 +8,25 @@ from typing import TYPE_CHECKING, Final
 from aiohttp import web
 from markupsafe import Markup
 
-from agents import secrecy
-from agents.metadata import AgentMetadata
+from crm.api import errors
+from crm.api.errors import ApiError
 from crm.cib import xml
-from crm.cib.options import CLUSTER_PROPERTIES
-from crm.console.drafts import Draft, Examined, commit, current, examine, secret_names
+from crm.cib.certificates import PREFIX
+from crm.cib.ownership import OF_THE_DAEMONS
+from crm.console.drafts import Draft, current
+from crm.console.forms import cluster, constraints, resources
+from crm.console.forms.pairs import META, PARAMETERS, UTILIZATION
 from crm.console.hidden_secrets import Cover, opened, restored, sealed
-from crm.console.pages.action import DISTURBING, WORDS, place
-from crm.console.pages.parameters import changes, settings
+from crm.console.pages.parameters import changes
+from crm.console.unfinished import UNFINISHED
 from crm.editing.configuration import Configuration
 from crm.editing.edited_text import seen_in
+from crm.editing.grammar.words import quote
+from crm.editing.review.dependencies import GROUP, Dependencies
 from crm.policy.settings import Settings
-from crm.verbs import agents
+from crm.verbs import constraint_sentences
+from crm.verbs.lifecycle import is_promotable
+from crm.verbs.secrecy import Secrets
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
@@ -29,150 +36,81 @@ if TYPE_CHECKING:
     from crm.console.web import Console, Visitor
     from crm.verbs.target import Target
 
-CLASSES: Final = (("ocf", "heartbeat"), ("ocf", "vigil"), ("ocf", "pacemaker"), ("systemd", ""), ("stonith", ""))
 MAX_DRAWN: Final = 150
-"""Maximum number of resources in the graph. Larger graphs are not readable."""
+"""Maximum number of arrows in the graph. Larger graphs are not readable."""
 
 
 async def show(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:
-    """Show the configuration as text that can be changed, its graph and its options."""
+    """Show the configuration."""
 
-    def ask(target: Target) -> tuple[str, str, list[tuple[str, str, str, str]]]:
-        # Only this page needs the library for graphs, which takes 12 MiB.
-        from crm.editing.review import drawing
-        from crm.editing.review.dependencies import Dependencies
+    def ask(target: Target) -> dict[str, object]:
+        whole = current(target)
+        cib = Secrets(whole).hidden(whole)
+        text, cover = Configuration(cib).text(), Cover()
+        nodes = {each.get("uname"): each for each in cib.iterfind("configuration/nodes/node")}
+        rules = xml.elements(xml.section(cib, "constraints"))
+        return {
+            "text": cover.text(text),
+            "sealed": sealed(Draft(whole=True, seen=seen_in(text)), cover, visitor.session),
+            "resources": list(_resources(cib)),
+            "constraints": [(each.get("id"), constraint_sentences.describe(each)) for each in rules],
+            "nodes": {x: PARAMETERS.of(nodes.get(x)) | UTILIZATION.of(nodes.get(x)) for x in cluster.node_names(cib)},
+            "properties": _properties(cib),
+            "defaults": META.of(xml.section(cib, "rsc_defaults")) | META.of(xml.section(cib, "op_defaults")),
+            "graph": _graph(cib),
+        }
 
-        cib = current(target)
-        count = sum(1 for _ in cib.iter("primitive"))
-        picture = drawing.svg(Dependencies(cib)) if 0 < count <= MAX_DRAWN else ""
-        return Configuration(cib).text(hide_secrets=True), picture, _properties(cib)
-
-    text, picture, properties = await console.daemon.verb(visitor.session, ask)
-    seen = await console.daemon.think(lambda: seen_in(text))
-    cover = Cover()
-    shown = cover.text(text)
-    body = console.html.render(
-        "configuration.html",
-        text=shown,
-        sealed=sealed(Draft(whole=True, seen=seen), cover, visitor.session),
-        graph=Markup(picture),
-        properties=[(name, secrecy.shown(name, value), *more) for name, value, *more in properties],
-        csrf=visitor.csrf,
-    )
+    found = await console.daemon.verb(visitor.session, ask)
+    found["unfinished"] = request.app[UNFINISHED].waiting(visitor.name)
+    may = (await console.snapshot(visitor)).may_change
+    body = console.html.render("configuration.html", **found, kinds=constraints.KINDS, may=may, csrf=visitor.csrf)
     return console.page(request, visitor, "Configuration", body)
 
 
-def _properties(cib: _Element) -> list[tuple[str, str, str, str]]:
-    """Return name, value, default and effect of the cluster's options. Those that are set come first."""
-    pairs = cib.iterfind("configuration/crm_config/cluster_property_set/nvpair")
+def _resources(cib: _Element) -> Iterator[tuple[str, int, str, str]]:
+    """Yield id, depth, agent or kind, and description of each resource."""
+    for each in xml.ensure_section(cib, "resources").iter(*resources.TAGS):
+        kind = resources.agent_name(cib, each) or ("promotable clone" if is_promotable(each) else str(each.tag))
+        yield each.get("id", ""), len(list(each.iterancestors(*resources.TAGS))), kind, each.get("description", "")
+
+
+def _properties(cib: _Element) -> dict[str, str]:
+    """Return the options that somebody has set, with the values that are in effect."""
     in_effect = Settings(cib)
-    given = {name: in_effect.option(name) or "" for name in (pair.get("name", "") for pair in pairs)}
-    known = {name: (option.default, option.effect) for name, option in CLUSTER_PROPERTIES.items()}
-    return [(name, value, *known.get(name, ("", ""))) for name, value in given.items()] + [
-        (name, "", *about) for name, about in known.items() if name not in given
-    ]
+    names = (pair.get("name", "") for pair in cib.iterfind("configuration/crm_config/*/nvpair"))
+    chosen = (name for name in names if name not in OF_THE_DAEMONS and not name.startswith(PREFIX))
+    return {name: value for name in chosen if (value := in_effect.option(name))}
 
 
-async def new(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:
-    """Show the available agents, or the form for a new resource with the chosen agent."""
-    wanted = request.query.get("agent", "")
+def _graph(cib: _Element) -> Markup | None:
+    """Return the picture of the resources that constraints connect. It is empty without any, and None for too many."""
+    found = Dependencies(cib)
+    arrows = sum(each.kind != GROUP for each in found.needs) + len(found.apart)
+    if not 0 < arrows <= MAX_DRAWN:
+        return None if arrows else Markup()
+    from crm.editing.review import drawing  # Its library for graphs takes 12 MiB.
 
-    def ask() -> tuple[AgentMetadata | None, dict[str, list[str]]]:
-        if wanted:
-            return agents.describe(agents.parse(wanted)), {}
-        found = {":".join(filter(None, each)): agents.names(*each) for each in CLASSES}
-        return None, {name: names for name, names in found.items() if names}
-
-    about, known = await console.daemon.think(ask)
-    found = list(settings({}, about)) if about is not None else []
-    body = console.html.render("new.html", agent=wanted, about=about, settings=found, agents=known, csrf=visitor.csrf)
-    return console.page(request, visitor, "New resource", body)
-
-
-async def review(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:
-    """Show what a draft would change.
-
-    A page that checks the text while the user is typing gets only the findings.
-    """
-    form = request.query if request.method == "GET" else await request.post()
-    return await _plan_page(console, request, visitor, draft_of(form, visitor.session))
-
-
-async def _plan_page(
-    console: Console, request: web.Request, visitor: Visitor, given: Draft, notice: str = ""
-) -> web.StreamResponse:
-    def ask(target: Target) -> tuple[Draft, Examined]:
-        cib = current(target)
-        return replace(given, secret=secret_names(cib, given)), examine(target, cib, given)
-
-    draft, found = await console.daemon.verb(visitor.session, ask)
-    cover = Cover(draft.secret, {str(number): value for number, value in enumerate(_typed(draft))})
-    found = covered(found, cover)
-    findings = console.html.parts("draft.parts.html").findings(found, WORDS, place, DISTURBING)
-    if request.headers.get("accept") == "text/fragment":
-        return web.Response(text=str(findings), content_type="text/html")
-    conflicts = []
-    if found.conflict is not None:
-        conflicts = [(cover.message(each.mine), cover.message(each.theirs)) for each in found.conflict.conflicts]
-        draft = replace(draft, seen=found.conflict.seen)
-    cover = Cover(draft.secret)
-    body = console.html.render(
-        "draft.html",
-        findings=findings,
-        found=found,
-        notice=notice,
-        conflicts=conflicts,
-        draft=replace(draft, text=cover.text(draft.text)),
-        sealed=sealed(draft, cover, visitor.session),
-        may_change=(await console.snapshot(visitor)).may_change,
-        csrf=visitor.csrf,
-    )
-    return console.page(request, visitor, "Change the configuration", body)
-
-
-def _typed(draft: Draft) -> Iterator[str]:
-    """Yield the secrets in a draft."""
-    cover = Cover(draft.secret)
-    cover.text(draft.text)
-    yield from cover.values.values()
-    yield from secrecy.values_in(dict(draft.parameters), draft.secret)
-
-
-def covered(found: Examined, cover: Cover) -> Examined:
-    """Return the findings about a draft, with secrets replaced by marks."""
-    texts = (found.errors, found.warnings, found.lines)
-    wrong, warnings, lines = (tuple(map(cover.message, each)) for each in texts)
-    return replace(found, errors=wrong, warnings=warnings, lines=lines)
-
-
-async def apply(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:
-    """Commit a draft that was reviewed, and show how the cluster carries it out.
-
-    If the plan on the screen was made for another text or configuration, show the new plan instead.
-    """
-    form = await request.post()
-    draft, digest = draft_of(form, visitor.session), str(form.get("digest", ""))
-    if form.get("sealed") and draft != opened(str(form["sealed"]), visitor.session)[0]:
-        return await _plan_page(console, request, visitor, draft, "You have changed the text.")
-    if digest != await console.daemon.verb(visitor.session, lambda target: xml.configuration_digest(current(target))):
-        return await _plan_page(console, request, visitor, draft, "Somebody has changed the configuration meanwhile.")
-    job = await console.jobs.begin(
-        visitor.session,
-        visitor.name,
-        draft.title,
-        lambda target: commit(target, current(target), draft, digest, lose=form.get("lose") == "yes"),
-        draft.resource,
-    )
-    return web.Response(status=303, headers={"location": f"/progress/{job.id}"})
+    return Markup(drawing.svg(found, only_connected=True))
 
 
 def draft_of(form: Mapping[str, object], session: str) -> Draft:
     """Read a draft from a form.
 
-    It can be a sealed draft, a text, an earlier version, the parameters of a resource, a name to delete, or the fields
-    of a new resource.
+    It can be a sealed draft with the values of its form, a text, an earlier version, or a name to delete. A page that
+    an earlier release has served sends the parameters of a resource, or the fields of a new one, without a seal.
     """
     known, marks = opened(str(form["sealed"]), session) if form.get("sealed") else (None, {})
+    if known is not None and known.entries:
+        sent: dict[str, list[str]] = {}
+        for name, value in form.items():  # The controls of a list have the same name.
+            sent.setdefault(name, []).append(restored(str(value), marks))
+        values = {name: " ".join(filter(None, each)) for name, each in sent.items()}
+        return replace(known, entries=known.entries.with_values(values))
+    if form.get("undo"):
+        after, before = str(form["undo"]), str(form.get("to", ""))
+        if not (after.isdecimal() and before.isdecimal() and int(before) < int(after)):
+            raise ApiError(errors.BAD_REQUEST, "undo, to: expected the number of a version, and of an earlier one")
+        return Draft(version=int(before), undo=int(after))
     if known is not None and "text" not in form:
         return known
     version = str(form.get("version") or "0")
@@ -191,21 +129,11 @@ def draft_of(form: Mapping[str, object], session: str) -> Draft:
 
 def _statement(form: Mapping[str, object]) -> str:
     """Return the new resource in the configure language."""
-    words = [f"primitive {_word(str(form.get('id', '')))} {form['agent']}"]
+    words = [f"primitive {quote(str(form.get('id', '')))} {form['agent']}"]
     given = {name.removeprefix("p."): str(value) for name, value in form.items() if name.startswith("p.") and value}
     if given:
-        words.append("params " + " ".join(f"{name}={_quoted(value)}" for name, value in given.items()))
+        words.append("params " + " ".join(f"{name}={quote(value)}" for name, value in given.items()))
     interval = str(form.get("interval") or "")
     if interval:
-        words.append(f"op monitor interval={_quoted(interval)}")
+        words.append(f"op monitor interval={quote(interval)}")
     return " \\\n    ".join(words) + "\n"
-
-
-def _word(text: str) -> str:
-    """Return a name as one word. The parser reports characters that do not belong in a name."""
-    return text if text and not set(text) & set(" \t\r\n\"'\\") else _quoted(text)
-
-
-def _quoted(text: str) -> str:
-    escaped = text.replace("\\", "\\\\").replace('"', '\\"')
-    return f'"{escaped}"'

@@ -1,4 +1,4 @@
-"""The page with the parameters of a resource: their descriptions and values, and a form to change them."""
+"""The parameters of a resource for its page: their descriptions and values."""
 
 from __future__ import annotations
 
@@ -6,22 +6,15 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
-from aiohttp import web
-
 from agents import secrecy
 from agents.metadata import PRIVATE_NAMES, SUPPLIED, AgentMetadata, Parameter
-from crm.api import errors
-from crm.api.errors import ApiError
-from crm.verbs import agents
+from crm.console.forms.resources import described
 from crm.verbs.secrecy import Secrets
 from crm.verbs.secrets import MARK
-from crm.verbs.target import read
 
 if TYPE_CHECKING:
     from lxml import etree
 
-    from crm.console.web import Console, Visitor
-    from crm.verbs.target import Target
 
 _UNKNOWN: Final = Parameter("")
 """Description of a parameter that is missing in the agent's metadata."""
@@ -75,30 +68,6 @@ def of_resource(element: etree._Element | None) -> list[Setting]:
     given = {pair.get("name", ""): pair.get("value", "") for pair in element.iterfind("instance_attributes/nvpair")}
     declared = Secrets(element.getroottree().getroot()).declared(element.get("id", ""))
     return list(settings(given, described(element), declared))
-
-
-def described(element: etree._Element) -> AgentMetadata | None:
-    """Return the agent's description of itself; None if this node does not have the agent."""
-    names = (element.get("class"), element.get("provider"), element.get("type"))
-    try:
-        return agents.describe(agents.parse(":".join(filter(None, names))))
-    except ApiError:
-        return None
-
-
-async def show(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:
-    """Show a form with the parameters of a resource. The form leads to the plan of the change."""
-    name = request.match_info["name"]
-
-    def ask(target: Target) -> list[Setting]:
-        element = next((each for each in read(target).iter("primitive") if each.get("id") == name), None)
-        if element is None:
-            raise ApiError(errors.NOT_FOUND, f"there is no resource {name} with parameters")
-        return of_resource(element)
-
-    found = await console.daemon.verb(visitor.session, ask)
-    body = console.html.render("parameters.html", resource=name, settings=found, csrf=visitor.csrf)
-    return console.page(request, visitor, f"Parameters of {name}", body)
 
 
 def changes(form: Mapping[str, object]) -> tuple[tuple[str, str], ...]:

@@ -1,0 +1,1 @@
+"""Forms for the objects of the configuration, made from the meta-data that the shell uses. They know no HTML."""

@@ -1,0 +1,48 @@
+"""A form for each wizard of the shell."""
+
+from __future__ import annotations
+
+from lxml.etree import _Element
+
+from agents import secrecy
+from crm.api.errors import ApiError
+from crm.cib import xml
+from crm.console.forms.cluster import node_names
+from crm.console.forms.model import Changes, Control, Field, Form, Section, Source, below, choice, several
+from crm.editing.configuration import Configuration, Mode
+from crm.editing.grammar.resources import RESOURCE_TAGS
+from crm.editing.grammar.statements import parse
+from crm.wizards import plans, recipes
+
+
+def form(source: Source) -> Form:
+    """Return the form of a wizard. Its `write` checks the prerequisites, but does not prepare the nodes."""
+    recipe = recipes.named(source.subject)
+
+    def write(configuration: Configuration, changes: Changes) -> plans.Plan:
+        try:
+            found = plans.plan(source.target, recipe, below("p", changes))
+        except ApiError as error:
+            raise ValueError(error.message) from None
+        configuration.apply(parse(found.text), Mode.CREATE)
+        return found
+
+    fields = tuple(_field(source.cib, each) for each in recipe.parameters)
+    return Form(f"Set up {recipe.name}", f"{recipe.title}.", (Section("", fields),), write, True)
+
+
+def _field(cib: _Element, parameter: recipes.Parameter) -> Field:
+    name, label, text = f"p.{parameter.name}", parameter.name, parameter.about[:1].upper() + parameter.about[1:]
+    optional = {} if parameter.required else {"": "default"}
+    match parameter.name:
+        case "servers":
+            return several(name, label, [], node_names(cib), Control.SET, text)
+        case "node" | "primary":
+            return choice(name, label, "", optional | {each: each for each in node_names(cib)}, text)
+        case "resource":
+            ids = (each.get("id", "") for each in xml.elements(xml.section(cib, "resources"), *RESOURCE_TAGS))
+            return choice(name, label, "", optional | {each: each for each in ids}, text)
+    example = parameter.example.strip('"')
+    hint = f"default: {parameter.default}" if parameter.default else example and f"such as {example}"
+    control = Control.SECRET if secrecy.is_secret(parameter.name) else Control.TEXT
+    return Field(name, label, help=text, hint=hint, control=control, required=parameter.required)

@@ -1,0 +1,97 @@
+"""List the agents and wizards that a user can choose from, each with a description.
+
+To run hundreds of agents for their meta-data takes long. So a description is read from the agent's file if it stands
+there in plain text. Only the other resource agents are run, once.
+"""
+
+from __future__ import annotations
+
+import html
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import lru_cache
+from pathlib import Path
+from typing import Final
+from urllib.parse import quote
+
+from agents.paths import first_existing
+from agents.types import AgentId
+from crm.api.errors import ApiError
+from crm.verbs import agents
+from crm.wizards import recipes
+
+COMMON: Final = (
+    *("ocf:heartbeat:IPaddr2", "ocf:heartbeat:Filesystem", "ocf:heartbeat:nginx", "ocf:heartbeat:apache"),
+    *("ocf:heartbeat:pgsql", "ocf:heartbeat:mysql", "ocf:heartbeat:redis", "ocf:linbit:drbd"),
+    *("ocf:heartbeat:LVM-activate", "ocf:heartbeat:VirtualDomain", "ocf:heartbeat:podman", "ocf:pacemaker:ping"),
+    *("ocf:vigil:IPaddr", "ocf:vigil:Process", "ocf:heartbeat:Dummy"),
+    *("stonith:fence_ipmilan", "stonith:fence_redfish", "stonith:fence_vigil_sbd", "stonith:fence_virsh"),
+    *("stonith:fence_pve", "stonith:fence_vmware_rest", "stonith:fence_apc_snmp", "stonith:fence_aws"),
+)
+_IN_FILE: Final = (
+    re.compile(
+        r"""(?:docs\[["']shortdesc["']\] *=|^SHORT_DESC *=|^description = \()\s*["'](.+)["'],?$""", re.MULTILINE
+    ),
+    re.compile(r'<resource-agent [^>]*shortdesc="([^"$%{]+)"'),
+    re.compile(r"<resource-agent (?:(?!<parameter).)*?<shortdesc[^>]*>([^<$%{`]+)</shortdesc>", re.DOTALL),
+)
+_CLASSES: Final = {"systemd": "Units of systemd", "lsb": "Init scripts", "heartbeat": "Scripts of Heartbeat"}
+
+
+@dataclass(frozen=True, slots=True)
+class Offer:
+    """An agent or a wizard, with the address of its form. `origin`: the class and provider of an agent."""
+
+    name: str
+    origin: str
+    text: str
+    address: str
+
+    def fits(self, search: str) -> bool:
+        """Return whether all words of a search occur in it."""
+        return all(word in f"{self.origin}:{self.name} {self.text}".lower() for word in search.lower().split())
+
+
+def offers(*, fencing: bool) -> dict[str, list[Offer]]:
+    """Return the offers for fence devices or for services, under their headings. The common ones come first."""
+    wizards = [
+        Offer(name, "", each.title, f"/configuration/wizard/{quote(name)}")
+        for name, each in recipes.every().items()
+        if (each.category == "Stonith") == fencing
+    ]
+    kinds = {"All other fence agents": ("stonith", "")}
+    if not fencing:
+        kinds = {f"Other agents of {each}": ("ocf", each) for each in agents.providers()}
+        kinds |= {title: (standard, "") for standard, title in _CLASSES.items()}
+    found = {title: dict(_of_class(*kind)) for title, kind in kinds.items()}
+    common = [some.pop(name) for name in COMMON for some in found.values() if name in some]
+    return {"Wizards": wizards, "Common agents": common} | {title: list(some.values()) for title, some in found.items()}
+
+
+def _of_class(standard: str, provider: str) -> Iterator[tuple[str, Offer]]:
+    paths = agents.node_paths()
+    for name in sorted(agents.names(standard, provider), key=str.lower):
+        agent, text = AgentId(standard, provider, name), ""
+        files = paths.fence_candidates(name) if standard == "stonith" else paths.ocf_candidates(provider, name)
+        with suppress(OSError):
+            file = None if standard in _CLASSES else first_existing(files)
+            text = _description(agent, file, file.stat().st_mtime_ns if file else 0)
+        origin = f"{standard}:{provider}" if provider else standard
+        yield str(agent), Offer(name, origin, text, f"/configuration/new?agent={quote(str(agent), safe=':')}")
+
+
+@lru_cache(maxsize=2000)
+def _description(agent: AgentId, file: Path | None, changed_ns: int) -> str:
+    """Return an agent's short description. `changed_ns` keeps the cache current."""
+    text = file.read_text(encoding="utf-8", errors="replace") if file else ""
+    for pattern in _IN_FILE:
+        if found := pattern.search(text):
+            return " ".join(html.unescape(found[1]).split())
+    if agent.standard == "stonith":
+        return f"Fence agent for {agent.type.rpartition('/')[2].removeprefix('fence_')}"
+    try:
+        return " ".join(agents.describe(agent).shortdesc.split())
+    except ApiError:
+        return ""
