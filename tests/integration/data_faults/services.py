@@ -1,4 +1,4 @@
-"""Sets the databases up with their wizards. Each has the resource `db`, the lab's address, and a table for the clients."""
+"""Sets the databases up with their wizards. Each has the resource `db`, an address, and a table for the clients."""
 
 from __future__ import annotations
 
