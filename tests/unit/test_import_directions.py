@@ -25,6 +25,8 @@ ALLOWED: dict[str, set[str]] = {
     "agents.exit_codes": set(),
     "agents.postgresql.record": set(),
     "agents.postgresql": {"agents", "agents.postgresql.record", "crm.api"},
+    "agents.preparation.job": set(),
+    "agents.preparation": {"agents", "agents.postgresql", "agents.preparation.job"},
     "agents": {"agents.durations", "agents.exit_codes", "agents.syscalls"},
     "fencing.poison": {"agents.output", "messaging"},
     "fencing.cluster": {"agents", "fencing", "crm.cib", "crm.controller", "crm.policy"},
@@ -76,6 +78,7 @@ ALLOWED: dict[str, set[str]] = {
         *("agents", "messaging"),
     },
     "crm.daemon": {
+        "agents.preparation.job",
         "crm.availability",
         *("agents.dataclass_cache", "agents.syscalls"),
         *("crm.certificates", "crm.credentials", "crm.remote.link", "crm.resolved", "crm.version"),
@@ -121,7 +124,10 @@ ALLOWED: dict[str, set[str]] = {
     "crm.why": {"agents", "crm.api", "crm.cib", "crm.events", "crm.policy", "crm.rehearsal", "crm.verbs"},
     "crm.editing": {"crm.cib", "crm.policy", "crm.rehearsal", "crm.verbs", "agents", "agents.durations"},
     "crm.commands": {"crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.verbs"},
-    "crm.wizards": {"agents", "crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.verbs"},
+    "crm.wizards": {
+        *("agents.postgresql", "agents.postgresql.record", "agents.preparation.job"),
+        *("crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.verbs"),
+    },
     "crm.tools": {
         "crm.commands",
         *("crm.verbs", "crm.editing", "crm.api", "crm.cib", "crm.policy", "crm.config"),
