@@ -114,6 +114,7 @@ def application(console: Console) -> web.Application:
             web.get("/do", for_users(console, pages.show)),
             web.post("/do", for_users(console, pages.do)),
             web.get("/history", at("history")),
+            web.get("/availability", at("availability")),
             web.get("/versions", at("history", "versions")),
             web.get("/history/{cause}", at("history", "story")),
             web.get("/what-if", at("what_if")),

@@ -12,7 +12,7 @@ from typing import Final
 
 from lxml import etree
 
-from crm.cib import windows
+from crm.cib import updates, windows
 from crm.editing.grammar import show
 from crm.policy.dates import parse_date
 from crm.policy.reasons.words import listed
@@ -68,6 +68,7 @@ def deeds(before: etree._Element, after: etree._Element, at_s: int) -> tuple[Dee
         if each.keyword in _GENERAL or (key in old and key in new):
             found += _of_object(each, old.get(key), new.get(key))
     found += _of_windows(before, after, at_s)
+    found += _of_update(updates.read(before), updates.read(after))
     # One kind of maintenance may replace the other.
     replaced = {_MAINTENANCE[False].format(each.holds.removeprefix("maintenance ")) for each in found}
     return tuple(each for each in found if each.text not in replaced)
@@ -119,6 +120,14 @@ def _of_windows(before: etree._Element, after: etree._Element, at_s: int) -> Ite
             yield Deed(_MAINTENANCE[True].format(name), frozenset((name,)), f"maintenance {name}", end_s)
 
 
+def _of_update(old: updates.Update | None, new: updates.Update | None) -> Iterator[Deed]:
+    if old and new and old != new:
+        verb = "could not go on with" if new.problem else "went on with"
+        yield Deed(f"{verb} the rolling update at {new.left[0]} (step: {new.step})")
+    elif old != new:
+        yield Deed("began a rolling update" if new else "ended the rolling update")
+
+
 def _of_object(found: show.Shown, old: show.Shown | None, new: show.Shown | None) -> Iterator[Deed]:
     if old and new and _text(old.element) == _text(new.element):
         return
@@ -126,7 +135,7 @@ def _of_object(found: show.Shown, old: show.Shown | None, new: show.Shown | None
     was, now = _values(old), _values(new)
     for key in was | now:
         (kind, _, setting), value = key, now.get(key)
-        if was.get(key) == value:
+        if was.get(key) == value or setting == updates.NAME:
             continue
         if kind == "instance_attributes" and found.keyword != "node":
             others.append(setting)

@@ -178,7 +178,8 @@ class Watch:
         self._viewers: set[Viewer] = set()
         self._task: asyncio.Task[None] | None = None
         self._parts: dict[str, asyncio.Future[Parts]] = {}
-        self._messages: dict[tuple[str, int, int], bytes] = {}
+        self._messages: dict[tuple[str, int, int], tuple[bytes, Parts | None, Parts]] = {}
+        """Each message keeps its parts alive, so that no others get their ids."""
         self.snapshot: Snapshot | None = None
         self.problem: ApiError | None = None
         self._reading = False
@@ -215,8 +216,8 @@ class Watch:
         """Return the event that updates a browser from `old` to `new`, and the digest of `new`."""
         key = (page.address, id(old), id(new))
         if key not in self._messages:
-            self._messages[key] = difference(page, old, new) + event("state", digest(new))
-        return self._messages[key]
+            self._messages[key] = difference(page, old, new) + event("state", digest(new)), old, new
+        return self._messages[key][0]
 
     async def _run(self) -> None:
         while True:

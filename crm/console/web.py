@@ -45,6 +45,7 @@ STATUS: Final = {
 PAGES: Final = (
     ("/", "Overview"),
     ("/history", "History"),
+    ("/availability", "Availability"),
     ("/what-if", "What if?"),
     ("/configuration", "Configuration"),
 )

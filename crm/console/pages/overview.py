@@ -12,6 +12,7 @@ from crm.verbs.status.findings import Code, Finding, Health
 from crm.verbs.status.headline import Headline
 from crm.verbs.status.services import FENCING, everything, health, leaves
 from crm.verbs.status.standby import AFTER_A_FAILURE
+from crm.verbs.status.updating import DOING
 from crm.verbs.status.verdict import judge
 
 if TYPE_CHECKING:
@@ -51,10 +52,11 @@ def out_of_service(status: ClusterStatus) -> list[str]:
 
     The person may have forgotten them.
     """
+    updated = status.update.held if status.update else ()
     found = [
         f"{node.name} is in standby, so no service may run there:  crm node online {node.name}"
         for node in status.nodes
-        if node.state == "standby" and AFTER_A_FAILURE not in node.notes
+        if node.state == "standby" and AFTER_A_FAILURE not in node.notes and node.name not in updated
     ]
     stopped = [each for each in status.resources if health(each) is Health.OFF and "disabled" in each.flags]
     for each in stopped[:MAX_STOPPED]:
@@ -111,6 +113,7 @@ class Overview:
             ),
             "notices": view.notices(further(status, head), MAX_FINDINGS, head, may, out_of_service(status)),
             "start": view.start(not services and may.add("primitive", "resources")),
+            "update": daily.update(status.update, DOING),
             "holds": daily.holds(holds.in_effect(snapshot, target), may),
             "replication": daily.replication(status.standbys),
             "maintenance": daily.maintenance("", may, bool(services)),

@@ -1,4 +1,4 @@
-"""Proxies, advice, and the beginning of an outage."""
+"""Proxies, advice, charts, and the beginning of an outage."""
 
 from __future__ import annotations
 
@@ -7,8 +7,10 @@ from ipaddress import ip_network
 import pytest
 
 from crm.console.advice import Offer, advice
+from crm.console.pages.availability import WIDTH, bars
 from crm.console.proxies import browser_address
 from crm.daemon.console_certificate import RENEW_S, Kept
+from crm.events import availability as report
 from crm.verbs.status.headline import headline
 from crm.verbs.status.model import ClusterStatus, Fencing, NodeStatus, ResourceStatus, State
 
@@ -54,3 +56,9 @@ def test_an_earlier_loss_of_a_node_is_not_the_beginning_of_an_outage(state: str,
         fencing=(Fencing("n2", "off", "done", "", "power", "", 1000, 1002),),
     )
     assert headline(status).since == since
+
+
+def test_the_chart_of_a_month_shows_an_outage_of_one_second() -> None:
+    month_ms, why = 30 * 86_400_000, report.Why(report.Kind.OTHER, "")
+    spans = (report.Span(0, 1000, report.State.DOWN, why), report.Span(1000, month_ms, report.State.UP, why))
+    assert bars(report.Row("web", report.Period("", 0, month_ms), spans)) == [("down", 0, 1), ("up", 1, WIDTH - 1)]

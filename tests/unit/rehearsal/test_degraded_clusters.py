@@ -157,3 +157,12 @@ def test_shell_and_console_give_no_all_clear_while_a_service_is_down(
     page = Html().render("what_if.html", found=Answer(found, found.results), sealed="")
     assert f'class="headline {tone}"' in page
     assert ("No single fault" in page, "Already DOWN: mail" in page) == (tone == "good", tone == "down")
+
+
+def test_the_console_lists_the_effects_on_many_services() -> None:
+    found = rehearse(of_file(site("a b c", POWER, WEB, MAIL)))
+    many = replace(found, services=found.services * 31)
+    page = Html().render("what_if.html", found=Answer(many, found.results), sealed="")
+    assert "<table" not in page
+    assert page.count("<dt>") == len(found.results)
+    assert "</b>: mail" in page
