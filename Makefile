@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: setup demo quick test test-all test-rest test-storage basic units computed machines undisturbed data-faults database-gaps soak check format proto deb clean
+.PHONY: setup demo quick test test-all test-rest test-storage power-cut basic units computed machines undisturbed data-faults database-gaps soak check format proto deb clean
 
 setup: $(STAMP)
 
@@ -40,6 +40,7 @@ test-rest: setup
 	@export VIGIL_TEST_FAILURES=$$(mktemp); failed=0; \
 	$(MAKE) $(SIDE_BY_SIDE) machines units || failed=1; \
 	$(MAKE) $(SIDE_BY_SIDE) undisturbed computed || failed=1; \
+	$(MAKE) --no-print-directory power-cut || failed=1; \
 	cat "$$VIGIL_TEST_FAILURES"; rm "$$VIGIL_TEST_FAILURES"; exit $$failed
 
 units: setup
@@ -57,6 +58,10 @@ undisturbed: setup
 # DRBD, NFS and shared disks in emulated machines (docs/guide/storage.md).
 test-storage: setup
 	$(PYTEST) -v --durations 0 tests/storage
+
+# The scenario of test-storage that every change has to pass. It keeps two cores busy, so nothing runs beside it.
+power-cut: setup
+	$(PYTEST) -q --tb=short tests/storage/test_drbd.py::test_a_power_cut_loses_nothing
 
 # Further seeds of all scopes on all cores, each for a third of MINUTES, from SEED on; fails when a checker did.
 MINUTES ?= 10
