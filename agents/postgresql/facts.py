@@ -90,6 +90,7 @@ class Copy(NamedTuple):
 
     `position`: what the server has replayed or written, if it is known. `received`: the end of its WAL. `began`: the
     LSN at which its timeline began. `stalled`: it has not advanced for a while. `rewinds`: attempts that did not help.
+    `independent`: it is not set up as a standby.
     """
 
     database: str = ""
@@ -99,6 +100,7 @@ class Copy(NamedTuple):
     streaming: bool = False
     stalled: bool = False
     rewinds: int = 0
+    independent: bool = False
 
 
 def text_of(value: Notes | Report) -> str:

@@ -92,6 +92,10 @@ class Folder:
             if file.stem > reached:
                 file.unlink()
 
+    def is_independent(self) -> bool:
+        """Return whether the data are neither a standby's nor a base backup."""
+        return not any((self.path / name).exists() for name in ("standby.signal", "backup_label"))
+
     def forbid_writable_start(self) -> None:
         """Make the next start that of a standby, whoever starts the server. A running primary ignores the file."""
         if not (signal := self.path / "standby.signal").exists():

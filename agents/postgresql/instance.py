@@ -68,7 +68,7 @@ class Instance:
         if seen is None or seen.received != self.copy.received:
             self._advanced_s = time.monotonic()
         if seen is None:
-            self.copy = Copy(database)
+            self.copy = Copy(database, independent=bool(database) and self._folder.is_independent())
             return
         began = self.copy.began
         if self.copy.position is None or self.copy.position.timeline != seen.position.timeline:

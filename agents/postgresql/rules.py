@@ -210,7 +210,9 @@ def repair(me: str, known: Knowledge, notes: Notes, copy: Copy) -> Repair | None
         return None
     if copy.database != record.database or not notes.stage.can_run:
         return Repair.COPY
-    if notes.era not in (0, record.era) and me not in record.entitled:
+    # Machines from one image share identifier and timeline. No position shows that each has written its own WAL.
+    stranger = copy.independent if notes.era == 0 else notes.era != record.era
+    if stranger and me not in record.entitled:
         return Repair.COPY
     if source is None or copy.position is None or me == record.primary:
         return None

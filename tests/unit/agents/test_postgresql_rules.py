@@ -83,6 +83,8 @@ def loses(world: World) -> bool:
         (OURS._replace(stage=Stage.REWINDING), at(2, 400), Repair.COPY),
         (OURS._replace(era=0), at(2, 400), None),
         (OURS._replace(era=0), at(2, 501), Repair.COPY),
+        (OURS._replace(era=0), Copy("db", independent=True), Repair.COPY),
+        (OURS, Copy("db", independent=True), None),
         (OURS._replace(era=6), at(2, 400), Repair.COPY),
     ],
 )
