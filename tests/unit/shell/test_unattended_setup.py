@@ -12,12 +12,13 @@ from test_shell_setup import init, mode_of
 
 from crm import config as configuration
 from crm.api import errors
+from crm.availability import record
 from crm.cib import xml
 from crm.cib.store import CibStore
 from crm.config import ports
 from crm.shell.cluster import backup_file, file_rights, handover, secret_files, setup
 from crm.shell.main import start
-from crm.verbs import problems
+from crm.verbs import availability, problems
 
 DOCS = Path(__file__).parents[3] / "docs"
 Output = pytest.CaptureFixture[str]
@@ -86,10 +87,12 @@ def test_further_links_avoid_other_services_and_absent_addresses_are_named(tmp_p
     assert set(map(int, documented)) == ports.RESERVED
 
 
-def test_restored_files_pass_the_checks(tmp_path: Path) -> None:
+@pytest.mark.parametrize("pieces", [[], [record.Piece("web", 1, 2 * record.DAY_MS, record.Evidence.SEEN_UP)]])
+def test_restored_files_pass_the_checks(tmp_path: Path, pieces: list[record.Piece]) -> None:
     assert init(tmp_path, "--state-dir", f"{tmp_path}/state") == 0
     saved = {name: (tmp_path / name).read_text() for name in ("vigil.toml", "keys")}
     saved["cib"] = xml.to_bytes(xml.empty()).decode()
+    saved |= {"availability": record.encode(pieces)} if pieces else {}  # Earlier backups have none.
     (tmp_path / "backup").write_bytes(backup_file.pack(saved, "a password"))
     (tmp_path / "password").write_text("a password")
     words = ["--as", "n1", "--password-file", f"{tmp_path}/password", "--to", f"{tmp_path}/new.toml", "--force"]
@@ -99,6 +102,8 @@ def test_restored_files_pass_the_checks(tmp_path: Path) -> None:
     assert [mode_of(each) for each in (secrets.parent, secrets, secrets / "db")] == [0o755, 0o700, 0o700]
     assert list(file_rights.problems(configuration.load(tmp_path / "new.toml"), os.getuid(), secrets)) == []
     assert CibStore(tmp_path / "state/cib").load().reports == ()
+    restored = availability.of_files([str(each) for each in tmp_path.glob("state/availability")])
+    assert record.merged(restored.pieces) == pieces
 
 
 @pytest.mark.parametrize("command", ["check --config", "restore --to /nonexistent/x", "join --key x --config"])
