@@ -484,7 +484,7 @@ def test_two_hundred_resources(site: Site) -> None:
         agree(page)
         assert not starts(site, "r137")
         press(page, "History")
-        for text in ("root stopped r137", "root added r0, r1, r2, r3 and 196 more", "before the flood"):
+        for text in ("root stopped r137", "root added r0, r1, r10, r100 and 196 more", "before the flood"):
             expect(page.locator("#log")).to_contain_text(text)
         while page.locator("[rel=next]").count():
             page.goto(str(page.locator("[rel=next]").get_attribute("href")))
