@@ -103,6 +103,7 @@ def membership(node: Node) -> dict[str, Any]:
         "id": str(node.settings.node_id),
         "dc": None if node.controller.dc is None else node.name_of(node.controller.dc),
         "quorate": view is not None and view.quorate,
+        "deadtime_ms": node.settings.deadtime_ms,
         "members": [{"id": identity, "name": name} for identity, name in members.items()],
         "nodes": [
             {"id": identity, "name": name, "member": identity in members or remote.is_up(node.cib.document, name)}

@@ -33,6 +33,12 @@ def of_cluster(target: Target, cib: _Element, *, double: bool = False) -> Questi
     )
 
 
+def with_deadtime(target: Target, question: Question) -> Question:
+    """Return the question with the time in which this cluster notices a death. Earlier versions do not tell it."""
+    notice_ms = target.call("membership").get("deadtime_ms", question.times.notice_ms)
+    return replace(question, times=replace(question.times, notice_ms=notice_ms))
+
+
 def of_file(cib: _Element, *, double: bool = False) -> Question:
     """Return the data for a CIB without a cluster. Without a status section, all nodes are online. Changes the CIB."""
     if not assumed.has_status(cib):

@@ -15,7 +15,7 @@ from crm.console.hidden_secrets import Cover, sealed
 from crm.console.pages.configuration import draft_of
 from crm.rehearsal.faults import Fault
 from crm.rehearsal.outcome import ORDER, Effect
-from crm.rehearsal.question import of_cluster
+from crm.rehearsal.question import of_cluster, with_deadtime
 from crm.rehearsal.run import Rehearsal, Result, rehearse
 
 if TYPE_CHECKING:
@@ -77,7 +77,7 @@ def answer(target: Target, cib: _Element, draft: Draft | None = None, *, patient
 
 def _rehearse(target: Target, cib: _Element) -> Rehearsal:
     """Simulate all single faults, with the same assumptions as `crm rehearse`."""
-    return rehearse(of_cluster(target, cib))
+    return rehearse(with_deadtime(target, of_cluster(target, cib)))
 
 
 def worsened(before: Rehearsal, then: Rehearsal) -> dict[tuple[tuple[Fault, ...], str], Effect]:

@@ -3,16 +3,13 @@ to the services."""
 
 from __future__ import annotations
 
-import json
 import sys
 import time
-from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from crm.api.client import socket_path
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
 
@@ -21,7 +18,6 @@ if TYPE_CHECKING:
 
     from lxml import etree
 
-    from crm.rehearsal.play import Times
     from crm.rehearsal.run import Question
 
 app = typer.Typer(add_completion=False)
@@ -65,10 +61,11 @@ def rehearse(
 
 
 def _question(shell: Shell, cib: etree._Element, *, double: bool) -> Question:
-    from crm.rehearsal.question import of_cluster, of_file
+    from crm.rehearsal.question import of_cluster, of_file, with_deadtime
 
-    question = of_cluster(shell.live, cib, double=double) if shell.session.live else of_file(cib, double=double)
-    return replace(question, times=_with_deadtime(shell, question.times))
+    if not shell.session.live:
+        return of_file(cib, double=double)
+    return with_deadtime(shell.live, of_cluster(shell.live, cib, double=double))
 
 
 def _without_agents(shell: Shell, cib: etree._Element) -> list[str]:
@@ -92,15 +89,6 @@ def _without_agents(shell: Shell, cib: etree._Element) -> list[str]:
         hint = f"; on {here}: apt install --reinstall {package}" if package else ""
         lines.append(f"{here} cannot run {names}: agent {agent} is not installed there{hint}")
     return lines
-
-
-def _with_deadtime(shell: Shell, times: Times) -> Times:
-    """Return the durations with the deadtime from the daemon's configuration."""
-    try:
-        resolved = json.loads(Path(socket_path(shell.run_dir)).with_name("resolved.json").read_text(encoding="utf-8"))
-        return replace(times, notice_ms=int(resolved["timers"]["deadtime_ms"]))
-    except (OSError, ValueError, KeyError):
-        return times
 
 
 def _with(shell: Shell, cib: etree._Element, path: Path) -> etree._Element:
