@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping
+from contextlib import suppress
+from ipaddress import ip_address
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 from xml.etree import ElementTree
@@ -66,8 +68,13 @@ class Cluster:
         """Return the address for replication of each node."""
         with privileged():
             nodes = json.loads(Path(self._client.path).with_name("resolved.json").read_bytes())["nodes"]
-        links = {node["name"]: node["endpoints"][0]["host"] for node in nodes if node["endpoints"]}
-        return links | self._given.given_addresses
+        links: dict[int, dict[str, str]] = {}
+        for node in nodes:
+            for number, endpoint in enumerate(node["endpoints"]):
+                with suppress(ValueError):  # a serial line, or a node that is not on this link
+                    links.setdefault(number, {})[node["name"]] = str(ip_address(endpoint["host"]))
+        widest = sorted(links, key=lambda number: (-len(links[number]), number))
+        return (links[widest[0]] if widest else {}) | self._given.given_addresses
 
     def store(self, new: Record, view: View) -> None:
         """Replace the record of a view. Return only if it is on the disk of each node that could go on."""

@@ -43,7 +43,7 @@ class Parameters(Agent):
     )
     clients: str = parameter("Networks whose clients may log in with a password, such as 192.0.2.0/24", default="")
     addresses: str = parameter(
-        "Addresses for replication, such as: n1=192.0.2.1 n2=192.0.2.2. Default: the cluster's first link", default=""
+        "Addresses for replication, such as: n1=192.0.2.1 n2=192.0.2.2. Default: a link of the cluster", default=""
     )
     listen: str = parameter("PostgreSQL's listen_addresses", default="*")
     port: int = parameter("The TCP port, on all nodes", default=5432, least=1, most=65535, unique=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import re
 from pathlib import Path
 from typing import Any
@@ -70,6 +71,16 @@ def test_similar_nodes_get_different_valid_slots() -> None:
     slots = {slot_of(node) for node in ("db-1", "db.1", "db_1", "DB_1", "x" * 70, "x" * 71)}
     assert len(slots) == 6
     assert all(re.fullmatch("[a-z0-9_]{1,63}", each) for each in slots)
+
+
+def test_replication_uses_the_first_network_of_all_nodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    hosts = {"n1": ["/dev/ttyS0", "198.51.100.1", "192.0.2.1"], "n2": ["/dev/ttyS0", "-", "192.0.2.2"]}
+    nodes = [{"name": name, "endpoints": [{"host": host} for host in each]} for name, each in hosts.items()]
+    (tmp_path / "resolved.json").write_text(json.dumps({"nodes": nodes}))
+    monkeypatch.setenv("VIGIL_RUN_DIR", str(tmp_path))
+    assert Cluster(PostgreSQL()).addresses() == {"n1": "192.0.2.1", "n2": "192.0.2.2"}
+    monkeypatch.setenv("OCF_RESKEY_addresses", "n2=192.0.2.9")
+    assert Cluster(PostgreSQL()).addresses()["n2"] == "192.0.2.9"
 
 
 class LastOfPair:
