@@ -17,7 +17,7 @@ from data_faults.services import SERVICES
 from data_faults.site import Site, built
 from data_faults.trial import Check, Result, Trial
 
-LASTING = {Check.HEALING, Check.COPIES, Check.STATUS}
+LASTING = {Check.HEALING, Check.COPIES, Check.STATUS, Check.PLANNED}
 """After these findings the run goes on in a new lab."""
 KEPT_WRITES = 10_000
 
@@ -87,7 +87,9 @@ def main() -> int:
                     say("\n".join(f"    WRONG: {wrong}" for wrong in result.wrongs))
                     options.evidence = options.evidence or Path(tempfile.mkdtemp(prefix="data-faults-"))
                     keep_evidence(site, result, options.evidence / str(number))
-                if any(wrong.check in LASTING for wrong in result.wrongs):
+                if result.diverged:
+                    say("    the old primary has the lost writes, and needs a new copy")
+                if result.diverged or any(wrong.check in LASTING for wrong in result.wrongs):
                     break
     failed = sum(bool(each.wrongs) for each in results)
     say(

@@ -25,6 +25,8 @@ class Service(NamedTuple):
     process: str
     logs: str
     synchronous: bool = False
+    rewinds: bool = True
+    """An old primary can follow, although it has committed writes that the new one lacks."""
 
 
 def sh(lab: LabCluster, node: str, script: str) -> str:
@@ -61,5 +63,5 @@ SERVICES = {
     "postgresql": Service(postgresql, *_POSTGRESQL, synchronous=True),
     "postgresql-async": Service(partial(postgresql, replication="async"), *_POSTGRESQL),
     "redis": Service(redis, stores.Redis, "redis-server", "/var/log/redis/*.log"),
-    "mariadb": Service(mariadb, stores.Mariadb, "mariadbd", "/var/log/mysql/*.log"),
+    "mariadb": Service(mariadb, stores.Mariadb, "mariadbd", "/var/log/mysql/*.log", rewinds=False),
 }

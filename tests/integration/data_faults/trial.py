@@ -58,6 +58,8 @@ class Result:
     lost: list[Write] = field(default_factory=list)
     acknowledged: int = 0
     gap_s: float = 0
+    diverged: bool = False
+    """The old primary has the lost writes, and its database cannot take them back."""
     diary: list[str] = field(default_factory=list)
 
 
@@ -131,7 +133,7 @@ class Trial:
             self._nodes = sorted(site.nodes, key=lambda node: node != primary)
             began = time.time()
             self._make_faults()
-            self._compare_data(Recovery(site).primary())
+            self._judge_data()
         except Wrong as wrong:
             result.wrongs.append(wrong)
         writes = site.clients.writes[first:]
@@ -276,8 +278,20 @@ class Trial:
 
     # --- the data -----------------------------------------------------------------------------------------------------
 
-    def _compare_data(self, primary: str) -> None:
-        """Look for all writes since the lab began, on each node."""
+    def _judge_data(self) -> None:
+        try:
+            primary = Recovery(self._site).primary()
+        except Wrong:
+            for node in self._site.clients.served(time.time() - DOWN_S).keys() - {ADDRESS}:
+                self._count_losses(node)
+            self._result.diverged = bool(self._result.lost) and not self._site.service.rewinds
+            if not self._result.diverged:
+                raise
+        else:
+            self._compare_copies(primary, self._count_losses(primary))
+
+    def _count_losses(self, primary: str) -> set[str]:
+        """Look for all writes since the lab began. Return the primary's keys."""
         site, result = self._site, self._result
         writes = site.clients.writes[:]
         stored = self._stored(primary)
@@ -285,6 +299,10 @@ class Trial:
         site.missed.update(write.key for write in result.lost)
         if result.lost and not self._may_lose:
             result.wrongs.append(Wrong(Check.LOSS, f"{len(result.lost)}, from {result.lost[0]} to {result.lost[-1]}"))
+        return stored
+
+    def _compare_copies(self, primary: str, stored: set[str]) -> None:
+        site = self._site
 
         def difference() -> str:
             for node in sorted(set(site.nodes) - {primary}):

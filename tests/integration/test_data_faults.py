@@ -1,0 +1,40 @@
+"""A short fixed sequence of `make data-faults`, and the proof that its checks find something."""
+
+from collections.abc import Iterator
+
+import pytest
+from data_faults.services import SERVICES
+from data_faults.site import Site, built
+from data_faults.trial import Check, Trial
+
+pytestmark = [pytest.mark.integration, pytest.mark.needs("root", "namespaces", "nft")]
+
+
+@pytest.mark.needs("/usr/lib/postgresql")
+class TestPostgresql:
+    @pytest.fixture(scope="class")
+    @staticmethod
+    def site() -> Iterator[Site]:
+        with built(SERVICES["postgresql"]) as made:
+            yield made
+
+    @pytest.mark.parametrize(
+        "steps",
+        [
+            "switchover:1",
+            "rehearse cut:0 compare",
+            "lag:1 noticed:1 rehearse crash:0 compare",
+            "rehearse pause:0 compare power-cut boot:0",
+        ],
+    )
+    def test_no_write_is_lost_and_no_person_is_needed(self, site: Site, steps: str) -> None:
+        result = Trial(site, steps).run()
+        assert not result.wrongs, "\n".join(result.diary)
+        assert result.acknowledged and not result.lost
+
+
+@pytest.mark.needs("redis-server", "ocf:heartbeat:redis")
+def test_the_loss_is_found_if_replication_is_asynchronous_and_lags() -> None:
+    with built(SERVICES["redis"]._replace(synchronous=True)) as site:
+        result = Trial(site, "lag:1 noticed:1 rehearse crash:0 compare").run()
+    assert [wrong.check for wrong in result.wrongs] == [Check.LOSS], "\n".join(result.diary)
