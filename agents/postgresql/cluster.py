@@ -67,12 +67,13 @@ class Cluster:
     def addresses(self) -> dict[str, str]:
         """Return the address for replication of each node."""
         with privileged():
-            nodes = json.loads(Path(self._client.path).with_name("resolved.json").read_bytes())["nodes"]
+            resolved = json.loads(Path(self._client.path).with_name("resolved.json").read_bytes())
         links: dict[int, dict[str, str]] = {}
-        for node in nodes:
+        for node in resolved["nodes"]:
             for number, endpoint in enumerate(node["endpoints"]):
+                host = resolved.get("hosts", {}).get(endpoint["host"], endpoint["host"])
                 with suppress(ValueError):  # a serial line, or a node that is not on this link
-                    links.setdefault(number, {})[node["name"]] = str(ip_address(endpoint["host"]))
+                    links.setdefault(number, {})[node["name"]] = str(ip_address(host))
         widest = sorted(links, key=lambda number: (-len(links[number]), number))
         return (links[widest[0]] if widest else {}) | self._given.given_addresses
 

@@ -74,9 +74,9 @@ def test_similar_nodes_get_different_valid_slots() -> None:
 
 
 def test_replication_uses_the_first_network_of_all_nodes(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    hosts = {"n1": ["/dev/ttyS0", "198.51.100.1", "192.0.2.1"], "n2": ["/dev/ttyS0", "-", "192.0.2.2"]}
+    hosts = {"n1": ["/dev/ttyS0", "198.51.100.1", "192.0.2.1"], "n2": ["/dev/ttyS0", "-", "n2.example"]}
     nodes = [{"name": name, "endpoints": [{"host": host} for host in each]} for name, each in hosts.items()]
-    (tmp_path / "resolved.json").write_text(json.dumps({"nodes": nodes}))
+    (tmp_path / "resolved.json").write_text(json.dumps({"nodes": nodes, "hosts": {"n2.example": "192.0.2.2"}}))
     monkeypatch.setenv("VIGIL_RUN_DIR", str(tmp_path))
     assert Cluster(PostgreSQL()).addresses() == {"n1": "192.0.2.1", "n2": "192.0.2.2"}
     monkeypatch.setenv("OCF_RESKEY_addresses", "n2=192.0.2.9")
