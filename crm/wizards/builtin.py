@@ -99,6 +99,7 @@ group {id} {id}-ip {id}-haproxy
 %% fstype=ext4: its type
 %% ip 192.0.2.11: the address of the server
 %% clientspec="*": who may mount it
+%% name? files: a host name of the address; without it, clients of version 3 lose their locks in a failover
 %% mirror? data-mirror: the clone of DRBD that has the device
 %% lvm? vg: the resource of the volume group that has the device
 primitive {id}-fs ocf:heartbeat:Filesystem params device={device} directory={directory} fstype={fstype} \\
@@ -112,10 +113,10 @@ primitive {id}-export ocf:heartbeat:exportfs \\
   params directory={directory} options=rw clientspec={clientspec} fsid=1 \\
   op start timeout=40s op stop timeout=120s op monitor interval=30s timeout=20s
 primitive {id}-ip ocf:heartbeat:IPaddr2 params ip={ip} \\
-  op start timeout=20s op stop timeout=20s op monitor interval=10s timeout=20s
-primitive {id}-notify ocf:heartbeat:nfsnotify params source_host={ip} \\
-  op start timeout=90s op stop timeout=90s op monitor interval=30s timeout=90s
-group {id} {id}-fs {id}-server {id}-clients {id}-export {id}-ip {id}-notify[[
+  op start timeout=20s op stop timeout=20s op monitor interval=10s timeout=20s[[
+primitive {id}-notify-{name} ocf:heartbeat:nfsnotify params source_host={name} \\
+  op start timeout=90s op stop timeout=90s op monitor interval=30s timeout=90s]]
+group {id} {id}-fs {id}-server {id}-clients {id}-export {id}-ip[[ {id}-notify-{name}]][[
 colocation {id}-where-promoted inf: {id} {mirror}:Promoted
 order {id}-after-promotion Mandatory: {mirror}:promote {id}:start]][[
 colocation {id}-with-volume inf: {id} {lvm}

@@ -22,7 +22,8 @@ VERSIONS = ("3", "4.2")
 
 
 def prepared(rig: Rig) -> None:
-    rig.each(commands("nfs.md", "Prepare NFS") + "sync")
+    """Prepare the nodes. An emulator may need more than the usual grace period to start the rest of the group."""
+    rig.each(commands("nfs.md", "Prepare NFS") + "cat >> /etc/nfs.conf; sync", "[nfsd]\ngrace-time=240\n")
 
 
 def on_drbd(rig: Rig) -> None:
