@@ -23,14 +23,17 @@
       register: vigil_invitation
 
     - name: Read the token
-      ansible.builtin.wait_for: {path: "{{ vigil_letter.path }}", search_regex: '--token (\S+)\s|=ended='}
+      ansible.builtin.shell: >-
+        timeout 300 sh -c 'until grep -qE -e "--token |=ended=" "$0"; do sleep 0.5; done' {{ vigil_letter.path }};
+        awk '$4 == "--token" { print $5; exit }' {{ vigil_letter.path }}
+      changed_when: false
       delegate_to: "{{ vigil_first }}"
       register: vigil_token
       no_log: true
 
     - name: Join the cluster
-      ansible.builtin.command: {cmd: vigil cluster join --token -, stdin: "{{ vigil_token.match_groups[0] }}"}
-      when: vigil_token.match_groups[0] is truthy
+      ansible.builtin.command: {cmd: vigil cluster join --token -, stdin: "{{ vigil_token.stdout }}"}
+      when: vigil_token.stdout is truthy
       register: vigil_joined
       failed_when: false
       no_log: true
