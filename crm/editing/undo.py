@@ -43,7 +43,7 @@ def _merged(now: _Version, before: _Version, after: _Version) -> _Version:
     known = next(each for each in (now, before, after) if each is not None)
     if None in (now, before, after) and (known.tag not in _HOLDERS or known.find("rule") is not None):
         raise _conflict(known)
-    empty = etree.Element(known.tag, dict(known.items()))
+    empty = etree.Element(known.tag, {str(name): str(value) for name, value in known.items()})
     now, before, after = (empty if each is None else each for each in (now, before, after))
     merged = etree.Element(known.tag)
     for name in dict.fromkeys((*now.keys(), *before.keys(), *after.keys())):
