@@ -1,0 +1,62 @@
+"""Vigil's own state after a power cut of all machines, which lose their page caches."""
+
+from __future__ import annotations
+
+import re
+
+import recording
+from quorum_disk import disk_master, with_quorum_disk
+from rig import NODES, until
+from rig_stages import MARKS, booted, joined, machines
+from rig_writers import Writers
+
+pytestmark = MARKS
+
+CHANGES = 15
+CLIENT = """
+import json, os, sys, threading
+import recording
+from crm.api.client import Client
+
+class Store(Client):
+    def write(self, key):
+        if sys.argv[1] == "secret":
+            assert not self.call("secret.put", resource="power", name="password", value=key)["missing"]
+        else:
+            self.call("attribute.update", name=key, value="1", lifetime="forever")
+        return os.uname().nodename
+
+for write in recording.record(Store(timeout_s=None), sys.argv[2], threading.Event(), 0):
+    print(json.dumps(write), flush=True)
+"""
+READ_SECRET = """
+from crm.daemon.secret_parameters import file_of, read_value
+print(read_value(file_of("power", "password"), "password"))
+"""
+PYTHON = "/usr/lib/vigil/bin/python3"
+
+
+def test_every_acknowledged_change_survives_a_power_cut_of_all_machines() -> None:
+    with machines(booted, with_quorum_disk) as rig, Writers(rig) as writers:
+        # From now on the kernel writes only what a program syncs.
+        rig.each(
+            "cat > client.py && sysctl vm.dirty_writeback_centisecs=0 && mount -o remount,commit=3600 /dev/vda /",
+            CLIENT,
+        )
+        rig.each("echo cached > not-synced")
+        writers.start("n1", f"{PYTHON} client.py configuration")
+        writers.start("n2", f"{PYTHON} client.py secret")
+        until(lambda: min(map(writers.count, NODES)) >= CHANGES, "both clients have made changes", every_s=0.05)
+        for node in NODES:
+            rig.off(node)
+
+        rig.boot(*NODES)
+        rig.each("! grep -s cached not-synced")
+        joined(rig)
+        changes, secrets = ([each for each in writers.writes() if each.by == node] for node in NODES)
+        for configuration in rig.each("cibadmin -Q -o nodes"):
+            assert recording.lost(changes, re.findall(r' name="([^"]+)"', configuration)) == []
+        for secret in rig.each(PYTHON, READ_SECRET):
+            assert int(secret.rpartition("-")[2]) >= secrets[-1].number
+        rig.each("test -s /var/lib/vigil/cib/cib.xml -a ! -e /var/lib/vigil/cib/damaged")
+        assert disk_master(rig) in NODES
