@@ -11,6 +11,7 @@ from __future__ import annotations
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Collection
+from dataclasses import replace
 from typing import Final
 
 from agents.types import AgentId, ExecStatus, Operation, OperationResult
@@ -18,6 +19,8 @@ from fencing.abilities import from_metadata
 from fencing.devices import AgentAbilities
 
 METADATA_TIMEOUT_MS: Final = 10_000
+SECOND_TIMEOUT_MS: Final = 60_000
+"""Limit for the second attempt on a busy machine. Without its metadata, `fence_scsi` would run on the wrong node."""
 CURIOSITY_S: Final = 3.0
 """Time between the appearance of a new agent in the configuration and the question for its metadata."""
 
@@ -63,6 +66,8 @@ class FenceAgents:
         operation = Operation(agent, "metadata", str(agent), timeout_ms=METADATA_TIMEOUT_MS)
         for member in ("", *self._members()):
             result = await self._run(member, operation)
+            if result.status is ExecStatus.TIMEOUT:
+                result = await self._run(member, replace(operation, timeout_ms=SECOND_TIMEOUT_MS))
             if result.status not in (ExecStatus.NOT_INSTALLED, ExecStatus.NOT_CONNECTED):
                 break
         else:
