@@ -16,6 +16,7 @@ from agents.sdk import NotInstalled
 
 FIRST_NORMAL_OID: Final = 16384
 """All that initdb creates has a lower object id (PostgreSQL's manual: OID Assignment)."""
+WAL_PAGE_BYTES: Final = 8192
 _SEGMENT: Final = re.compile("[0-9A-F]{24}")
 
 
@@ -82,6 +83,22 @@ class Folder:
     def oldest_lsn(self, segment_bytes: int) -> int:
         return min((int(name[8:16], 16) << 32) + int(name[16:], 16) * segment_bytes for name in self._segments())
 
+    def forget_unfinished_segment(self) -> None:
+        """Remove the first segment of the newest timeline, if it ends before the fork and the older one does not.
+
+        A standby receives that segment from its beginning. After a crash in between, it hides the older timeline's
+        segment, and the recovery fails at each start.
+        """
+        wal, newest = self.path / "pg_wal", max(self._segments(), default="")
+        forks = self.forks(int(newest[:8], 16)) if newest else ()
+        if not forks or not (size := (wal / newest).stat().st_size):
+            return
+        page = (forks[-1].lsn - 1) // WAL_PAGE_BYTES * WAL_PAGE_BYTES
+        number = f"{page >> 32:08X}{page % (1 << 32) // size:08X}"
+        old, new = wal / f"{forks[-1].timeline:08X}{number}", wal / f"{newest[:8]}{number}"
+        if old.exists() and new.exists() and _has_page(old, page, size) and not _has_page(new, page, size):
+            new.unlink()
+
     def forget_unreached_timelines(self) -> None:
         """Remove the history files of timelines of which this copy has nothing.
 
@@ -107,6 +124,13 @@ class Folder:
 
     def _segments(self) -> list[str]:
         return [each.name for each in entries(self.path / "pg_wal") if _SEGMENT.fullmatch(each.name)]
+
+
+def _has_page(segment: Path, lsn: int, segment_bytes: int) -> bool:
+    """Return whether a page was written. Bytes 8 to 15 of its header are its own LSN."""
+    with segment.open("rb") as file:
+        file.seek(lsn % segment_bytes + 8)
+        return int.from_bytes(file.read(8), sys.byteorder) == lsn
 
 
 def entries(folder: Path) -> list[Path]:

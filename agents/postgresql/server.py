@@ -105,6 +105,7 @@ class Server:
         # After a boot, another process can have the id that this file names.
         (given.pgdata / "postmaster.pid").unlink(missing_ok=True)
         self.folder.forbid_writable_start()
+        self.folder.forget_unfinished_segment()
         self.folder.forget_unreached_timelines()
         self.settings.prepare_standby()
         files = ("-c", f"config_file={given.config_path}", "-c", f"data_directory={given.pgdata}")

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 import json
 import re
+import sys
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from agents.postgresql import cluster
+from agents.postgresql.account import Account
 from agents.postgresql.agent import PostgreSQL
 from agents.postgresql.cluster import Cluster, NotNow, View
+from agents.postgresql.folder import Folder
 from agents.postgresql.record import Record
 from agents.postgresql.settings import LIST, Settings, list_text, slot_of
 from agents.sdk.contract import perform
@@ -81,6 +84,19 @@ def test_replication_uses_the_first_network_of_all_nodes(tmp_path: Path, monkeyp
     assert Cluster(PostgreSQL()).addresses() == {"n1": "192.0.2.1", "n2": "192.0.2.2"}
     monkeypatch.setenv("OCF_RESKEY_addresses", "n2=192.0.2.9")
     assert Cluster(PostgreSQL()).addresses()["n2"] == "192.0.2.9"
+
+
+@pytest.mark.parametrize(("old", "new", "stays"), [(4, 2, False), (4, 0, False), (4, 4, True), (2, 3, True)])
+def test_a_half_received_segment_does_not_hide_the_older_one(tmp_path: Path, old: int, new: int, stays: bool) -> None:
+    wal, size = tmp_path / "pg_wal", 1 << 20
+    wal.mkdir()
+    (wal / "00000002.history").write_text("1\t0/106100\tthe fork is on the fourth page\n")
+    for timeline, count in ((1, old), (2, new)):
+        pages = (bytes(8) + (size + page * 8192).to_bytes(8, sys.byteorder) + bytes(8176) for page in range(count))
+        (wal / f"{timeline:08X}{1:016X}").write_bytes(b"".join(pages).ljust(size, b"\0"))
+    Folder(PostgreSQL(), Account("root")).forget_unfinished_segment()
+    assert (wal / f"{1:08X}{1:016X}").exists()
+    assert (wal / f"{2:08X}{1:016X}").exists() is stays
 
 
 class LastOfPair:
