@@ -48,6 +48,8 @@ def redis(lab: LabCluster) -> None:
 
 
 def mariadb(lab: LabCluster) -> None:
+    for node in lab.lab.nodes:  # The nodes share /tmp, and a server that starts deletes the temporary tables there.
+        sh(lab, node, r"printf '[mysqld]\ntmpdir=/var/tmp\n' > /etc/mysql/conf.d/lab.cnf")
     sh(lab, wizard(lab, "mariadb"), MARIADB_TABLE)
 
 
