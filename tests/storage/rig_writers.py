@@ -1,4 +1,7 @@
-"""Recording clients inside the machines. Each appends to one file whenever its node has that mounted."""
+"""Recording clients inside the machines. Each appends to a file of its node whenever that is mounted.
+
+Nodes share no file: on GFS2, two that append at the same moment can overwrite each other, without any fault.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +24,9 @@ class Writers(contextlib.ExitStack):
         self._rig = rig
         self._records: list[Path] = []
 
-    def start(self, node: str, program: str = f"python3 -S recording.py {FILE} --interval 1 --client") -> None:
+    def start(
+        self, node: str, program: str = f"python3 -S recording.py {FILE}-$HOSTNAME --interval 1 --client"
+    ) -> None:
         """Start a client. The program gets its name as the last argument."""
         record = self._rig.folder / f"client{len(self._records)}"
         self._records.append(record)
@@ -39,4 +44,4 @@ class Writers(contextlib.ExitStack):
         """Wait for more acknowledgements of this node. It must have all earlier writes."""
         before = self.count(node)
         until(lambda: self.count(node) > before + 3, f"{node} writes")
-        assert_kept(self._rig, node, FILE, self.writes())
+        assert_kept(self._rig, node, f"{FILE}-*", self.writes())

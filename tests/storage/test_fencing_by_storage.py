@@ -39,7 +39,10 @@ op_defaults timeout=600s
 
 def file_system(rig: Rig, device: str, node: str) -> str:
     """Make the file system, and return the statements that mount it, on this node if possible."""
-    rig.run(node, f"mkdir files && touch files/$(basename {FILE}) && mkfs.ext4 -q -E nodiscard -d files {device} 32M")
+    rig.run(
+        node,
+        f"mkdir files && touch files/$(basename {FILE})-n{{1,2}} && mkfs.ext4 -q -E nodiscard -d files {device} 32M",
+    )
     return (
         f"primitive fs ocf:heartbeat:Filesystem params device={device} directory=/srv/data fstype=ext4\n"
         f"location home fs 1000: {node}\n"

@@ -1,4 +1,4 @@
-"""GFS2 on a shared volume group, as docs/recipes/gfs2.md sets it up. Both nodes append to one file."""
+"""GFS2 on a shared volume group, as docs/recipes/gfs2.md sets it up. Both nodes write to it."""
 
 from __future__ import annotations
 
@@ -51,7 +51,7 @@ def locking(rig: Rig) -> None:
 def mounted(rig: Rig) -> None:
     rig.run("n1", recipe("Make the file system"))
     configure_slowly(rig, recipe("Mount it"))
-    rig.each(f"{MOUNTED} && touch {FILE} && sync")
+    rig.each(f"{MOUNTED} && touch {FILE}-$HOSTNAME && sync")
 
 
 @contextlib.contextmanager
