@@ -232,7 +232,7 @@ def test_a_stopped_and_deleted_remote_node_is_no_longer_a_node(state: str, confi
         xml.ensure_section(document, "resources").clear()
     node = SimpleNamespace(
         controller=SimpleNamespace(view=None, dc=None),
-        settings=SimpleNamespace(node_name="n1", node_id=1, nodes=((1, "n1"),)),
+        settings=SimpleNamespace(node_name="n1", node_id=1, nodes=((1, "n1"),), deadtime_ms=1000),
         cib=Cib(document),
     )
     names = [each["name"] for each in overview.membership(cast(Any, node))["nodes"]]

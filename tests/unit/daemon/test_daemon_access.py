@@ -57,6 +57,7 @@ class _Node:
         self.settings = SimpleNamespace(node_name="n1", nodes=((1, "n1"),))
         self.published: list[Changes] = []
         self.crm_id = "x"
+        self.journal = SimpleNamespace(record=lambda kind, fields: None)
         self.controller = SimpleNamespace(synced=True, view=None, attributes=AttributeTable("1"))
         self.controlling = SimpleNamespace(promise=self._promise)
 

@@ -29,7 +29,7 @@ mode = "unicast"
 port = 5410
 [[links]]
 mode = "unicast"
-port = 5412
+port = 5416
 priority = 7
 [timers]
 deadtime_ms = 4000
