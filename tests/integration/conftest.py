@@ -38,8 +38,7 @@ FORM_LIMIT_S = ANSWER_LIMIT_S
 GONE_LIMIT_S = 60.0
 TEST_LIMIT_S = 900
 LONGEST = (
-    "test_console_daily",
-    "test_data_faults",
+    *("test_console_daily", "test_console_forms", "test_data_faults", "test_postgresql_agent", "test_rolling_update"),
     *("test_database_wizards", "test_replicated_databases", "test_paf"),
     *("test_lab_survival", "test_recipes", "test_packages", "test_messaging_links", "test_daemon_kills"),
     *("test_monitoring", "test_ansible"),
