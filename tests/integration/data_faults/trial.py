@@ -251,7 +251,9 @@ class Trial:
 
     def _compare(self) -> None:
         site, (accident, node) = self._site, self._last_accident
-        row = re.search(f"^{REHEARSED[accident].format(node)} .*", self._rehearsal, re.MULTILINE) if accident else None
+        # The rehearsal lets one instance of each role fail.
+        where = f"(?:{'|'.join(self._nodes[1:])})" if accident == "kill" and node != self._nodes[0] else node
+        row = re.search(f"^{REHEARSED[accident].format(where)} .*", self._rehearsal, re.MULTILINE) if accident else None
         if row is None:
             raise Wrong(Check.REHEARSAL, f"it has no row for {accident} {node}")
         said, since = " ".join(row[0].split()), time.time()
