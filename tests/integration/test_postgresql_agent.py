@@ -150,7 +150,7 @@ class Pair(LabCluster):
         self.ask("crash", node=primary)
 
     def keeper(self, node: str) -> str:
-        return self.on(node, "ps -eo pid,ppid,args | awk '/postgresql[.]keeper/ { print $1; exit }'")
+        return self.on(node, "ps -ewwo pid,ppid,args | awk '/postgresql[.]keeper/ { print $1; exit }'")
 
 
 TABLE = "CREATE TABLE t AS SELECT 0 AS n"
