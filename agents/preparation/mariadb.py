@@ -28,9 +28,7 @@ log_slave_updates
 binlog_format = row
 # A server takes no write before the cluster promotes it.
 read_only
-# After a crash, a former primary discards the transactions that no standby has confirmed.
-rpl_semi_sync_slave_enabled
-init_rpl_role = slave
+# Do not set init_rpl_role. A recovery would then cut the binary log, and can take acknowledged transactions with it.
 """
 _ACCOUNTS: Final = """set sql_log_bin = 0;
 create or replace user vigil@localhost identified by '{password}', vigil@'%' identified by '{password}';
