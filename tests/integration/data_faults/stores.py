@@ -62,8 +62,9 @@ class Database(ABC):
 
     def close(self) -> None:
         self.interrupt()
-        if self._socket is not None:
-            self._socket.close()
+        # The socket's own close() would leave it open for the files that a session has made of it.
+        if self._socket is not None and (descriptor := self._socket.detach()) >= 0:
+            socket.close(descriptor)
         self._socket = None
 
     @abstractmethod
