@@ -20,9 +20,10 @@ def cut_power(rig: Rig, node: str) -> None:
     assert rig.fencings() == [*before, f"off {node}"]
 
 
-def cut_links(rig: Rig, winner: str) -> None:
+def cut_links(rig: Rig, winner: str, fencing_s: int = 0) -> None:
     """Separate the nodes. Both still reach the clients and the power switch, where the winner has a head start."""
-    rig.run(winner, f"crm_resource -r power -p pcmk_delay_base -v '{winner}:120s;{other(winner)}:0s'")
+    delays = f"{winner}:{fencing_s + 120}s;{other(winner)}:{fencing_s}s"
+    rig.run(winner, f"crm_resource -r power -p pcmk_delay_base -v '{delays}'")
     settle(rig, winner)
     before = rig.fencings()
     rig.cut(other(winner), CLUSTER, REPLICATION)

@@ -57,7 +57,7 @@ def build(image: Path) -> None:
     with ThreadPoolExecutor() as beside:
         system = beside.submit(debian)
         call(source / "install/deb/build", PIP_PYTHON=sys.executable)
-    (package,) = source.glob("dist/*.deb")
+    (package,) = source.glob("dist/vigil_*.deb")
     call(SCRIPTS / "disk", system.result(), package, unfinished)
     unfinished.rename(image)
 

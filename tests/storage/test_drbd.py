@@ -105,7 +105,7 @@ def test_a_fenced_node_returns_and_can_replace_a_primary_that_is_cut_off() -> No
         wait_for_resync(rig)
         assert_same_disks(rig, first)
         until(lambda: standby(rig, first)["progress"] == "current", "status has noticed the resync", every_s=10)
-        cut_links(rig, winner=other(first))
+        cut_links(rig, winner=other(first), fencing_s=110)  # longer than the handler waits by default
         assert client.server() == other(first)
 
 
