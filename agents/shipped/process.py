@@ -64,13 +64,14 @@ class Process(Agent):
             return state
         try:
             ended = subprocess.run(
-                ["/bin/sh", "-c", self.check],
+                # As an argument, the check would be found by its own `pgrep -f`.
+                ["/bin/sh", "-c", 'eval "$VIGIL_COMMAND"'],
                 capture_output=True,
                 text=True,
                 errors="replace",
                 timeout=self.check_timeout,
                 cwd=self.directory,
-                env={**os.environ, **self._variables()},
+                env={**os.environ, **self._variables(), "VIGIL_COMMAND": self.check},
             )
         except subprocess.TimeoutExpired:
             raise AgentFailure(f"the check did not end within {self.check_timeout:g} s") from None

@@ -7,6 +7,7 @@ import os
 import signal
 import subprocess
 from dataclasses import dataclass
+from itertools import groupby
 from pathlib import Path
 
 import pytest
@@ -30,14 +31,17 @@ class Node:
         tool.chmod(0o755)
         self.paths = AgentPaths(rsctmp=self.folder / "state", tools=self.folder)
 
-    def run(self, action: str, command: str, **parameters: str) -> OperationResult:
-        operation = Operation(CHECK, action, "c", {"command": command, **parameters}, timeout_ms=20_000)
+    def run(self, action: str, command: str, interval_ms: int = 0, **parameters: str) -> OperationResult:
+        operation = Operation(
+            CHECK, action, "c", {"command": command, **parameters}, timeout_ms=20_000, interval_ms=interval_ms
+        )
         return asyncio.run(Runner(self.paths).run(operation))
 
     @property
     def told(self) -> list[str]:
+        """The changes of the attribute."""
         path = self.folder / "told"
-        return path.read_text().splitlines() if path.exists() else []
+        return [line for line, _ in groupby(path.read_text().splitlines())] if path.exists() else []
 
 
 @pytest.fixture
@@ -79,6 +83,25 @@ def test_a_command_that_cannot_be_killed_is_not_started_again(node: Node) -> Non
         undead.wait()
     assert node.run("monitor", count).ok
     assert node.told[2:] == ["-U 1"]
+
+
+@pytest.mark.parametrize("interval_ms", [0, 2000])
+def test_a_result_that_the_cluster_has_forgotten_is_written_again(node: Node, interval_ms: int) -> None:
+    assert node.run("start", "false").ok
+    (node.folder / "told").unlink()
+    assert node.run("monitor", "false", interval_ms).ok
+    assert node.told == ["-U 0"]
+
+
+@pytest.mark.needs("pgrep")
+def test_a_search_for_a_process_does_not_find_the_check(node: Node) -> None:
+    assert node.run("start", f"pgrep -f no-such-service-{os.getpid()}").ok
+    assert node.told == ["-U 0"]
+
+
+def test_the_check_of_a_missing_user_has_failed(node: Node) -> None:
+    assert "there is no user no-such-user" in node.run("start", "true", user="no-such-user").stderr
+    assert node.told == ["-U 0"]
 
 
 def test_an_invalid_time_limit_is_refused(node: Node) -> None:
