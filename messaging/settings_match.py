@@ -15,7 +15,7 @@ from messaging.config import MessagingConfig
 SETTLED_MS = 10_000
 """Time for a change to reach all nodes. Only a difference that lasts longer is reported."""
 _REMEDY = {
-    "[[nodes]]": "give the node with the old list the new one: crm cluster invite NODE",
+    "[[nodes]]": "behind NAT use host names; else give the node with the old list the new one: crm cluster invite NODE",
     "[timers]": "on the node with the right file: crm cluster reload",
     "[quorum]": "correct the file, and restart that node: crm cluster restart",
 }

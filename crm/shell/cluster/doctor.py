@@ -253,6 +253,8 @@ def _name_step(address: str, name: str, on: str) -> str:
         f"    on {on}: getent ahosts {address}   must print an address that {name} has (on {name}: ip address). "
         f"If it prints another: correct "
         f"the line of {address} in /etc/hosts on {on}, then there: crm cluster restart\n"
+        f"    on {name}: getent ahosts {address}   must begin with the same kind of address as on {on}. A node that "
+        f"takes IPv6 never meets one that takes IPv4: write addresses instead of names into vigil.toml\n"
     )
 
 

@@ -86,6 +86,7 @@ def test_a_host_name_is_checked_on_the_node_that_uses_it() -> None:
     silent = link(peer(here=[], there=None, tcp="no answer", address="db2.example"))
     (text,) = advice(silent)
     assert "on this node: getent ahosts db2.example " in text
+    assert "takes IPv6 never meets one that takes IPv4" in text
     assert "/etc/hosts on this node, then there: crm cluster restart" in text
     lines, _ = doctor.describe({"links": [link(peer())], "others": {"n3": [silent]}})
     assert "/etc/hosts on n3, then there: crm cluster restart" in lines[-1]
