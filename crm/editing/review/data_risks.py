@@ -209,7 +209,10 @@ def _split_brain(cib: etree._Element) -> Iterator[Advice]:
     fencing = truthy(settings.option("fencing-enabled") or "true")
     if fencing or (settings.option("no-quorum-policy") or "").lower() != "ignore":
         return
-    if len(cib.findall("configuration/nodes/node")) > 1 and cib.find("configuration/resources//primitive") is not None:
+    agents = {(each.get("provider"), each.get("type")) for each in cib.iterfind("configuration/resources//primitive")}
+    # An import of keepalived has only these, and VRRP has no quorum either. The warning comes with the first service.
+    without_data = {("vigil", name) for name in ("IPaddr", "Check", "Notify", "Director")}
+    if len(cib.findall("configuration/nodes/node")) > 1 and agents - without_data:
         yield Advice(
             "split-brain",
             "cluster",

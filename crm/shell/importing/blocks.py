@@ -33,7 +33,7 @@ LISTS: Final = frozenset(
 )
 """Blocks whose lines begin with a value and not with a keyword."""
 ONE_WORD: Final = frozenset(("group", "notification_email"))
-ADDRESS: Final = re.compile(r"\d+\.\d[\d.]*(/|$|-)|[\w:]*::|\S+@")
+ADDRESS: Final = re.compile(r"\d+\.\d[\d.]*(/|$|-)|[\w:]*::|(\w+:){7}|\S+@")
 OFF: Final = frozenset(("no", "off", "false"))
 OF_A_TRACK: Final = re.compile(r"weight|(no_?)?reverse|[+-]?\d+")
 

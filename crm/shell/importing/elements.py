@@ -75,7 +75,9 @@ def parse(source: Source) -> Element:
 
 def _element(found: etree._Element, source: Source, outer: Element | None) -> Element:
     values = {str(key): str(value) for key, value in found.attrib.items()}
-    element = Element(str(found.tag), values, source.at(int(str(found.sourceline or 0))), outer=outer)
+    # In <rm>, "group" is the old name of a service. Elsewhere it has the settings of groupd.
+    tag = "service" if found.tag == "group" and outer is not None and outer.tag == "rm" else str(found.tag)
+    element = Element(tag, values, source.at(int(str(found.sourceline or 0))), outer=outer)
     element.inside = [_element(each, source, element) for each in found if isinstance(each.tag, str)]
     return element
 

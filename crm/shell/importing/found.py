@@ -164,6 +164,14 @@ def primitive(
     return " \\\n    ".join(lines)
 
 
+def address_agent(parameters: Mapping[str, str]) -> str:
+    """Return the agent for an address of Heartbeat or rgmanager.
+
+    IPaddr2 calls a missing `nic` a wrong configuration. So the fault of one node would ban the address from all.
+    """
+    return "ocf:vigil:IPaddr" if parameters.get("nic") else "ocf:heartbeat:IPaddr2"
+
+
 def link_monitor(name: str, interface: str, interval_s: int) -> str:
     """Return the statement of a resource that keeps the state of an interface's link in the node attribute `name`."""
     values = {

@@ -21,6 +21,7 @@ from crm.shell.importing.found import (
     NotUnderstoodError,
     Place,
     Source,
+    address_agent,
     is_address,
     pairs,
     primitive,
@@ -369,7 +370,7 @@ class _Heartbeat:
         self.say(
             name,
             place,
-            primitive(name, "ocf:heartbeat:IPaddr2", values, operations=("monitor interval=10s timeout=20s",)),
+            primitive(name, address_agent(values), values, operations=("monitor interval=10s timeout=20s",)),
         )
         return name
 

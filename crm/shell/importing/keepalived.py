@@ -1,20 +1,21 @@
 """Translates keepalived.conf, one file for each node. This module has the VRRP instances and their sync groups.
 
-Each VRRP instance is a set of addresses that one node has. Its addresses become resources, and its priorities become
-location preferences. The highest value wins in both systems. `nopreempt` becomes a stickiness that is higher than any
-preference.
+Each VRRP instance is a set of addresses that one node has. Its addresses become resources.
 
-`keepalived_conf` reads the files. `keepalived_tracking`, `keepalived_alerts` and `virtual_servers` translate the other
-parts, and `keepalived_unread` reports what is left.
+`keepalived_conf` reads the files. `keepalived_election`, `keepalived_tracking`, `keepalived_alerts` and
+`virtual_servers` translate the other parts. `keepalived_scripts` and `keepalived_unread` report what is left.
+tests/integration/beside_keepalived compares the result with the real keepalived.
 """
 
 from __future__ import annotations
 
 import ipaddress
-from collections.abc import Iterator, Mapping, Sequence
+import math
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from crm.config.addresses import unfit
+from crm.config.model import MAX_LINKS
 from crm.shell.importing.blocks import Block
 from crm.shell.importing.expand import Includes
 from crm.shell.importing.found import (
@@ -29,12 +30,15 @@ from crm.shell.importing.found import (
     primitive,
 )
 from crm.shell.importing.keepalived_alerts import NOTICES, add_mail, add_notices
-from crm.shell.importing.keepalived_conf import INTERFACE, Conf, Instance, files_of
+from crm.shell.importing.keepalived_conf import INTERFACE, Conf, Instance, Unit, address_lines, device, files_of
+from crm.shell.importing.keepalived_election import STAYS, Election
+from crm.shell.importing.keepalived_scripts import report_dependent_scripts
 from crm.shell.importing.keepalived_tracking import Tracking
 from crm.shell.importing.keepalived_unread import report_unread
 from crm.shell.importing.virtual_servers import Owner, VirtualServers
 
-STAYS: Final = 1000
+RECOVERY: Final = {"migration-threshold": "1", "failure-timeout": "5s"}
+"""A node that loses an address gives it up, and takes part again soon, as in keepalived. Nobody has to clean up."""
 MIN_DEADTIME_MS: Final = 250
 ADDRESS_OPTIONS: Final = ("dev", "label", "brd", "scope", "peer", "preferred_lft", "track_group")
 """Words after an address that are followed by a value."""
@@ -43,7 +47,8 @@ ADDRESS_OPTIONS: Final = ("dev", "label", "brd", "scope", "peer", "preferred_lft
 def of_keepalived_conf(sources: Sequence[Source], includes: Includes) -> Found:
     """Read the files of all nodes together. Raise NotUnderstoodError, with the line, for an error in a file."""
     notes: list[Note] = []
-    return _Translator(Conf(list(files_of(sources, includes, notes)), notes)).found()
+    conf = Conf(list(files_of(sources, includes, notes)), notes)
+    return _Translator(conf).found(includes)
 
 
 class _Translator:
@@ -55,7 +60,7 @@ class _Translator:
         self.owners: list[Owner] = []
         self.nics: dict[str, str] = {}  # by address
 
-    def found(self) -> Found:
+    def found(self, includes: Includes) -> Found:
         """Return everything that the files contain."""
         servers = [block for file in self.conf.files for block in file.root.inside if block.name == "virtual_server"]
         if not self.conf.instances and not servers:
@@ -67,39 +72,37 @@ class _Translator:
             raise NotUnderstoodError(str(first))
         if len(self.conf.files) == 1:
             self._others()
-        together: dict[str, str] = {}
-        for member, group in self._sync_groups():
-            together.setdefault(member, group)
-        for name, instance in self.conf.instances.items():
-            if name not in together:
-                self._place([instance], name, {})
-        for group in dict.fromkeys(together.values()):
-            blocks = {
-                file.node: block
-                for file in self.conf.files
-                for block in file.root.all("vrrp_sync_group")
-                if block.text == group
-            }
-            self._place([self.conf.instances[name] for name in together if together[name] == group], group, blocks)
+        for unit in self._units():
+            self._place(unit)
+        report_dependent_scripts(self.conf, includes)
         self.conf.note(
             Place(self.conf.files[0].source.name),
             "keepalived does not fence, so fencing is off here (property fencing-enabled=false). "
             "Turn it on before you add a service that writes data",
         )
+        self.conf.note(
+            Place(self.conf.files[0].source.name),
+            "keepalived has no quorum, so it is ignored here (property no-quorum-policy=ignore): a node that is alone "
+            "takes the addresses, and so does each side of a split network. Set no-quorum-policy=stop and delete "
+            "dc-deadtime when you turn fencing on",
+        )
+        addresses = self._node_addresses()
         balanced = VirtualServers([file.root for file in self.conf.files], self.owners, self.conf.names, self.conf.note)
         self.conf.statements += balanced.statements
         self.conf.places |= balanced.places
         add_mail(self.conf)
-        settings = {"timers": {"deadtime_ms": self._deadtime()}}
+        deadtime_ms = self._deadtime()
+        settings = {"timers": {"deadtime_ms": deadtime_ms}}
+        # A node that boots alone has waited for `initdead_ms` already, and would wait for 20 s more.
+        options = f"fencing-enabled=false no-quorum-policy=ignore dc-deadtime={math.ceil(deadtime_ms / 1000)}s"
         report_unread(self.conf)
         return Found(
             name="",
             nodes=tuple(
-                FoundNode(file.node, self._address(file.root), place=Place(file.source.name))
-                for file in self.conf.files
+                FoundNode(file.node, addresses[file.node], place=Place(file.source.name)) for file in self.conf.files
             ),
             settings=settings,
-            statements=("property fencing-enabled=false", *self.conf.statements),
+            statements=(f"property {options}", *self.conf.statements),
             notes=(*self.conf.notes, *self.conf.remainder.notes()),
             places=self.conf.places,
         )
@@ -111,7 +114,7 @@ class _Translator:
         file = self.conf.files[0]
         peers = [
             peer.name
-            for instance in self.conf.instances.values()
+            for instance in self.conf.instances
             for line in instance.block.all("unicast_peer")
             for peer in line.inside
         ]
@@ -122,17 +125,38 @@ class _Translator:
             f"or at least their addresses{known}",
         )
 
-    def _address(self, root: Block) -> tuple[str, ...]:
-        """Return the node's address if a file has it. Only unicast peers know each other's addresses."""
-        for instance in root.all("vrrp_instance"):
-            own = instance.first("unicast_src_ip", "mcast_src_ip")
-            if not is_address(own):
-                continue
-            if not (why := unfit(own)):
-                return (own,)
+    def _node_addresses(self) -> dict[str, tuple[str, ...]]:
+        """Return the addresses of each node, one for each network with VRRP. Report networks without them.
+
+        A pulled cable on one network must not split the cluster while the instances of another one still meet.
+        """
+        networks: dict[str, dict[str, str]] = {}  # by the interface in the first file
+        for instance in self.conf.instances:
+            known = networks.setdefault(instance.block.first("interface").partition(":")[0], {})
+            for node, block in instance.blocks.items():
+                if (own := self._source(block)) and all(own != each.get(node) for each in networks.values()):
+                    known.setdefault(node, own)
+        complete = [each for each in networks.values() if len(each) == len(self.conf.files)][:MAX_LINKS]
+        if len(networks) > max(1, len(complete)):
+            self.conf.note(
+                Place(self.conf.files[0].source.name),
+                f"VRRP runs on {' and '.join(filter(None, networks))}. The cluster needs a link on each, or one pulled "
+                f"cable leaves addresses on two nodes: --node NAME=ADDRESS,ADDRESS",
+            )
+        return {
+            file.node: tuple(each[file.node] for each in complete)
+            or tuple(each[file.node] for each in networks.values() if file.node in each)[:1]
+            for file in self.conf.files
+        }
+
+    def _source(self, instance: Block) -> str:
+        """Return the node's address if the instance has it. Only unicast peers know each other's addresses."""
+        own = instance.first("unicast_src_ip", "mcast_src_ip").partition("/")[0]
+        if is_address(own) and (why := unfit(own)):
             place = instance.place_of("unicast_src_ip", "mcast_src_ip")
             self.conf.note(place, f"{own} of {instance.whole}: {why}; left out")
-        return ()
+            return ""
+        return own if is_address(own) else ""
 
     def _deadtime(self) -> int:
         """Return the time after which VRRP treats a node as lost: three advertisements, unless the file has another
@@ -148,7 +172,7 @@ class _Translator:
             "3",
         )
         times: dict[float, Block] = {}
-        for instance in self.conf.instances.values():
+        for instance in self.conf.instances:
             for block in instance.blocks.values():
                 interval, count = block.first("advert_int") or "1", block.first("down_timer_adverts") or usual
                 times.setdefault(float(interval) * float(count), block)
@@ -164,103 +188,108 @@ class _Translator:
 
     # --- addresses ----------------------------------------------------------------------------------------------------
 
-    def _sync_groups(self) -> Iterator[tuple[str, str]]:
-        """Yield each instance that moves together with others, with the name of their group."""
-        for block in (block for file in self.conf.files for block in file.root.all("vrrp_sync_group")):
-            lines = [line for group in block.all("group") for line in group.inside]
-            # Some files leave out the inner `group { }`. keepalived then ignores the names, but the intention is clear.
-            bare = [line for line in block.inside if line.name in self.conf.instances and not line.inside]
-            for line in (*lines, *bare):
-                line.take()
-                for member in (line.name, *line.words):
-                    if member in self.conf.instances:
-                        yield member, block.text
-                    else:
-                        self.conf.note(
-                            line.place, f"{member} of vrrp_sync_group {block.text}: there is no such vrrp_instance"
-                        )
-
-    def _place(self, instances: Sequence[Instance], title: str, groups: Mapping[str, Block]) -> None:
-        """Add the addresses of instances that move together, with their preferences and tracking rules.
-
-        `groups` has the blocks of their sync group, by node.
-        """
-        known = set(self.nics)
-        members = [name for instance in instances for name in self._addresses(instance)]
-        place = instances[0].block.place
-        if not members:
-            members = [self._stand_in(instances)]
-            if not members[0]:
-                return
-        stays = any(instance.has("nopreempt") for instance in instances) and not any(
-            each.preempts() for each in instances
-        )
-        # In VRRP only a higher priority takes an address away. With equal ones it stays where it is.
-        given = [priority for each in instances for priority in each.priorities.values()]
-        equal = len(given) > len(instances) and len(set(given)) == 1
-        meta = {"resource-stickiness": str(STAYS if stays else int(equal))}
-        whole = members[0]
-        if len(members) == 1:
-            self.conf.statements[-1] += f" \\\n    meta {pairs(meta)}"
-        else:
-            whole = self.conf.names.new(title)
-            self.conf.say(whole, place, f"group {whole} {' '.join(members)} \\\n    meta {pairs(meta)}")
-        self.owners += [Owner(address, whole, nic) for address, nic in self.nics.items() if address not in known]
+    def _units(self) -> list[Unit]:
+        """Return the instances that are alone, then the sync groups. Groups that share an instance are the same."""
+        groups: list[Unit] = []
         for file in self.conf.files:
-            given = [instance.priorities[file.node] for instance in instances if file.node in instance.priorities]
-            if given:
-                name = self.conf.names.new(f"{whole}-on-{file.node}")
-                self.conf.say(name, place, f"location {name} {whole} {min(given)}: {file.node}")
-        for instance in instances:
-            self._preemption(instance)
-            self.tracking.own_link(instance, whole)
-            self.tracking.add(instance.blocks, whole, alone=len(instances) == 1)
-            add_notices(self.conf, instance.name, "INSTANCE", instance.blocks, instance.priorities, members[0])
-        if groups:
-            priorities = {
-                file.node: min((each.priorities.get(file.node, 255) for each in instances), default=0)
-                for file in self.conf.files
-            }
-            self.tracking.add(groups, whole, alone=True)
-            add_notices(self.conf, title, "GROUP", groups, priorities, members[0])
+            for block in file.root.all("vrrp_sync_group"):
+                members = list(self._members(file.node, block))
+                same = (each for each in groups if any(member in each.instances for member in members))
+                unit = next((each for each in same if file.node not in each.groups), None)
+                if unit is None:
+                    groups.append(unit := Unit(block.text, []))
+                unit.groups[file.node] = block
+                for member in members:
+                    if all(member not in each.instances for each in groups):
+                        unit.instances.append(member)
+        alone = [each for each in self.conf.instances if all(each not in unit.instances for unit in groups)]
+        return [*(Unit(each.name, [each]) for each in alone), *(unit for unit in groups if unit.instances)]
 
-    def _stand_in(self, instances: Sequence[Instance]) -> str:
-        """Add a resource without an address for an instance that only runs scripts. Return its name."""
-        place, title = instances[0].block.place, " and ".join(instance.name for instance in instances)
-        lines = [
-            line
-            for instance in instances
-            for line in instance.block.inside
-            if line.name.startswith("virtual_ipaddress")
-        ]
-        scripts = [keyword for instance in instances for _, keyword, _ in NOTICES if instance.has(keyword)]
-        if any(line.inside for line in lines) or (
-            not scripts and not any(instance.has("notify") for instance in instances)
-        ):
-            self.conf.note(place, f"vrrp_instance {title}: has no addresses, so there is nothing to move")
-            return ""
+    def _members(self, node: str, group: Block) -> Iterator[Instance]:
+        """Yield the instances of a sync group in a node's file."""
+        lines = [line for inner in group.all("group") for line in inner.inside]
+        # Some files leave out the inner `group { }`. keepalived then ignores the names, but the intention is clear.
+        bare = [line for line in group.inside if self.conf.instance(node, line.name) and not line.inside]
+        for line in (*lines, *bare):
+            line.take()
+            for name in (line.name, *line.words):
+                if instance := self.conf.instance(node, name):
+                    yield instance
+                else:
+                    self.conf.note(
+                        line.place, f"{name} of vrrp_sync_group {group.text}: there is no such vrrp_instance"
+                    )
+
+    def _place(self, unit: Unit) -> None:
+        """Add the addresses of instances that move together, with their checks, scores and scripts."""
+        known = len(self.nics)
+        members = dict(each for instance in unit.instances for each in self._addresses(instance))
+        addresses = list(self.nics)[known:]
+        members = members or self._stand_in(unit)
+        if not members:
+            return
+        tracks = self.tracking.of(unit)
+        election = Election(self.conf, unit, tracks)
+        whole = self._resources(unit, members, election.stickiness)
+        self.owners += [Owner(address, whole, self.nics[address]) for address in addresses]
+        if addresses:
+            sign, is_master = {"address": addresses[-1]}, f"ip -o address show to {addresses[0]} | grep -qv ': lo '"
+        else:
+            sign, is_master = {"file": _state_file(whole)}, f"test -e {_state_file(whole)}"
+        election.add(whole, self.tracking, is_master)
+        add_notices(self.conf, unit, tracks, whole, sign)
+        for instance in unit.instances:
+            self._preemption(instance)
+            if instance.block.one("unicast_peer") and (nic := instance.block.first("interface")):
+                self.conf.note(
+                    instance.block.place_of("unicast_peer"),
+                    f"unicast_peer of {unit.title}: after {nic} was removed and created again, keepalived 2.2.7 stays "
+                    f"BACKUP. Here the node takes part again; to prevent that: crm resource ban {whole} NODE",
+                )
+
+    def _resources(self, unit: Unit, members: dict[str, str], stickiness: int) -> str:
+        """Add the statements of the members, and a group if there are several. Return the name of the whole."""
+        first = next(iter(members))
+        # A group's stickiness counts once for each member, but the one that decides a tie must count only once.
+        own = {"resource-stickiness": "1"} if stickiness == 1 and len(members) > 1 else {}
+        meta = f" \\\n    meta {pairs({'resource-stickiness': str(0 if own else stickiness), **RECOVERY})}"
+        if len(members) == 1:
+            self.conf.statements.append(members[first] + meta)
+            return first
+        for name, statement in members.items():
+            self.conf.statements.append(statement + (f" \\\n    meta {pairs(own)}" if own and name == first else ""))
+        whole = self.conf.names.new(unit.title)
+        self.conf.say(whole, unit.place, f"group {whole} {' '.join(members)}{meta}")
+        return whole
+
+    def _stand_in(self, unit: Unit) -> dict[str, str]:
+        """Return the name and statement of a resource without an address, for instances that only run scripts."""
+        title = " and ".join(instance.name for instance in unit.instances)
+        blocks = [*(block for each in unit.instances for block in each.blocks.values()), *unit.groups.values()]
+        if any(address_lines(block) for block in blocks) or not any(block.one(*NOTICES) for block in blocks):
+            self.conf.note(unit.place, f"vrrp_instance {title}: has no addresses, so there is nothing to move")
+            return {}
         name = self.conf.names.new(title)
         self.conf.note(
-            place,
-            f"vrrp_instance {title}: has no addresses; the resource {name} (ocf:pacemaker:Dummy) stands "
+            unit.place,
+            f"vrrp_instance {title}: has no addresses; the resource {name} (ocf:vigil:Dummy) stands "
             f"for its state MASTER",
         )
-        self.conf.say(
-            name, place, primitive(name, "ocf:pacemaker:Dummy", {}, operations=("monitor interval=10s timeout=20s",))
-        )
-        return name
+        self.conf.places[name] = unit.place
+        values = {"state": _state_file(name)}
+        return {name: primitive(name, "ocf:vigil:Dummy", values, operations=("monitor interval=10s timeout=20s",))}
 
-    def _addresses(self, instance: Instance) -> Iterator[str]:
-        """Add a resource for each address, and yield their names.
+    def _addresses(self, instance: Instance) -> Iterator[tuple[str, str]]:
+        """Yield the name and statement of a resource for each address.
 
-        If the interface differs between the nodes, `nic` has a rule for each node.
+        If the interface differs between the nodes, `nic` has a rule for each node. The agent is not IPaddr2, which
+        calls a missing interface a wrong configuration. That would ban the address from all nodes.
         """
         usual = {node: block.first("interface") for node, block in instance.blocks.items()}
         lines: dict[str, dict[str, Block]] = {}
         for node, block in instance.blocks.items():
-            for addresses in block.all("virtual_ipaddress", "virtual_ipaddress_excluded"):
-                for line in addresses.inside:
-                    lines.setdefault(line.name, {})[node] = line
+            for line in address_lines(block):
+                lines.setdefault(line.name, {})[node] = line
         for by_node in lines.values():
             line = next(iter(by_node.values()))
             address, _, prefix = line.name.partition("/")
@@ -281,8 +310,8 @@ class _Translator:
                 )
                 continue
             options = self._options(line)
-            nics = usual | {node: _device(each) for node, each in by_node.items() if _device(each)}
-            # `eth0:1` is the label of an address on eth0. IPaddr2 wants both apart.
+            nics = usual | {node: device(each) for node, each in by_node.items() if device(each)}
+            # `eth0:1` is the label of an address on eth0. The agent wants both apart.
             interface, _, alias = next(iter(nics.values())).partition(":")
             own = {node: nic.partition(":")[0] for node, nic in nics.items() if INTERFACE.fullmatch(nic)}
             if len(set(nics.values())) > 1:
@@ -297,16 +326,14 @@ class _Translator:
             }
             name = self.conf.names.new(f"ip-{address}")
             self.nics[address] = values["nic"]
-            statement = primitive(
-                name, "ocf:heartbeat:IPaddr2", values, operations=("monitor interval=5s timeout=20s",)
-            )
+            statement = primitive(name, "ocf:vigil:IPaddr", values, operations=("monitor interval=5s timeout=20s",))
             for node, nic in own.items() if not interface else ():
                 statement += f" \\\n    params rule #uname eq {node} {pairs({'nic': nic})}"
-            self.conf.say(name, line.place, statement)
-            yield name
+            self.conf.places[name] = line.place
+            yield name, statement
 
     def _options(self, address: Block) -> dict[str, str]:
-        """Return the options after an address: `dev NIC label NAME ...`. Report those that IPaddr2 does not have."""
+        """Return the options after an address: `dev NIC label NAME ...`. Report those that the agent does not have."""
         found, words = {}, list(address.words)
         while words:
             word = words.pop(0)
@@ -314,7 +341,7 @@ class _Translator:
                 self.conf.note(address.place, f"{address.whole}: {word} has no value, left out")
                 continue
             found[word] = words.pop(0) if word in ADDRESS_OPTIONS else "yes"
-            if word not in ("dev", "label", "brd"):
+            if word not in ("dev", "label", "brd", "no_track"):
                 self.conf.remainder.add(address.place, "address", word, of=address.name)
         return found
 
@@ -329,7 +356,5 @@ class _Translator:
                 )
 
 
-def _device(address: Block) -> str:
-    """Return the interface in the line of an address; empty if it has none."""
-    words = address.words
-    return words[words.index("dev") + 1] if "dev" in words[:-1] else ""
+def _state_file(stand_in: str) -> str:
+    return f"/run/vigil-{stand_in}.master"

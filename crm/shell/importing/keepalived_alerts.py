@@ -1,63 +1,78 @@
-"""Translates keepalived's notify scripts and mails to alerts."""
+"""Translates keepalived's notify scripts to clones of ocf:vigil:Notify, and its mails to an alert."""
 
 from __future__ import annotations
 
 import re
-import shlex
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from crm.shell.importing.blocks import Block
-from crm.shell.importing.found import (
-    pairs,
-)
-from crm.shell.importing.keepalived_conf import Conf, per_node
+from crm.shell.importing.found import pairs, primitive
+from crm.shell.importing.keepalived_conf import DEFAULT_PRIORITY, OWNER, Conf, Unit, split_parameters
+from crm.shell.importing.keepalived_scripts import user_of
+from crm.shell.importing.keepalived_tracking import Track, Tracks
 
-NOTICES: Final = (
-    ("started", "notify_master", "MASTER"),
-    ("stopped", "notify_backup", "BACKUP"),
-    ("failed", "notify_fault", "FAULT"),
-)
-"""Name of a change in the alert agent `script`, with keepalived's keyword and state for it."""
-STATES: Final = frozenset(("master", "backup", "fault", "stop"))
+STATES: Final = ("master", "backup", "fault", "stop")
+NOTICES: Final = {**{f"notify_{state}": state for state in STATES}, "notify": "notify"}
+"""The agent's parameter for each keyword."""
 
 
-def add_notices(
-    conf: Conf, title: str, kind: str, blocks: Mapping[str, Block], priorities: Mapping[str, int], first: str
-) -> None:
-    """Add an alert that runs the scripts.
-
-    Alerts report primitives and not groups, so the first address represents all.
-    """
-    commands = {}
-    for change, keyword, state in NOTICES:
-        by_node = {}
+def add_notices(conf: Conf, unit: Unit, tracks: Tracks, whole: str, sign: Mapping[str, str]) -> None:
+    """Add a clone for each instance and sync group that has scripts. `sign`: the parameter that shows the MASTER."""
+    for blocks in (*(each.blocks for each in unit.instances), unit.groups):
+        scripts = {node: _scripts(conf, node, block) for node, block in blocks.items()}
+        if not any(scripts.values()):
+            continue
+        first = next(iter(blocks.values()))
+        by_node: dict[str, dict[str, str]] = {file.node: dict(sign) for file in conf.files}
         for node, block in blocks.items():
-            always = (
-                f"{_script(block, 'notify')} {kind} {shlex.quote(title)} {state} {priorities.get(node, 0)}"
-                if block.one("notify")
-                else ""
+            by_node[node] |= _state(block, tracks.get(node, ())) | scripts[node]
+        shared, rules = split_parameters(by_node)
+        name, clone, order = (conf.names.new(f"{first.text}-{end}") for end in ("notice", "notices", "notices-first"))
+        statement = primitive(name, "ocf:vigil:Notify", shared, operations=("monitor interval=1s timeout=20s",))
+        conf.say(name, first.place, statement + rules)
+        conf.say(clone, first.place, f"clone {clone} {name}")
+        conf.say(order, first.place, f"order {order} Optional: {clone} {whole}")
+        tells_faults = any(each.keys() & {"fault", "notify"} for each in scripts.values())
+        if len(unit.instances) > 1 and blocks is not unit.groups and tells_faults:
+            conf.note(
+                first.place,
+                f"scripts of {first.text}: they run for FAULT also when a node boots with a fault of another instance "
+                f"in {unit.title}; keepalived leaves that call out. To ignore such faults, take them out of `checks` "
+                f"and `links` of {name}",
             )
-            by_node[node] = "; ".join(filter(None, (_script(block, keyword), always)))
-        commands[change] = per_node(by_node, '"$CRM_alert_node"')
-    stops = [block for block in blocks.values() if block.one("notify_stop")]
-    if stops:
-        conf.note(
-            stops[0].place_of("notify_stop"),
-            f"notify_stop {_script(stops[0], 'notify_stop')} of {title}: runs when keepalived ends; "
-            f"here `stopped` of the alert runs then, too. "
-            "For another command add ExecStopPost= to vigild.service",
-        )
-    if any(commands.values()):
-        name = conf.names.new(f"{title}-notices")
-        values = {"resource": first, **{key: value for key, value in commands.items() if value}}
-        place = next(iter(blocks.values())).place
-        conf.say(
-            name,
-            place,
-            f"alert {name} script \\\n    meta probes=true \\\n    attributes {pairs(values)} \\\n    select "
-            f"resources \\\n    to {name}",
-        )
+
+
+def _state(block: Block, tracks: Sequence[Track]) -> dict[str, str]:
+    """Return the parameters from which a node derives its state, and the arguments of `notify`."""
+    tells_all, is_group = block.one("notify") is not None, block.name == "vrrp_sync_group"
+    links = [each for each in tracks if each.link and not each.weight and not each.when]
+    checks = [each for each in tracks if each not in links and (not each.weight or (tells_all and not is_group))]
+    priority = int(block.first("priority") or DEFAULT_PRIORITY) if not is_group else 0
+    values = {
+        "links": " ".join(each.link for each in links),
+        "checks": " ".join(f"{each.check.primitive}:{each.when}:{each.weight or 'fault'}" for each in checks),
+        "first_state": "MASTER" if priority == OWNER and block.first("state") != "BACKUP" else "",
+    }
+    if tells_all:
+        values |= {"name": block.text} | ({"kind": "GROUP"} if is_group else {"priority": str(priority)})
+    return values
+
+
+def _scripts(conf: Conf, node: str, block: Block) -> dict[str, str]:
+    """Return the commands of a block with their users.
+
+    The words after a command are the user and group. Unquoted arguments are recognised and kept.
+    """
+    values = {}
+    for keyword, parameter in NOTICES.items():
+        line = block.one(keyword)
+        if line is not None and line.words:
+            command, *others = line.words
+            arguments = [word for word in others if word.lower() in STATES or re.match(r"[-/\d]", word)]
+            values[parameter] = " ".join((command, *arguments))
+            values[f"{parameter}_user"] = user_of(conf, node, [word for word in others if word not in arguments])
+    return values
 
 
 def add_mail(conf: Conf) -> None:
@@ -65,7 +80,7 @@ def add_mail(conf: Conf) -> None:
     general = conf.files[0].root.one("global_defs")
     mail = general.one("notification_email") if general else None
     if general is None or mail is None or not mail.inside:
-        asking = [instance.block for instance in conf.instances.values()]
+        asking = [instance.block for instance in conf.instances]
         asking += [block for file in conf.files for block in file.root.all("vrrp_sync_group")]
         for block in asking:
             if alert := block.one("smtp_alert"):
@@ -78,7 +93,7 @@ def add_mail(conf: Conf) -> None:
     server = general.value("smtp_server", default="localhost").split()
     values = {"smtp": ":".join(server[:2]), "from": general.value("notification_email_from")}
     wanted = [
-        *(block.is_on("smtp_alert") for each in conf.instances.values() for block in each.blocks.values()),
+        *(block.is_on("smtp_alert") for each in conf.instances for block in each.blocks.values()),
         *(bool(list(file.root.all("virtual_server"))) for file in conf.files),
         *(block.is_on("smtp_alert") for file in conf.files for block in file.root.all("vrrp_sync_group")),
         *(general.is_on(name) for name in ("smtp_alert", "smtp_alert_vrrp", "smtp_alert_checker")),
@@ -93,16 +108,3 @@ def add_mail(conf: Conf) -> None:
         return
     name = conf.names.new("mail")
     conf.say(name, mail.place, f"alert {name} mail \\\n    attributes {pairs(values)} \\\n    to {recipients}")
-
-
-def _script(block: Block, keyword: str) -> str:
-    """Return the command of a `notify_...`.
-
-    The words after it are the user and group. Unquoted arguments are recognised and kept.
-    """
-    line = block.one(keyword)
-    if line is None or not line.words:
-        return ""
-    command, *others = line.words
-    arguments = [word for word in others if word.lower() in STATES or re.match(r"[-/\d]", word)]
-    return " ".join((command, *arguments))

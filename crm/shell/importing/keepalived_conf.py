@@ -19,12 +19,16 @@ from crm.shell.importing.found import (
     NotUnderstoodError,
     Place,
     Source,
+    pairs,
 )
 from crm.shell.importing.invalid import without_invalid
 from crm.shell.importing.keywords import Remainder
 from crm.shell.importing.tables.keepalived import KEEPALIVED
 
 DEFAULT_PRIORITY: Final = 100
+OWNER: Final = 255
+"""Priority of a node that owns the address (RFC 9568). Weights and `nopreempt` have no effect on it."""
+ADDRESS_LISTS: Final = ("virtual_ipaddress", "virtual_ipaddress_excluded")
 INTERFACE: Final = re.compile(r"[\w.@:-]+")
 
 
@@ -37,9 +41,9 @@ class File:
     root: Block
 
 
-@dataclass(slots=True)
+@dataclass(slots=True, eq=False)
 class Instance:
-    """A VRRP instance, combined from the files of all nodes."""
+    """A virtual router, with its `vrrp_instance` from the file of each node. `name` is that in the first file."""
 
     name: str
     blocks: dict[str, Block] = field(default_factory=dict)
@@ -50,19 +54,34 @@ class Instance:
         """The instance's block from the first file. The other files have nearly the same block."""
         return next(iter(self.blocks.values()))
 
-    def has(self, keyword: str) -> bool:
-        """Return whether any file has the keyword in this instance, and mark it as read in all files."""
-        given = [block for block in self.blocks.values() if block.one(keyword) is not None]
-        return bool(given)
+    def preempts(self, node: str) -> bool:
+        """Return whether the node takes the addresses from one with a lower priority."""
+        block = self.blocks[node]
+        state = block.first("state")
+        return block.one("nopreempt") is None or state == "MASTER" or self.priorities[node] == OWNER
 
-    def preempts(self) -> bool:
-        """Return whether the addresses return to the preferred node.
 
-        `nopreempt` on that node prevents it, except with state MASTER (keepalived.conf(5)).
-        """
-        preferred = max(self.priorities, key=lambda node: self.priorities[node])
-        block = self.blocks[preferred]
-        return block.one("nopreempt") is None or block.first("state") == "MASTER"
+@dataclass(slots=True)
+class Unit:
+    """Instances that move together: one alone, or those of a sync group. `groups` has its block by node."""
+
+    title: str
+    instances: list[Instance]
+    groups: dict[str, Block] = field(default_factory=dict)
+
+    @property
+    def place(self) -> Place:
+        return self.instances[0].block.place
+
+    @property
+    def priorities(self) -> dict[str, int]:
+        """The priority of each node that has one of the instances."""
+        nodes = dict.fromkeys(node for each in self.instances for node in each.blocks)
+        return {node: min(each.priorities[node] for each in self.on(node)) for node in nodes}
+
+    def on(self, node: str) -> list[Instance]:
+        """Return the instances that the node's file has."""
+        return [each for each in self.instances if node in each.blocks]
 
 
 class Conf:
@@ -75,16 +94,31 @@ class Conf:
         self.remainder = Remainder(KEEPALIVED)
         self.statements: list[str] = []
         self.places: dict[str, Place] = {}
-        self.instances: dict[str, Instance] = {}
+        self.instances: list[Instance] = []
         for file in files:
             for block in file.root.all("vrrp_instance"):
-                instance = self.instances.setdefault(block.text, Instance(block.text))
-                if file.node in instance.blocks:
+                if self.instance(file.node, block.text):
                     self.note(block.place, f"{block.whole} is there twice; the first one is taken, as keepalived does")
                     block.take()
                     continue
+                instance = self._router_of(file.node, block)
                 instance.priorities[file.node] = int(block.first("priority") or DEFAULT_PRIORITY)
                 instance.blocks[file.node] = block
+
+    def instance(self, node: str, name: str) -> Instance | None:
+        """Return the instance that has this name in the node's file."""
+        return next((each for each in self.instances if node in each.blocks and each.blocks[node].text == name), None)
+
+    def _router_of(self, node: str, block: Block) -> Instance:
+        """Return the instance of the other files that is the same virtual router, or a new one."""
+        same = [each for each in self.instances if node not in each.blocks and any(_likeness(each.block, block))]
+        if not same:
+            self.instances.append(Instance(block.text))
+        return max(same, key=lambda each: _likeness(each.block, block), default=self.instances[-1])
+
+    def root(self, node: str) -> Block:
+        """Return the node's whole configuration."""
+        return next(file.root for file in self.files if file.node == node)
 
     def note(self, place: Place, text: str) -> None:
         if all(note.text != text for note in self.notes):
@@ -94,6 +128,34 @@ class Conf:
         """Add a statement, and store the line of the user's file that it comes from."""
         self.places[name] = place
         self.statements.append(statement)
+
+
+def _likeness(one: Block, other: Block) -> tuple[bool, bool]:
+    """Return whether the instances of two files share an address, and whether they have the same router id.
+
+    A name means something only in its file. An id means something only in its network and address family (RFC 9568).
+    """
+
+    def values(block: Block, keyword: str) -> list[tuple[str, ...]]:
+        return [line.words[:1] for line in block.inside if line.name == keyword]
+
+    ours, theirs = ([line.name.partition("/")[0].lower() for line in address_lines(each)] for each in (one, other))
+    number = values(one, "virtual_router_id")
+    family = len({":" in address for address in ours[:1] + theirs[:1]}) <= 1
+    network = values(one, "interface") == values(other, "interface") or not (ours or theirs)
+    near = one.text == other.text or (bool(number) and network)
+    return bool(set(ours) & set(theirs)), number == values(other, "virtual_router_id") and family and near
+
+
+def address_lines(instance: Block) -> list[Block]:
+    """Return the lines with the addresses of an instance."""
+    return [line for addresses in instance.all(*ADDRESS_LISTS) for line in addresses.inside]
+
+
+def device(address: Block) -> str:
+    """Return the interface in the line of an address; empty if it has none."""
+    words = address.words
+    return words[words.index("dev") + 1] if "dev" in words[:-1] else ""
 
 
 def files_of(sources: Sequence[Source], includes: Includes, notes: list[Note]) -> Iterator[File]:
@@ -162,9 +224,17 @@ def _plain(name: str) -> str:
     return re.sub(r"[^\w.-]+", "-", name, flags=re.ASCII).strip("-._")[:64] or "node1"
 
 
-def per_node(values: Mapping[str, str], this_node: str) -> str:
-    """Return one shell command for all nodes. If their files differ, it chooses the command by `this_node`."""
-    if len(set(values.values())) <= 1:
-        return next(iter(values.values()), "")
-    cases = "; ".join(f"{node}) {value} ;;" for node, value in values.items() if value)
-    return f"case {this_node} in {cases} esac".replace(";;; ", ";; ")
+def per_node(commands: Mapping[str, str]) -> str:
+    """Return one shell command for all nodes. If their files differ, it chooses the command by the node's name."""
+    if len(set(commands.values())) <= 1:
+        return next(iter(commands.values()), "")
+    cases = " ".join(f"{node}) {command} ;;" for node, command in commands.items() if command)
+    return f"case $OCF_RESKEY_CRM_meta_on_node in {cases} esac"
+
+
+def split_parameters(by_node: Mapping[str, Mapping[str, str]]) -> tuple[dict[str, str], str]:
+    """Return the parameters that all nodes share, and the end of a statement with a rule for the rest of each node."""
+    first = next(iter(by_node.values()))
+    shared = {key: value for key, value in first.items() if all(each.get(key) == value for each in by_node.values())}
+    own = {node: pairs({key: each[key] for key in each if key not in shared}) for node, each in by_node.items()}
+    return shared, "".join(f" \\\n    params rule #uname eq {node} {text}" for node, text in own.items() if text)

@@ -1,7 +1,7 @@
 """Translates the scripts, processes and interfaces that keepalived tracks.
 
-Each tracked object becomes a node attribute, which a clone updates, and a location rule. The rule subtracts the
-instance's weight from the node's score while the attribute reports a failure.
+Each tracked object becomes a node attribute, which a clone of ocf:vigil:Check updates. A `Track` says what a value of
+that attribute means for one node. `keepalived_election` turns the tracks into location rules.
 """
 
 from __future__ import annotations
@@ -9,20 +9,25 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from typing import Final
 
 from crm.shell.importing.blocks import Block
-from crm.shell.importing.found import (
-    Place,
-    link_monitor,
-    primitive,
+from crm.shell.importing.found import Place, primitive
+from crm.shell.importing.keepalived_conf import (
+    INTERFACE,
+    OWNER,
+    Conf,
+    Unit,
+    address_lines,
+    device,
+    per_node,
+    split_parameters,
 )
-from crm.shell.importing.keepalived_conf import INTERFACE, Conf, Instance, per_node
+from crm.shell.importing.keepalived_scripts import user_of
 
-OWNER: Final = "255"
-"""Priority of a node that owns the address (RFC 9568). keepalived never lowers it."""
-LINK_DOWN: Final = -100_000
-"""Score of a node whose link is down. It outweighs every priority and stickiness."""
+DEFINITIONS: Final = {"track_script": "vrrp_script", "track_process": "vrrp_track_process"}
+LINK_INTERVAL_S: Final = "2"
 MIN_SCRIPT_S: Final = 5
 """Shortest time limit in seconds for a script without `timeout`.
 
@@ -30,114 +35,87 @@ keepalived fails a script that still runs when the next run is due, often after 
 """
 
 
+@dataclass(frozen=True, slots=True)
+class Check:
+    """The names of a node attribute, and of the primitive and the clone that update it."""
+
+    attribute: str
+    primitive: str
+    clone: str
+
+
+@dataclass(frozen=True, slots=True)
+class Track:
+    """While `check` has the result `when`, `weight` is added to the priority. The weight 0 means the state FAULT.
+
+    `link`: the interface, if the check is for a link. `implied`: no line asks for it.
+    """
+
+    check: Check
+    when: int
+    weight: int
+    link: str = ""
+    implied: bool = False
+
+
+Tracks = Mapping[str, tuple[Track, ...]]
+"""The tracks of each node."""
+
+
 class Tracking:
-    """Adds the statements for tracked objects. In its methods, `whole` is the resource or group of the addresses."""
+    """Adds the checks for tracked objects. All instances share them."""
 
     def __init__(self, conf: Conf) -> None:
         self.conf = conf
-        self.tracked: dict[str, str] = {}  # node attribute for each tracked object
+        self.checks: dict[tuple[str, str], Check] = {}  # by the kind and the name of the object
 
-    def own_link(self, instance: Instance, whole: str) -> None:
-        """Move the addresses when the link of the instance's own interface is down, unless `dont_track_primary`
-        is set.
-        """
-        nics = {node: block.first("interface").partition(":")[0] for node, block in instance.blocks.items()}
-        tracked = [
-            line.name for block in instance.block.inside if block.name == "track_interface" for line in block.inside
-        ]
-        if instance.has("dont_track_primary") or not all(INTERFACE.fullmatch(nic) for nic in nics.values()):
-            return
-        if len(set(nics.values())) == 1:
-            nic = next(iter(nics.values()))
-            if nic not in tracked:
-                self._rule(whole, self._interface(nic, instance.block.place), str(LINK_DOWN), 0, instance.block.place)
-            return
-        looks = {node: _carrier(nic) for node, nic in nics.items()}
-        attribute = self._command(
-            f"link-{instance.name}", per_node(looks, "$(crm_node -n)"), "2", {}, instance.block.place
-        )
-        self._rule(whole, attribute, str(LINK_DOWN), 0, instance.block.place)
+    def of(self, unit: Unit) -> Tracks:
+        """Return what each node tracks. Often only the file of the preferred node tracks something."""
+        return {node: self._on(node, unit) for node in unit.priorities}
 
-    def add(self, blocks: Mapping[str, Block], whole: str, *, alone: bool) -> None:
-        """Add the tracking of an instance or a sync group. `blocks` has its block in the file of each node.
+    def _on(self, node: str, unit: Unit) -> tuple[Track, ...]:
+        group = unit.groups.get(node)
+        found: list[Track] = []
+        for instance in unit.on(node):
+            found += self._needed_links(instance.blocks[node])
+            found += self._listed(node, unit, instance.blocks[node])
+        if group is not None:
+            found += self._listed(node, unit, group)
+        # The instances of a group often track the same object. It counts once.
+        return tuple({(each.check, each.when, not each.weight): each for each in found}.values())
 
-        Often only the file of the preferred node tracks something. The check then has no effect on the other nodes. In
-        a group, an instance's own weights count as 0 (keepalived.conf(5)).
-        """
-        kinds = (
-            ("track_script", "vrrp_script", self._check),
-            ("track_process", "vrrp_track_process", self._process),
-        )
-        for keyword, defined, made in kinds:
-            for line, nodes in self._tracked_lines(blocks, keyword):
-                known = {node: block for node, block in self._defined(defined, line.name).items() if node in nodes}
-                if not known:
-                    self.conf.note(line.place, f"{line.whole} of {keyword}: there is no {defined} {line.name}")
+    def _needed_links(self, instance: Block) -> Iterator[Track]:
+        """Yield the links that keepalived tracks unasked: that of the instance, and those of its addresses."""
+        own = _own_interface(instance)
+        devices = [device(line).partition(":")[0] for line in address_lines(instance) if "no_track" not in line.words]
+        untracked = own if instance.one("dont_track_primary") else ""
+        for nic in (own, *devices):
+            if nic != untracked and INTERFACE.fullmatch(nic):
+                yield Track(self._link(nic, instance.place), 0, 0, nic, implied=True)
+
+    def _listed(self, node: str, unit: Unit, block: Block) -> Iterator[Track]:
+        """Yield the tracks of the lines in an instance or a sync group."""
+        for lines in block.all(*DEFINITIONS, "track_interface"):
+            for line in lines.inside:
+                kind = DEFINITIONS.get(lines.name, "")
+                definition = self._defined(kind, line.name).get(node) if kind else None
+                weight, reverse = _weight(line, definition, default=int(lines.name == "track_process"))
+                if kind and definition is None:
+                    problem = f"there is no {kind} {line.name}"
+                elif not kind and not INTERFACE.fullmatch(line.name):
+                    problem = f"{line.name!r} is no interface, left out"
+                elif not kind and line.name == _own_interface(block) and (weight or block.one("dont_track_primary")):
+                    problem = f"{line.name} is the instance's own interface; ignored, as by keepalived"
+                elif weight and (why := _why_no_weights(node, unit, block)):
+                    problem = f"keepalived ignores its weight on {node}, {why}; it has no effect here either"
+                    if definition is not None:
+                        definition.take()
+                else:
+                    check = self._object(lines.name, line.name) if kind else self._link(line.name, line.place)
+                    when = int(weight > 0 if weight else reverse)
+                    yield Track(check, when, -weight if reverse else weight, "" if kind else line.name)
                     continue
-                default = 0 if keyword == "track_script" else 1
-                weight = _weight(line, next(iter(known.values())), default=default)
-                neutral = "false" if _when(weight, alone=alone) else "true"
-                others = {node: neutral for node in blocks if node not in known}
-                owner = next((node for node in nodes if blocks[node].first("priority") == OWNER), "")
-                if owner and weight[0] and alone:
-                    self.conf.note(
-                        line.place,
-                        f"{line.whole} of {keyword}: keepalived ignores its weight on {owner}, "
-                        f"which has priority {OWNER}; here it counts",
-                    )
-                self._weighted(whole, line, made(line.name, known, others), weight, alone=alone)
-        for line, nodes in self._tracked_lines(blocks, "track_interface"):
-            if not INTERFACE.fullmatch(line.name):
-                self.conf.note(line.place, f"{line.whole} of track_interface: {line.name!r} is no interface, left out")
-                continue
-            weight, block = _weight(line), blocks[nodes[0]]
-            if line.name == block.first("interface").partition(":")[0] and (
-                weight[0] or block.one("dont_track_primary")
-            ):
-                self.conf.note(
-                    line.place,
-                    f"{line.whole} of track_interface: {line.name} is the instance's own interface; ignored, "
-                    f"as by keepalived",
-                )
-                if block.one("dont_track_primary"):
-                    continue
-                weight = (0, False)
-            if len(nodes) == len(blocks):
-                attribute = self._interface(line.name, line.place)
-            else:
-                neutral = "false" if _when(weight, alone=alone) else "true"
-                looks = {node: _carrier(line.name) if node in nodes else neutral for node in blocks}
-                attribute = self._command(f"link-{line.name}", per_node(looks, "$(crm_node -n)"), "2", {}, line.place)
-            self._weighted(whole, line, attribute, weight, alone=alone)
-
-    def _tracked_lines(self, blocks: Mapping[str, Block], keyword: str) -> Iterator[tuple[Block, list[str]]]:
-        """Yield each tracked object with the nodes whose files track it. Report different weights."""
-        found: dict[str, tuple[Block, list[str]]] = {}
-        for node, block in blocks.items():
-            for line in (line for lines in block.all(keyword) for line in lines.inside):
-                first, nodes = found.setdefault(line.name, (line, []))
-                if node not in nodes:
-                    nodes.append(node)
-                if line.words != first.words:
-                    self.conf.remainder.differs(line.place, line.whole, first.place, first.whole)
-        yield from found.values()
-
-    def _weighted(self, whole: str, line: Block, attribute: str, weight: tuple[int, bool], *, alone: bool) -> None:
-        """Add the rule for a tracked object.
-
-        With weight 0, a failure means the state FAULT, in which a node has no address. Any other weight changes the
-        priority.
-        """
-        number, reverse = weight if alone else (0, weight[1])
-        when = _when(weight, alone=alone)
-        score = "-inf" if number == 0 else str(-number if reverse else number)
-        self._rule(whole, attribute, score, when, line.place)
-
-    def _rule(self, whole: str, attribute: str, score: str, when: int, place: Place) -> None:
-        statement = f"{whole} rule {score}: {attribute} eq {when}"
-        if not any(other.endswith(f" {statement}") for other in self.conf.statements):
-            name = self.conf.names.new(f"{whole}-{attribute}")
-            self.conf.say(name, place, f"location {name} {statement}")
+                self.conf.note(line.place, f"{line.whole} of {lines.name}: {problem}")
 
     def _defined(self, kind: str, name: str) -> dict[str, Block]:
         """Return all definitions of a name in the files, by node."""
@@ -149,80 +127,104 @@ class Tracking:
                     found[file.node] = block
         return found
 
-    def _check(self, name: str, blocks: Mapping[str, Block], others: dict[str, str]) -> str:
-        """Return the node attribute for a `vrrp_script`. `others` has the commands of the nodes without it."""
-        first = next(iter(blocks.values()))
-        commands = {node: block.value("script") for node, block in blocks.items()} | others
-        interval = first.first("interval") or "1"
-        timing = {
-            "fall": first.first("fall") or "1",
-            "rise": first.first("rise") or "1",
-            "timeout": first.first("timeout") or str(max(int(interval), MIN_SCRIPT_S)),
+    def _object(self, keyword: str, name: str) -> Check:
+        """Return the check for a script or a process. Its command runs only on the nodes that track it."""
+        blocks = {
+            node: block
+            for node, block in self._defined(DEFINITIONS[keyword], name).items()
+            if _is_tracked(self.conf.root(node), keyword, name)
         }
-        return self._command(name, per_node(commands, "$(crm_node -n)"), interval, timing, first.place)
-
-    def _process(self, name: str, blocks: Mapping[str, Block], others: dict[str, str]) -> str:
-        """Return the node attribute for a `vrrp_track_process`. `others` has the commands of the nodes without it.
-
-        The kernel stores only the first 15 bytes of a process name.
-        """
         first = next(iter(blocks.values()))
-        words = shlex.split(first.value("process", default=name)) or [name]
-        least, most = first.first("quorum") or "1", first.first("quorum_max")
-        if first.one("full_command") is not None or len(words) > 1:
-            command = f"pgrep -f {shlex.quote('^' + re.escape(' '.join(words)))}"
-        else:
-            command = f"pgrep -x {shlex.quote(words[0].rpartition('/')[2][:15])}"
-        if least != "1" or most:
-            command = f'n=$({command} | wc -l); [ "$n" -ge {least} ]' + (f' && [ "$n" -le {most} ]' if most else "")
-        commands = dict.fromkeys(blocks, command) | others
-        return self._command(name, per_node(commands, "$(crm_node -n)"), "1", {}, first.place)
+        interval = first.first("interval") or "1"
+        values = {
+            node: self._script(node, block, interval) if keyword == "track_script" else {"command": _search(block)}
+            for node, block in blocks.items()
+        }
+        commands = {node: each.pop("command") for node, each in values.items()}
+        commands |= {file.node: "true" for file in self.conf.files if file.node not in commands}
+        return self.check((keyword, name), per_node(commands), interval, first.place, values)
 
-    def _command(self, title: str, command: str, interval: str, timing: Mapping[str, str], place: Place) -> str:
-        """Return the node attribute that a clone of the command updates."""
-        # Two instances may track the same object on different nodes, with a command for each.
-        key = f"{title} {command}"
-        if key not in self.tracked:
-            name = self.conf.names.new(title)
-            self.tracked[key] = name
-            limit = timing.get("timeout", "")
-            if re.search(r"/dev/(tcp|udp)/|\[\[ ", command) and not re.match(r"(/(usr/)?bin/)?bash ", command):
-                command = f"bash -c {shlex.quote(command)}"  # sh is not bash on every system
-            values = {"command": command, "attribute": name, **timing}
-            seconds = max(20, 10 + round(float(limit or 0)))
-            operations = (f"monitor interval={interval}s timeout={seconds}s",)
-            self.conf.say(
-                f"{name}-check", place, primitive(f"{name}-check", "ocf:vigil:Check", values, operations=operations)
-            )
-            self.conf.say(f"{name}-checks", place, f"clone {name}-checks {name}-check")
-        return self.tracked[key]
+    def _script(self, node: str, block: Block, interval: str) -> dict[str, str]:
+        """Return the parameters for a `vrrp_script`."""
+        command = block.value("script")
+        if re.search(r"/dev/(tcp|udp)/|\[\[ ", command) and not re.match(r"(/(usr/)?bin/)?bash ", command):
+            command = f"bash -c {shlex.quote(command)}"  # sh is not bash on every system
+        return {
+            "command": command,
+            "fall": block.first("fall") or "1",
+            "rise": block.first("rise") or "1",
+            "timeout": block.first("timeout") or str(max(int(interval), MIN_SCRIPT_S)),
+            "user": user_of(self.conf, node, block.value("user").split()),
+        }
 
-    def _interface(self, interface: str, place: Place) -> str:
-        """Return the node attribute that shows whether an interface has a link."""
-        if interface not in self.tracked:
-            name = self.conf.names.new(f"link-{interface}")
-            self.tracked[interface] = name
-            self.conf.say(name, place, link_monitor(name, interface, 2))
-            self.conf.say(f"{name}-everywhere", place, f"clone {name}-everywhere {name}")
-        return self.tracked[interface]
+    def _link(self, nic: str, place: Place) -> Check:
+        """Return the check of a link. A missing interface is a result like any other, and no failure of a resource."""
+        command = f"ip -o link show dev {nic} | grep -q LOWER_UP"
+        return self.check(("track_interface", f"link-{nic}"), command, LINK_INTERVAL_S, place)
+
+    def check(
+        self,
+        key: tuple[str, str],
+        command: str,
+        interval: str,
+        place: Place,
+        more: Mapping[str, Mapping[str, str]] | None = None,
+    ) -> Check:
+        """Return the check with this kind and name, and add it if it is new. `more`: further parameters by node."""
+        if key not in self.checks:
+            name = self.conf.names.new(key[1])
+            check = Check(name, self.conf.names.new(f"{name}-check"), self.conf.names.new(f"{name}-checks"))
+            self.checks[key] = check
+            more = more or {"": {}}
+            shared, rules = split_parameters(more)
+            # The agent gives its command at most four fifths of the operation's time.
+            longest = max(float(each.get("timeout", 0)) for each in more.values())
+            seconds = round(max(20, longest + 10, longest * 5 / 4 + 1))
+            operations = [f"start timeout={seconds}s"] if seconds > 20 else []
+            operations.append(f"monitor interval={interval}s timeout={seconds}s")
+            values = {"command": command, "attribute": name, **shared}
+            statement = primitive(check.primitive, "ocf:vigil:Check", values, operations=operations)
+            self.conf.say(check.primitive, place, statement + rules)
+            self.conf.say(check.clone, place, f"clone {check.clone} {check.primitive}")
+        return self.checks[key]
 
 
-def _carrier(nic: str) -> str:
-    """Return the command that succeeds while an interface has a link."""
-    return f"grep -q 1 /sys/class/net/{nic}/carrier"
+def _why_no_weights(node: str, unit: Unit, block: Block) -> str:
+    """Return why keepalived ignores the block's lines that have a weight; empty if they count."""
+    if unit.priorities[node] == OWNER:
+        return f"which has priority {OWNER}"
+    group = unit.groups.get(node, block)
+    if group is block or group.one("sync_group_tracking_weight", "global_tracking"):
+        return ""
+    return "because the instance is in a sync group"
 
 
-def _when(weight: tuple[int, bool], *, alone: bool) -> int:
-    """Return the value of the node attribute at which a rule with this weight changes the score."""
-    number, reverse = weight if alone else (0, weight[1])
-    return 0 if number < 0 or (number == 0 and not reverse) else 1
+def _own_interface(instance: Block) -> str:
+    return instance.first("interface").partition(":")[0]
 
 
-def _weight(*blocks: Block, default: int = 0) -> tuple[int, bool]:
-    """Return the weight, and whether `reverse` follows it, from the first block that has a weight."""
-    for block in blocks:
-        given = list(block.words)
-        words = given[given.index("weight") + 1 :] if "weight" in given[:-1] else block.value("weight").split()
+def _is_tracked(root: Block, keyword: str, name: str) -> bool:
+    lists = (lines for block in root.inside for lines in block.inside if lines.name == keyword)
+    return any(line.name == name for lines in lists for line in lines.inside)
+
+
+def _search(process: Block) -> str:
+    """Return the command for a `vrrp_track_process`. The kernel stores only the first 15 bytes of a process name."""
+    words = shlex.split(process.value("process", default=process.text)) or [process.text]
+    least, most = process.first("quorum") or "1", process.first("quorum_max")
+    if process.one("full_command") is not None or len(words) > 1:
+        command = f"pgrep -f {shlex.quote('^' + re.escape(' '.join(words)))}"
+    else:
+        command = f"pgrep -x {shlex.quote(words[0].rpartition('/')[2][:15])}"
+    if least != "1" or most:
+        command = f'n=$({command} | wc -l); [ "$n" -ge {least} ]' + (f' && [ "$n" -le {most} ]' if most else "")
+    return command
+
+
+def _weight(line: Block, definition: Block | None, *, default: int) -> tuple[int, bool]:
+    """Return the weight, and whether `reverse` follows it. The line of the list overrides the definition."""
+    own = line.words[line.words.index("weight") + 1 :] if "weight" in line.words else ()
+    for words in (own, definition.value("weight").split() if definition else ()):
         if words and re.fullmatch(r"[+-]?\d+", words[0]):
             return int(words[0]), "reverse" in words[1:]
     return default, False

@@ -24,6 +24,12 @@ def _mark_per_node(conf: Conf) -> None:
             if general.one("notification_email"):
                 general.one("notification_email_from")
             general.one("router_id", "lvs_id")
+            if any(each.name == "virtual_server" for each in file.root.inside) and (user := general.one("script_user")):
+                conf.note(
+                    user.place,
+                    f"{user.whole}: scripts of a virtual_server run as root; "
+                    f"for another user write  runuser -u USER -- COMMAND",
+                )
         for block in file.root.all("vrrp_instance"):
             for peers in block.all("unicast_peer"):
                 peers.take()
@@ -62,6 +68,6 @@ class _Walk:
 
     def _misplaced(self, block: Block) -> None:
         """Report the lines that do not belong in a block that is left out. Usually a `}` is missing before them."""
-        for line in block.inside if block.name in KEEPALIVED.blocks else ():
+        for line in block.inside if block.name in KEEPALIVED.blocks and block.name not in LISTS else ():
             if KEEPALIVED.find(block.name, line.name) is None:
                 self.remainder.add(line.place, block.name, line.name, line.whole, of=block.whole)

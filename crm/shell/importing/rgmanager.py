@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, MutableMapping, Sequence
 from typing import Final
 
 from crm.shell.importing.elements import Element
-from crm.shell.importing.found import Names, Place, is_address, link_monitor, pairs, primitive
+from crm.shell.importing.found import Names, Place, address_agent, is_address, link_monitor, pairs, primitive
 
 START_ORDER: Final = {
     "lvm": 1,
@@ -315,7 +315,7 @@ class Services:
                     source.place,
                     f"{source.title}: {address!r} is no address; {name} cannot start before you correct it",
                 )
-            return name, primitive(name, "ocf:heartbeat:IPaddr2", values, operations=operations)
+            return name, primitive(name, address_agent(values), values, operations=operations)
         if tag == "script":
             return name, self._script(name, source, operations)
         if tag not in AGENTS:
@@ -340,6 +340,8 @@ class Services:
             )
         _, called = AGENTS[tag]
         parameters = {called[key]: source.get(key) for key in called if key in source.values}
+        if AGENTS[tag][0] == _FILESYSTEM[0] and source.get("force_unmount"):
+            parameters["force_unmount"] = str(source.is_true("force_unmount")).lower()
         if tag == "netfs":
             parameters = {"device": f"{source.get('host')}:{source.get('export')}", **parameters}
             parameters["fstype"] = parameters.get("fstype") or "nfs"

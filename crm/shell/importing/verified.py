@@ -19,6 +19,7 @@ from crm.editing.catalogue import Installed
 from crm.editing.configuration import Configuration, ConfigurationError, Mode
 from crm.editing.grammar.statements import LanguageError, parse
 from crm.editing.review import checks
+from crm.editing.review.data_risks import fencing_risks
 from crm.shell.importing.found import Found, Note, Place
 from crm.shell.importing.write import site_crm
 
@@ -49,6 +50,7 @@ def _notes(found: Found) -> Iterator[Note]:
     except ConfigurationError as error:
         yield from (Note(whole, problem) for problem in error.problems)
         return
+    yield from _without_fence_device(configuration.root, found)
     absent = []
     for item in checks.check(configuration, Installed()):
         if item.severity is Severity.NOTICE:
@@ -63,6 +65,19 @@ def _notes(found: Found) -> Iterator[Note]:
             f"not installed on this machine, so not checked: the agents of {', '.join(dict.fromkeys(absent))}",
             needed=False,
         )
+
+
+def _without_fence_device(cib: etree._Element, found: Found) -> Iterator[Note]:
+    """Report that nothing would start. The load says so too, but then the old cluster has stopped its services."""
+    if all(each.code != "no-fence-device" for each in fencing_risks(cib)):
+        return
+    accept = ", with accept_without_fencing = true in [quorum.tie_breaker] of vigil.toml"
+    yield Note(
+        Place("site.crm"),
+        "there is no fence device, and fencing is on, so nothing will start. Before you stop the old cluster, add a "
+        "device (docs/guide/fencing.md). If no service writes data, property fencing-enabled=false will do"
+        + (accept if "quorum.tie_breaker" in found.settings else ""),
+    )
 
 
 def _place(item: ReportItem, found: Found) -> Place:

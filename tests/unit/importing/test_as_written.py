@@ -33,7 +33,8 @@ EXPECTED: dict[str, tuple[list[str], list[str]]] = {
             "rule -inf: link-ens33 eq 0",
             "rule -20: link-ens34 eq 0",
             # The word after a script is its user.
-            "/etc/keepalived/notify.sh INSTANCE VI_1 MASTER 100",
+            "name=VI_1 priority=100",
+            'notify="/etc/keepalived/notify.sh"',
         ],
         [
             "nopreempt of VI_1: has no effect with state MASTER",
@@ -44,7 +45,7 @@ EXPECTED: dict[str, tuple[list[str], list[str]]] = {
     "mail-director/keepalived.conf": (
         [
             "params ip=10.1.0.5 cidr_netmask=24 nic=eth0 broadcast=10.1.0.255",
-            'started="/etc/keepalived/master.sh master"',
+            'master="/etc/keepalived/master.sh master"',
             "persistence=360",
             "check=smtp check_timeout=6s check_retries=2 check_retry_delay=5s",
             "down,10.1.0.22:25) /usr/local/bin/mail.sh down ;;",
@@ -57,7 +58,7 @@ EXPECTED: dict[str, tuple[list[str], list[str]]] = {
             "group VG1 ip-203.0.113.5 ip-192.168.0.1 \\\n    meta resource-stickiness=1000",
             # `reverse`: the weight is taken away while the script succeeds.
             "location VG1-chk_weight VG1 rule -10: chk_weight eq 1",
-            'started="/usr/lib/keepalived/conntrack.sh primary"',
+            'master="/usr/lib/keepalived/conntrack.sh primary"',
         ],
         ["smtp_alert of vrrp_sync_group VG1"],
     ),
@@ -99,9 +100,11 @@ EXPECTED: dict[str, tuple[list[str], list[str]]] = {
             "location edge-chk_ping edge rule -inf: chk_ping eq 0",
             'params command="pgrep -x haproxy" attribute=haproxy',
             "location edge-haproxy edge rule 10: haproxy eq 1",
-            "gw2) /etc/keepalived/changed.sh INSTANCE edge MASTER 130 ;;",
+            'name=edge notify="/etc/keepalived/changed.sh"',
+            "params rule #uname eq gw2 priority=130",
+            "notify_user=nobody",
         ],
-        ["virtual_routes of vrrp_instance edge: use ocf:heartbeat:Route", "line 8: script_user nobody"],
+        ["virtual_routes of vrrp_instance edge: use ocf:heartbeat:Route"],
     ),
     "director/keepalived.conf": (
         [

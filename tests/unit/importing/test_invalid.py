@@ -50,7 +50,7 @@ def test_a_weight_of_the_own_interface_changes_nothing(tmp_path: Path) -> None:
     result, notes = imported(
         tmp_path, TEXT.replace("track_script", "track_interface {\n  eth0 weight 20\n }\n track_script")
     )
-    assert "rule -inf: link-eth0 eq 0" in result
+    assert "rule -100000: link-eth0 eq 0" in result and "rule 20" not in result
     assert any("eth0 weight 20 of track_interface: eth0 is the instance's own interface" in note for note in notes)
 
 

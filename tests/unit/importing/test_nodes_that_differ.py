@@ -35,35 +35,35 @@ def pair(folder: Path, first: dict[str, str], second: dict[str, str]) -> tuple[s
 
 
 @pytest.mark.parametrize(
-    ("weight", "elsewhere", "rule"),
+    ("weight", "rule"),
     [
-        ("weight -40", "true", "-40: mail eq 0"),
-        ("weight 40", "false", "40: mail eq 1"),
-        ("", "true", "-inf: mail eq 0"),
+        ("weight -40", "-40: mail eq 0"),
+        ("weight 40", "40: mail eq 1"),
+        ("", "-inf: mail eq 0"),
     ],
 )
-def test_a_check_of_one_node_has_no_effect_on_the_other(tmp_path: Path, weight: str, elsewhere: str, rule: str) -> None:
+def test_a_check_of_one_node_has_no_effect_on_the_other(tmp_path: Path, weight: str, rule: str) -> None:
     tracking = {
         "more": f"vrrp_script mail {{\n script /bin/mail-check\n {weight}\n}}",
         "inside": "track_script {\n mail\n }",
     }
     site, said = pair(tmp_path, {}, tracking)
-    assert f"case $(crm_node -n) in main) /bin/mail-check ;; backup) {elsewhere} ;; esac" in site
-    assert f" ip-192.0.2.9 rule {rule}" in site
+    assert "case $OCF_RESKEY_CRM_meta_on_node in main) /bin/mail-check ;; backup) true ;; esac" in site
+    assert f" ip-192.0.2.9 rule {rule} and #uname eq main\n" in site
     assert "mail" not in said
 
 
-def test_a_link_that_one_node_tracks_is_checked_on_that_node(tmp_path: Path) -> None:
+def test_a_link_that_one_node_tracks_counts_on_that_node(tmp_path: Path) -> None:
     site, _ = pair(tmp_path, {}, {"inside": "track_interface {\n wan7\n }"})
-    assert "backup) true ;; main) grep -q 1 /sys/class/net/wan7/carrier ;;" in site
+    assert re.findall("rule .* link-wan7 eq .*", site) == ["rule -inf: link-wan7 eq 0 and #uname eq main"]
 
 
-def test_another_weight_for_the_same_check_is_named(tmp_path: Path) -> None:
+def test_each_node_has_its_own_weight_for_a_check(tmp_path: Path) -> None:
     script = "vrrp_script mail {\n script /bin/mail-check\n}"
     first, second = ({"more": script, "inside": f"track_script {{\n mail weight {weight}\n }}"} for weight in (-5, -60))
-    site, said = pair(tmp_path, first, second)
-    assert "rule -5: mail eq 0" in site
-    assert "mail weight -60: " in said
+    site, _ = pair(tmp_path, first, second)
+    assert "rule -5: mail eq 0 and #uname eq backup" in site
+    assert "rule -60: mail eq 0 and #uname eq main" in site
 
 
 def test_an_address_has_the_interface_of_each_node(tmp_path: Path) -> None:
@@ -78,7 +78,7 @@ def test_a_sync_group_of_the_second_file_counts(tmp_path: Path) -> None:
     group = "vrrp_sync_group BOTH {\n group {\n V\n W\n }\n notify_master /bin/both\n}\n"
     site, _ = pair(tmp_path, {"more": other}, {"more": other + group})
     assert "group BOTH ip-192.0.2.9 ip-198.51.100.9" in site
-    assert 'started="/bin/both"' in site
+    assert 'master="/bin/both"' in site
 
 
 def test_settings_behind_a_missing_brace_are_named(tmp_path: Path) -> None:
@@ -154,7 +154,7 @@ def test_a_template_is_recognized_as_a_template(tmp_path: Path, name: str, text:
     assert re.search(rf"line {line}: .* is a placeholder of a template", said)
 
 
-def test_the_weight_of_a_check_counts_on_the_owner_of_an_address(tmp_path: Path) -> None:
+def test_the_weight_of_a_check_is_ignored_on_the_owner_of_an_address(tmp_path: Path) -> None:
     text = NODE.format(
         more="vrrp_script s {\n script /s\n weight -9\n}",
         priority=255,
@@ -162,7 +162,7 @@ def test_the_weight_of_a_check_counts_on_the_owner_of_an_address(tmp_path: Path)
         address="192.0.2.9",
     )
     found, said = imported(tmp_path, keepalived_conf=text)
-    assert "rule -9: s eq 0" in write.site_crm(found)
+    assert "s eq 0" not in write.site_crm(found)
     assert "line 9: s of track_script: keepalived ignores its weight on node1" in said
 
 

@@ -85,6 +85,7 @@ CMAN: Final[Table] = table(
 
 [rm]
 = failoverdomains resources service vm: see these elements
+= group: the same as service
 . log_level log_facility status_child_max status_poll_interval transition_throttling central_processing: it is about rgmanager's own process
 ! events: use alerts (docs/guide/alerts.md)
 ! disabled: rgmanager did nothing; nothing starts here before you load the statements
@@ -120,7 +121,7 @@ CMAN: Final[Table] = table(
 . depth: a monitor of an agent looks at everything
 
 [ip]
-= address name ref prefer_interface: ocf:heartbeat:IPaddr2
+= address name ref prefer_interface: ocf:heartbeat:IPaddr2; with an interface ocf:vigil:IPaddr
 . family: the address says it
 = monitor_link: a clone of ocf:heartbeat:ethmonitor, where the interface is known
 . sleeptime disable_rdisc nfslock: see  crm ra info ocf:heartbeat:IPaddr2
@@ -129,7 +130,8 @@ CMAN: Final[Table] = table(
 = name ref device mountpoint fstype options host export source: ocf:heartbeat:Filesystem
 ! force_fsck: check the file system before you load the statements
 . self_fence: a node on which a stop fails is fenced
-. force_unmount fsid quick_status use_findmnt nfslock nfsrestart active_monitor no_unmount: Filesystem ends processes that use it, and looks at the mount itself
+= force_unmount: `force_unmount` of Filesystem, which is true unless given
+. fsid quick_status use_findmnt nfslock nfsrestart active_monitor no_unmount: Filesystem ends processes that use it, and looks at the mount itself
 
 [lvm]
 = name ref vg_name lv_name: ocf:heartbeat:LVM-activate

@@ -36,7 +36,7 @@ HARESOURCES: Final[Table] = table(
     "haresources",
     "haresources",
     """
-= IPaddr IPaddr2 IPv6addr: ocf:heartbeat:IPaddr2
+= IPaddr IPaddr2 IPv6addr: ocf:heartbeat:IPaddr2; with an interface ocf:vigil:IPaddr
 = AudibleAlarm Delay Filesystem ICP IPsrcaddr LVM LinuxSCSI MailTo Raid1 SendArp ServeRAID WinPopup Xinetd apache ldirectord portblock: the OCF agent of this name
 ! WAS db2 ids OCF: set the parameters that its agent wants:  crm ra info ocf:heartbeat:NAME
 ! drbddisk drbdupper: better is ocf:linbit:drbd as a promotable clone

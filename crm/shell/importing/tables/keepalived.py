@@ -16,8 +16,8 @@ KEEPALIVED: Final[Table] = table(
 ! bfd_instance: let a clone of ocf:heartbeat:ping or ocf:vigil:Check watch the neighbour, and use its node attribute in a location rule
 ! SSL: certificates of a check are not verified; for a check with a client's certificate use check=script with curl
 ! net_namespace net_namespace_ipvs: Vigil works in the namespace of the node
-! interface_up_down_delays: the monitor of the link's ethmonitor resource has an interval and repeat_count
-. garp_group: IPaddr2 announces an address by itself (arp_count, arp_interval)
+! interface_up_down_delays: set fall and rise of the link's check: it runs every 2 seconds
+. garp_group: IPaddr announces an address by itself (announce_count, announce_interval_ms)
 . namespace_with_ipsets instance use_pid_dir linkbeat_use_polling linkbeat_interfaces child_wait_time: it is about keepalived's own processes
 
 [global_defs]
@@ -31,7 +31,7 @@ KEEPALIVED: Final[Table] = table(
 ! startup_script shutdown_script: make a unit of it that runs before vigild
 ! notify_fifo notify_fifo_script vrrp_notify_fifo vrrp_notify_fifo_script lvs_notify_fifo lvs_notify_fifo_script: configure an alert (docs/guide/alerts.md)
 . default_interface: it is for static addresses, which stay in the network of each node
-! script_user: resource agents run as root; alerts run as the user of [alerts] in vigil.toml
+= script_user: the user of vrrp_script and of the notify scripts of instances and sync groups
 ! nftables_ipvs nftables_ipvs_priority nftables_ipvs_start_fwmark: list the addresses in `virtual` of ocf:vigil:Director
 ! vrrp_startup_delay: timers.initdead_ms of vigil.toml is how long a node waits for the others when it starts
 ! rs_init_notifies: `notify` of ocf:vigil:Director runs when a server changes
@@ -39,7 +39,7 @@ KEEPALIVED: Final[Table] = table(
 . vrrp_mcast_group4 vrrp_mcast_group6 vrrp_version vrrp_skip_check_adv_addr vrrp_strict vrrp_check_unicast_src vrrp_lower_prio_no_advert
     vrrp_higher_prio_send_advert vrrp_notify_priority_changes log_unknown_vrids: Vigil's nodes have a protocol of their own
 . vrrp_garp_master_delay vrrp_garp_master_repeat vrrp_garp_lower_prio_delay vrrp_garp_lower_prio_repeat vrrp_garp_master_refresh
-    vrrp_garp_master_refresh_repeat vrrp_garp_interval vrrp_gna_interval vrrp_min_garp vrrp_garp_extra_if: IPaddr2 announces an address by itself (arp_count, arp_interval)
+    vrrp_garp_master_refresh_repeat vrrp_garp_interval vrrp_gna_interval vrrp_min_garp vrrp_garp_extra_if: IPaddr announces an address by itself (announce_count, announce_interval_ms)
 . vrrp_iptables vrrp_ipsets vrrp_nftables nftables nftables_priority nftables_counters nftables_ifindex disable_local_igmp vmac_prefix vmac_addr_prefix
     dynamic_interfaces: addresses are on the interfaces themselves, and no filter is needed for them
 . lvs_flush lvs_flush_on_stop: ocf:vigil:Director removes what it has made
@@ -57,7 +57,7 @@ KEEPALIVED: Final[Table] = table(
 [vrrp_script]
 = script interval timeout fall rise: a clone of ocf:vigil:Check, which keeps a node attribute
 = weight: the score of the location rule that reads the attribute
-! user: the command runs as root; for another user write  runuser -u USER -- COMMAND
+= user: `user` of the check
 . init_fail: a node counts as failed here until its first check is good
 
 [vrrp_track_process]
@@ -71,12 +71,12 @@ KEEPALIVED: Final[Table] = table(
 = track_script track_interface track_process notify_master notify_backup notify_fault notify notify_stop smtp_alert: as in a vrrp_instance, for the whole group
 ! track_file: let a clone of ocf:vigil:Check read the file, and use its node attribute in a location rule
 ! track_bfd: let a clone of ocf:heartbeat:ping watch the neighbour, and use its node attribute in a location rule
-! notify_deleted: the alert `script` runs `stopped` when a resource is deleted
+! notify_deleted: ocf:vigil:Notify runs `stop` when it is deleted with the addresses
 . notify_priority_changes: scores are in  crm resource scores
-. global_tracking sync_group_tracking_weight: each rule counts for the whole group
+= global_tracking sync_group_tracking_weight: the weights of the instances count, once for the whole group
 
 [vrrp_instance]
-= virtual_ipaddress virtual_ipaddress_excluded: an IPaddr2 resource for each address
+= virtual_ipaddress virtual_ipaddress_excluded: an ocf:vigil:IPaddr for each address
 = interface: `nic` of the addresses, and a resource that watches its link
 = dont_track_primary: no resource watches the link of the interface
 = priority: the score of a location preference for the node
@@ -86,8 +86,8 @@ KEEPALIVED: Final[Table] = table(
 = unicast_src_ip mcast_src_ip: the node's address in vigil.toml
 = unicast_peer: the other nodes' addresses in vigil.toml
 = track_script track_process: a clone of ocf:vigil:Check and a location rule
-= track_interface: a clone of ocf:heartbeat:ethmonitor and a location rule
-= notify_master notify_backup notify_fault notify notify_stop: the alert agent `script`
+= track_interface: a clone of ocf:vigil:Check and a location rule
+= notify_master notify_backup notify_fault notify notify_stop: a clone of ocf:vigil:Notify
 = smtp_alert: the alert agent `mail`
 ! preempt_delay: a node gets its resources back at once; for a delay, see `failure-timeout` and `crm resource ban`, or use resource-stickiness
 ! track_file: let a clone of ocf:vigil:Check read the file, and use its node attribute in a location rule
@@ -104,18 +104,19 @@ KEEPALIVED: Final[Table] = table(
     lower_prio_no_advert higher_prio_send_advert skip_check_adv_addr strict_mode debug kernel_rx_buf_size linkbeat_use_polling
     notify_priority_changes lvs_sync_daemon_interface: Vigil's nodes have a protocol of their own
 . garp_master_delay garp_master_repeat garp_lower_prio_delay garp_lower_prio_repeat garp_master_refresh garp_master_refresh_repeat
-    garp_extra_if: IPaddr2 announces an address by itself (arp_count, arp_interval)
+    garp_extra_if: IPaddr announces an address by itself (announce_count, announce_interval_ms)
 
 [authentication]
 . auth_type auth_pass: Vigil's nodes have keys of their own
 
 [address]
-= dev label brd: `nic`, `iflabel` and `broadcast` of IPaddr2
-! peer: IPaddr2 has no peer address
-! preferred_lft: set `preferred_lft` of IPaddr2
+= dev label brd: `nic`, `iflabel` and `broadcast` of IPaddr. The link of `dev` is watched
+= no_track: the link of `dev` is not watched
+! peer: IPaddr has no peer address
+! preferred_lft: use ocf:heartbeat:IPaddr2, which has `preferred_lft`
 ! use_vmac: the address is on the interface itself
 ! track_group: an address of the node's own that disappears moves nothing here
-. scope home -nodad mngtmpaddr noprefixroute autojoin no_track: IPaddr2 chooses it
+. scope home -nodad mngtmpaddr noprefixroute autojoin: IPaddr chooses it
 
 [virtual_server]
 = real_server: `real_servers` of ocf:vigil:Director
