@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: setup demo quick test test-all test-rest test-storage power-cut basic units computed machines undisturbed data-faults database-gaps soak check format proto deb clean
+.PHONY: setup demo quick test test-all test-rest test-storage power-cut basic units computed machines undisturbed data-faults beside-keepalived database-gaps soak check format proto deb clean
 
 setup: $(STAMP)
 
@@ -76,6 +76,10 @@ soak: setup
 WITH_LABS := env -u PYTHONDONTWRITEBYTECODE -u PYTHONUNBUFFERED PYTHONPATH=tests/integration:tests $(BIN)/python
 data-faults: setup
 	$(WITH_LABS) -m data_faults $(or $(OPTIONS),postgresql)
+
+# Generated configurations under keepalived and under Vigil (docs/guide/keepalived.md).
+beside-keepalived: setup
+	$(WITH_LABS) -m beside_keepalived $(OPTIONS)
 
 # PostgreSQL's gaps with Vigil and with Patroni. Needs Debian's etcd-server.
 PATRONI := $(VENV)/patroni/bin/patroni

@@ -1,0 +1,50 @@
+"""Compare generated configurations: make beside-keepalived OPTIONS="--jobs 4 7 19". Needs root and keepalived."""
+
+from __future__ import annotations
+
+import argparse
+import shutil
+import sys
+import tempfile
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from beside_keepalived.comparison import Result, compare
+from beside_keepalived.scenarios import generate
+
+LIMIT_S = 60.0
+
+
+def play(seed: int) -> Result:
+    """Compare one configuration, and keep its files and logs if it has an unannounced difference."""
+    folder = Path(tempfile.mkdtemp(prefix=f"beside-keepalived-{seed}-"))
+    scenario = generate(seed)
+    result = compare(scenario, folder, LIMIT_S)
+    lines = [f"seed {seed}: {len(scenario.files)} nodes, {result.steps} steps"]
+    lines += [f"announced: {each}" for each in result.announced] + [f"DIFFERENT: {each}" for each in result.unannounced]
+    if result.unannounced:
+        lines += [", ".join(step.text.strip() for step in scenario.steps[: result.steps]), f"files and logs: {folder}"]
+    else:
+        shutil.rmtree(folder)
+    sys.stdout.write("\n    ".join(lines) + "\n")
+    sys.stdout.flush()
+    return result
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("seeds", nargs="*", type=int, default=range(1, 51), help="default: 1 to 50")
+    parser.add_argument("--jobs", type=int, default=5, help="configurations at a time")
+    options = parser.parse_args()
+    with ThreadPoolExecutor(options.jobs) as pool:
+        results = list(pool.map(play, options.seeds))
+    failed = sum(bool(each.unannounced) for each in results)
+    sys.stdout.write(
+        f"{len(results)} configurations, {sum(each.steps for each in results)} steps: "
+        f"{sum(bool(each.announced) for each in results)} with announced differences, {failed} with others\n"
+    )
+    return int(failed > 0)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

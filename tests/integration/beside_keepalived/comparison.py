@@ -1,0 +1,201 @@
+"""Plays a scenario in two rooms at once, one with keepalived and one with Vigil, and compares them after each step.
+
+The systems need different times. So a step ends when keepalived has come to rest and Vigil shows the same: the holders
+of each address, and all calls of notify scripts since the beginning, with their order, arguments and users. A
+difference that lasts is an error, unless a note of this import announces it for that router and those nodes.
+"""
+
+from __future__ import annotations
+
+import re
+import statistics
+import sys
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import dataclass, field
+from itertools import pairwise
+from pathlib import Path
+
+from beside_keepalived.room import SITE, Room, address
+from beside_keepalived.scenarios import Scenario, Step
+from crm import config
+from crm.cib import xml
+from crm.cib.lineage import Lineage
+from crm.cib.replica import durable_bytes
+from crm.cib.store import CibStore
+from crm.editing.configuration import Configuration, Mode
+from crm.editing.grammar.statements import parse
+from crm.shell.importing import detect, write
+from messaging import keyring
+
+KEEPALIVED = ("keepalived", "--dont-fork", "--log-console", "--no-syslog", "--vrrp", "-f", f"{SITE}/keepalived.conf")
+VIGIL = (sys.executable, "-m", "crm.daemon.supervisor", "--config", f"{SITE}/vigil.toml")
+LOOK_S = 0.3
+REST_S = 4.5
+"""keepalived is at rest after this time without a change. It is longer than three advertisements and the skew."""
+CHECK_S = 4.0
+"""Time until a check has noticed a fault or a repair."""
+AGREED_S = 1.5
+"""Time for which Vigil must show the same."""
+MAX_PACE = 1.5
+"""Largest ratio between the intervals at which the two systems run a check."""
+_IMPORTING = threading.Lock()
+
+Seen = dict[tuple[str, ...], list[str]]
+"""By (router, address): the holders. By (router, instance or group, kind of script, node): the calls."""
+
+
+@dataclass
+class Result:
+    """`steps`: how many were compared."""
+
+    steps: int = 0
+    announced: list[str] = field(default_factory=list)
+    unannounced: list[str] = field(default_factory=list)
+
+
+def compare(scenario: Scenario, folder: Path, limit_s: float) -> Result:
+    """Play the scenario until its first unannounced difference. `limit_s`: how long a difference may last."""
+    nodes = list(scenario.files)
+    with (
+        closing(Room(folder / "keepalived", nodes, KEEPALIVED)) as old,
+        closing(Room(folder / "vigil", nodes, VIGIL)) as new,
+    ):
+        with _IMPORTING:
+            notes = _install(scenario, old, new)
+        return _Play(scenario, old, new, notes, limit_s).result()
+
+
+def _install(scenario: Scenario, old: Room, new: Room) -> str:
+    """Give each machine its files. Return the notes of the import."""
+    paths = [old.folder / node / "keepalived.conf" for node in scenario.files]
+    for path, text in zip(paths, scenario.files.values(), strict=True):
+        path.write_text(text)
+    found = write.joined(detect.read(paths))
+    notes = "\n".join(note.text for note in found.notes)
+    # The operator gives only those addresses that the import asks for.
+    links = scenario.interfaces if "--node NAME=ADDRESS,ADDRESS" in notes else scenario.interfaces[:1]
+    unknown = [node.name for node in found.nodes if not node.addresses]
+    found = write.with_addresses(
+        found, [f"{node}={','.join(address(node, each) for each in links)}" for node in unknown]
+    )
+    (new.folder / "site.crm").write_text(write.site_crm(found))
+    site = Configuration(xml.empty("vigil"))
+    site.apply(parse(write.site_crm(found)), Mode.UPDATE)
+    xml.set_version(site.root, xml.Version(0, 1, 0))
+    data, keys = durable_bytes(site.root), keyring.generate()
+    for node in scenario.files:
+        text = config.render(write.vigil_toml(found, "vigil", node))
+        own = new.folder / node
+        (own / "vigil.toml").write_text(text.replace("/etc/vigil", SITE).replace("/var/lib/vigil", f"{SITE}/state"))
+        assert config.load(own / "vigil.toml").state_dir == Path(SITE, "state"), "the host's folder must stay untouched"
+        (own / "keys").touch(mode=0o600)
+        (own / "keys").write_text(keys)
+        (own / "state").mkdir()
+        store = CibStore(own / "state" / "cib")
+        store.load()
+        store.save(data, xml.version(site.root), xml.digest(data), str(Lineage().recorded((0, 0), False)))
+    return notes
+
+
+class _Play:
+    def __init__(self, scenario: Scenario, old: Room, new: Room, notes: str, limit_s: float) -> None:
+        self.scenario, self.old, self.new, self.notes, self.limit_s = scenario, old, new, notes, limit_s
+        self.found = Result()
+        self.parted: set[str] = set()  # routers whose master differs as announced, so that their courses differ
+        self.excused: list[tuple[tuple[str, ...], int]] = []  # announced calls, with their positions
+
+    def result(self) -> Result:
+        for number, step in enumerate(self.scenario.steps, start=1):
+            action, *arguments = step.text.split()
+            for room in (self.old, self.new):
+                getattr(room, action)(*arguments)
+            self.found.unannounced = [f"step {number}, {step.text}: {each}" for each in self._settle(step)]
+            self.found.steps = number
+            if self.found.unannounced:
+                return self.found
+        self.found.unannounced = list(self._differences_of_checks())
+        return self.found
+
+    def _look(self, room: Room) -> Seen:
+        held = {node: room.addresses(node) for node in self.scenario.files}
+        seen: Seen = {
+            (router, each): [node for node in held if each in held[node]]
+            for router, addresses in self.scenario.routers.items()
+            for each in addresses
+        }
+        for node in held:
+            for line in room.lines(node, "notices"):
+                *script, call = line.split(maxsplit=3)
+                seen.setdefault((*script, node), []).append(call)
+        for key, position in self.excused if room is self.new else ():
+            del seen[key][position]
+        return {key: value for key, value in seen.items() if key[0] not in self.parted}
+
+    def _settle(self, step: Step) -> list[str]:
+        """Wait until both systems agree. Return the differences if they do not."""
+        began = new_at = time.monotonic()
+        old_at = began + (CHECK_S if step.text.startswith(("fail", "hang", "heal")) else 0)
+        old, new = self._look(self.old), self._look(self.new)
+        while True:
+            time.sleep(LOOK_S)
+            now, before = time.monotonic(), (old, new)
+            old, new = self._look(self.old), self._look(self.new)
+            old_at = now if old != before[0] else old_at
+            new_at = now if new != before[1] else new_at
+            if step.master:
+                rests = all(holders == [step.master] for key, holders in old.items() if len(key) == 2)
+            else:
+                rests = now - old_at > REST_S
+            keys = sorted(key for key in old | new if old.get(key, []) != new.get(key, []))
+            if rests and not keys and now - new_at > AGREED_S:
+                return []
+            if rests and now - new_at > REST_S and any(self._excuse(step, key, old, new) for key in keys):
+                continue
+            if now - began > self.limit_s:
+                texts = [f"{' '.join(key)}: keepalived {old.get(key)}, Vigil {new.get(key)}" for key in keys]
+                return texts or [f"the systems agree, but have not come to the expected rest: {old}"]
+
+    def _excuse(self, step: Step, key: tuple[str, ...], old: Seen, new: Seen) -> bool:
+        """Accept a difference if the import has announced it, with a setting. Return whether it has."""
+        theirs, ours = old.get(key, []), new.get(key, [])
+        action, node, *what = step.text.split()
+        wanted = []
+        if len(key) == 2:
+            if action == "create" and ours == [node] and node not in theirs:
+                wanted.append(f"unicast_peer of {key[0]}: after {what[0]} was removed and created.*resource ban.*")
+            if len(theirs) == len(ours) == 1:
+                wanted.append(f"nopreempt of {key[0]}: {ours[0]} takes the addresses from {theirs[0]} .*stickiness=.*")
+        elif (action, node) == ("boot", key[-1]) and ours and ours[:-1] == theirs and "FAULT" in ours[-1].upper():
+            wanted.append(f"scripts of {key[1]}: they run for FAULT also when a node boots.*`checks`.*")
+        note = re.search("|".join(wanted), self.notes) if wanted else None
+        if note is None:
+            return False
+        self.found.announced.append(note[0])
+        if len(key) == 2:
+            self.parted.add(key[0])
+        else:
+            self.excused.append((key, len(theirs)))
+        return True
+
+    def _differences_of_checks(self) -> Iterator[str]:
+        """Compare which checks ran on each node, as which user, and how often."""
+        # A scenario whose masters are known is for hosts under load, so it depends on no time.
+        timed = not any(step.master for step in self.scenario.steps)
+        for node in self.scenario.files:
+            old, new = _intervals(self.old, node), _intervals(self.new, node)
+            if old.keys() != new.keys() or (
+                timed and any(not 1 / MAX_PACE < old[key] / new[key] < MAX_PACE for key in old)
+            ):
+                yield f"checks on {node}, with user and interval: keepalived {old}, Vigil {new}"
+
+
+def _intervals(room: Room, node: str) -> dict[str, float]:
+    """Return the usual seconds between two runs, by the check with its user and group."""
+    times: dict[str, list[float]] = {}
+    for line in room.lines(node, "checks"):
+        check, _, at = line.rpartition(" ")
+        times.setdefault(check, []).append(float(at))
+    return {check: statistics.median([b - a for a, b in pairwise(each)] or each) for check, each in times.items()}

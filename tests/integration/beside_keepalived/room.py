@@ -1,0 +1,143 @@
+"""Machines in namespaces, with a switch for each of their interfaces. They run any one program.
+
+A machine's folder is /run/site inside, so all machines of both systems use the same paths. Looking at a machine starts
+no process. The switches and machines end with this process, because they wait for the end of their input.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+
+SITE = "/run/site"
+NETWORKS = {"eth0": "10.81.0", "eth1": "10.81.1", "eth2": "10.81.2"}
+SCRIPTS = {
+    "note": f'echo "$* as $(id -un):$(id -gn)" >> {SITE}/notices\n',
+    "check": f"""read -r now _ < /proc/uptime
+while read -r key id _; do
+    case $key in Uid:) user=$id ;; Gid:) break ;; esac
+done < /proc/self/status
+echo "$1 $user:$id $now" >> {SITE}/checks
+[ ! -e {SITE}/hang-$1 ] || exec sleep 1000
+[ ! -e {SITE}/fail-$1 ]
+""",
+}
+BOOT = f"""mount -t tmpfs -o mode=755 tmpfs /run; mkdir {SITE}; mount --bind "$1" {SITE}; hostname "${{1##*/}}"; shift
+echo; read -r _
+"$@" >> {SITE}/log 2>&1 &
+read -r _
+"""
+
+
+def address(node: str, interface: str) -> str:
+    """Return a machine's own address."""
+    return f"{NETWORKS[interface]}.{node[1:]}"
+
+
+class Room:
+    """Machines n1, n2, ... that run `program` when they boot. They are off at first."""
+
+    def __init__(self, folder: Path, nodes: Sequence[str], program: Sequence[str]) -> None:
+        self.folder = folder
+        self._program = program
+        self._machines: dict[str, subprocess.Popen[bytes]] = {}
+        self._pulled: set[tuple[str, str]] = set()
+        for node in nodes:
+            (folder / node).mkdir(parents=True)
+            (folder / node).chmod(0o755)
+            for name, text in SCRIPTS.items():
+                (folder / node / name).write_text(f"#!/bin/sh\n{text}")
+                (folder / node / name).chmod(0o755)
+            for name in ("notices", "checks"):
+                (folder / node / name).touch()
+                (folder / node / name).chmod(0o666)
+        self._switches = _started("unshare", "--net", "sh", "-c", "echo; read -r _")
+        _ip(self._switches, *(f"link add {name} up type bridge mcast_snooping 0" for name in NETWORKS))
+
+    def close(self) -> None:
+        for process in (*self._machines.values(), self._switches):
+            process.communicate()
+
+    # --- faults and repairs -------------------------------------------------------------------------------------------
+
+    def boot(self, node: str) -> None:
+        namespaces = ("--net", "--mount", "--uts", "--ipc", "--pid", "--fork", "--kill-child", "--mount-proc")
+        machine = _started("unshare", *namespaces, "bash", "-ec", BOOT, "boot", str(self.folder / node), *self._program)
+        self._machines[node] = machine
+        _ip(machine, "link set lo up")
+        for interface in NETWORKS:
+            self.create(node, interface)
+        assert machine.stdin is not None
+        machine.stdin.write(b"\n")
+
+    def cut(self, node: str) -> None:
+        """Cut the power. The processes end before the cables go, so that none of them sees a link fail."""
+        machine = self._machines.pop(node)
+        with Path(f"/proc/{machine.pid}/ns/net").open("rb"):  # keeps the cables until they are deleted here
+            machine.communicate()
+            _ip(self._switches, f"link delete group {node[1:]}")
+
+    def pull(self, node: str, interface: str) -> None:
+        self._pulled.add((node, interface))
+        _ip(self._switches, f"link set {node}-{interface} down")
+
+    def plug(self, node: str, interface: str) -> None:
+        self._pulled.remove((node, interface))
+        _ip(self._switches, f"link set {node}-{interface} up")
+
+    def remove(self, node: str, interface: str) -> None:
+        _ip(self._machines[node], f"link delete {interface}")
+
+    def create(self, node: str, interface: str) -> None:
+        machine, port = self._machines[node], f"{node}-{interface}"
+        inside = f"name {interface} address 02:81:00:00:0{interface[-1]}:0{node[1:]} netns {machine.pid}"
+        state = "down" if (node, interface) in self._pulled else "up"
+        _ip(
+            self._switches,
+            f"link add {port} group {node[1:]} type veth peer {inside}",
+            f"link set {port} master {interface} {state}",
+        )
+        _ip(machine, f"address add {address(node, interface)}/24 dev {interface}", f"link set {interface} up")
+
+    def fail(self, node: str, check: str) -> None:
+        (self.folder / node / f"fail-{check}").touch()
+
+    def hang(self, node: str, check: str) -> None:
+        (self.folder / node / f"hang-{check}").touch()
+
+    def heal(self, node: str, check: str) -> None:
+        for fault in ("fail", "hang"):
+            (self.folder / node / f"{fault}-{check}").unlink(missing_ok=True)
+
+    # --- observations -------------------------------------------------------------------------------------------------
+
+    def addresses(self, node: str) -> set[str]:
+        """Return the addresses that the machine's kernel has."""
+        if node not in self._machines:
+            return set()
+        net = Path(f"/proc/{self._machines[node].pid}/net")
+        found = set(re.findall(r"([\d.]+)\n\s+/32 host LOCAL", (net / "fib_trie").read_text()))
+        lines = (net / "if_inet6").read_text().splitlines()
+        return found | {str(ipaddress.IPv6Address(int(line[:32], 16))) for line in lines}
+
+    def lines(self, node: str, record: str) -> list[str]:
+        """Return what the scripts of a machine have recorded: its `notices` or `checks`."""
+        return (self.folder / node / record).read_text().splitlines()
+
+
+def _started(*command: str) -> subprocess.Popen[bytes]:
+    """Start a command, and wait for the line that it prints when its namespaces exist."""
+    process = subprocess.Popen(
+        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, cwd="/", start_new_session=True
+    )
+    assert process.stdout is not None
+    assert process.stdout.readline(), f"{command[0]} has ended"
+    return process
+
+
+def _ip(owner: subprocess.Popen[bytes], *commands: str) -> None:
+    command = ("nsenter", "--target", str(owner.pid), "--net", "ip", "-batch", "-")
+    subprocess.run(command, input="\n".join(commands) + "\n", text=True, check=True)
