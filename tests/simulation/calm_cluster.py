@@ -18,6 +18,7 @@ from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.dice import Dice
 from crm.simulator.swarm import Mode
+from messaging.config import Timers
 
 Story = Callable[[course.Course], None]
 
@@ -63,6 +64,7 @@ def play(
     remotes: int = 0,
     trace: bool = False,
     watchdogs: bool = False,
+    timers: Timers | None = None,
 ) -> course.Outcome:
     """Start the cluster, let it become idle, and play the story."""
     draw = swarm.draw
@@ -70,7 +72,9 @@ def play(
     def calm(dice: Dice) -> swarm.ClusterSwarm:
         fencing = configuration.options.get("stonith-enabled") != "false"
         plain = {"fencing": fencing, "remotes": remotes, "parts": (), "restart_ms": 50, "decide_ms": 5, "lasting": None}
-        return replace(draw(dice), configuration=configuration, switches=swarm.Switches(), **plain)
+        drawn = draw(dice)
+        plain["messaging"] = replace(drawn.messaging, timers=timers or drawn.messaging.timers)
+        return replace(drawn, configuration=configuration, switches=swarm.Switches(), **plain)
 
     def tell(run: course.Course) -> None:
         run.world.temper = Temper()

@@ -12,11 +12,12 @@ from crm.daemon.node import Node
 from crm.simulator.cluster.clients import ROOT
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
+from messaging.config import Timers
 
 LONG_MS = 60_000
 
 
-def tell(story: Story, action: str = "off") -> None:
+def tell(story: Story, action: str = "off", timers: Timers | None = None) -> None:
     configuration = Configuration(
         options={"stonith-enabled": "true", "stonith-action": action},
         resources=[fence_device("n1 n2 n3"), primitive("p0")],
@@ -24,7 +25,13 @@ def tell(story: Story, action: str = "off") -> None:
         primitives=["p0"],
         tops=["p0"],
     )
-    assert play(story, configuration).failure == ""
+    assert play(story, configuration, timers=timers).failure == ""
+
+
+def take_requests(run: Course) -> None:
+    for box in run.world.boxes.values():  # Simulated nodes have no API, which would register this.
+        if box.node is not None:
+            box.node.peers.handler("fence", FencingMethods(box.node).dc_fence)
 
 
 def dlm_asks(run: Course, target: int = 3, at: int = 1, ago_ms: int = 0) -> list[str]:
@@ -36,15 +43,13 @@ def dlm_asks(run: Course, target: int = 3, at: int = 1, ago_ms: int = 0) -> list
         await FencingMethods(node).node_await_fenced(Call("node.await_fenced", params, ROOT))
         answers.append("on" if run.world.boxes[target].powered else "off")
 
-    for box in run.world.boxes.values():  # Simulated nodes have no API, which would register this.
-        if box.node is not None:
-            box.node.peers.handler("fence", FencingMethods(box.node).dc_fence)
+    take_requests(run)
     assert run.clients.ask(run.world.boxes[at], ask)
     return answers
 
 
-def fenced(run: Course) -> list[str]:
-    node = run.world.boxes[1].node
+def fenced(run: Course, at: int = 1) -> list[str]:
+    node = run.world.boxes[at].node
     assert node is not None
     return [each["target"] for each in node.fencing.history() if each["outcome"] == "done"]
 
@@ -59,6 +64,31 @@ def test_a_lost_node_is_fenced_once(late_ms: int) -> None:
         assert all(answers) and fenced(run) == ["n3"]
 
     tell(story)
+
+
+@pytest.mark.parametrize("deadtime_ms", [2_000, 30_000])
+@pytest.mark.parametrize("step", [1, 2])
+def test_a_dc_is_fenced_once_however_late_its_loss_is_noticed(deadtime_ms: int, step: int) -> None:
+    def story(run: Course) -> None:
+        run.world.run_for(LONG_MS)
+        dc = run.world.boxes[1].node.controller.dc
+        asker, answers = (dc - 1 + step) % 3 + 1, []
+
+        async def ask(node: Node) -> None:
+            call = Call("node.fence", {"node": f"n{dc}", "action": "off"}, ROOT)
+            answers.append(await FencingMethods(node).node_fence(call))
+
+        take_requests(run)
+        assert run.clients.ask(run.world.boxes[asker], ask)
+        run.world.run_for(2 * LONG_MS)
+        assert answers and fenced(run, asker) == [f"n{dc}"]
+
+    tell(
+        story,
+        timers=Timers(
+            keepalive_ms=500, warntime_ms=1_000, deadtime_ms=deadtime_ms, initdead_ms=LONG_MS, vouch_ms=LONG_MS
+        ),
+    )
 
 
 def test_a_rebooted_node_is_fenced_again_only_for_a_new_failure() -> None:

@@ -81,7 +81,7 @@ def served(rig: Rig) -> str:
     return node
 
 
-STAGES = {"drbd": (booted, clustered, prepared, mirrored, on_drbd), "lvm": (booted, clustered, prepared, on_lvm)}
+STAGES = {"drbd": (booted, clustered, mirrored, prepared, on_drbd), "lvm": (booted, clustered, prepared, on_lvm)}
 
 
 @pytest.mark.parametrize("storage", STAGES)

@@ -320,14 +320,18 @@ class Fencing:
         """Return a success that answers the request.
 
         It must have ended after the request was made, or shortly before if the node has not returned since.
+        For a fenced member, that time counts from its loss: only then does a fenced DC get a successor, who asks again.
         """
-        target = wish.target
-        since_ms = wish.began_ms
-        if wish.action is not FenceAction.ON and self._evidence.member(target) is None and target in self.news.lives:
-            since_ms = min(since_ms, max(self.news.lives[target][1], now_ms() - RECENT_MS))
+        target, past = wish.target, self.core.past
+        since_ms, recent_ms = wish.began_ms, now_ms() - RECENT_MS
         # A device may report its action late. By then, the node may have returned and been lost again.
-        newest = self.news.lives.get(target, (0, 0))[0]
-        return self.core.past.ended_since(target, wish.action, since_ms, newest)
+        newest, came_ms = self.news.lives.get(target, (0, 0))
+        if wish.action is not FenceAction.ON and self._evidence.member(target) is None and target in self.news.lives:
+            last = past.ended_since(target, wish.action, came_ms, newest)
+            if last is not None and self.news.has_driven_out(last, recent_ms):
+                return last
+            since_ms = min(since_ms, max(came_ms, recent_ms))
+        return past.ended_since(target, wish.action, since_ms, newest)
 
     def _who_sees_to(self, target: str, action: FenceAction) -> int | None:
         """Return the member that handles the request, or should do so; None for this node."""

@@ -97,6 +97,11 @@ class FenceNews:
         """Note who has left. Call this once for each view."""
         self._departures |= {member.name: (member.incarnation, now_ms()) for member in view.left}
 
+    def has_driven_out(self, event: Event, since_ms: int) -> bool:
+        """Return whether this fencing has ended an incarnation that left the view at `since_ms` or later."""
+        incarnation, left_ms = self._departures.get(event.target, (None, 0))
+        return event.final and event.life == incarnation and left_ms >= since_ms
+
     def answer_to_failure(self, target: str, failed_ms: int) -> Event | None:
         """Return the fencing that answers a failure which another program has seen, or None."""
         return failures.answer(self._past, target, failed_ms, self.lives.get(target), self._departures.get(target))
