@@ -48,7 +48,7 @@ class SavedState:
 
     def __init__(self, run_dir: Path) -> None:
         self.attributes = SavedValues(run_dir / "attributes.json")
-        """This node's transient attributes in the CIB."""
+        """This node's transient attributes in the CIB. ocf:vigil:Check reads the file, to save needless writes."""
         self.table = SavedValues(run_dir / "attribute-table.json")
         """This node's attributes that are private, or wait for a delay."""
         self.places = SavedValues(run_dir / "places.json")

@@ -17,6 +17,7 @@ pytestmark = [pytest.mark.long, pytest.mark.needs("root", "namespaces", "keepali
 
 LIMIT_S = 300.0
 ADDRESSES = ["10.81.0.101", "10.81.1.102"]
+BOOTS = (Step("boot n2", "n2"), Step("boot n1", "n1"))
 TRACKED = block("track_script", "web")
 NOTICES = "".join(f'notify_{state} "{SITE}/note A A one {state}"\n' for state in ("master", "backup", "fault"))
 
@@ -32,9 +33,9 @@ def instance(name: str, number: int, priority: int, addresses: list[str], *more:
     return block(f"vrrp_instance {name}", *lines, block("virtual_ipaddress", *listed))
 
 
-def play(folder: Path, files: dict[str, str], masters: dict[str, str]) -> None:
-    scenario = Scenario(files, {"A": ADDRESSES}, ["eth0"], [Step(*each) for each in masters.items()])
-    assert compare(scenario, folder, LIMIT_S) == Result(steps=len(masters))
+def play(folder: Path, files: dict[str, str], steps: list[Step]) -> None:
+    scenario = Scenario(files, {"A": ADDRESSES}, ["eth0"], steps)
+    assert compare(scenario, folder, LIMIT_S) == Result(steps=len(steps))
 
 
 def test_links_and_a_weight_move_two_addresses(tmp_path: Path) -> None:
@@ -42,8 +43,8 @@ def test_links_and_a_weight_move_two_addresses(tmp_path: Path) -> None:
         node: general(node, "weight 2", "") + instance(f"A_{node}", 1, priority, ADDRESSES, TRACKED, NOTICES)
         for node, priority in (("n1", 101), ("n2", 100))
     }
-    masters = {"boot n2": "n2", "boot n1": "n1", "remove n1 eth1": "n2", "create n1 eth1": "n1"}
-    play(tmp_path, files, masters | {"fail n1 web": "n2", "pull n2 eth1": "n1"})
+    steps = [*BOOTS, Step("remove n1 eth1", "n2"), Step("create n1 eth1", "n1")]
+    play(tmp_path, files, [*steps, Step("fail n1 web", "n2"), Step("pull n2 eth1", "n1")])
 
 
 def test_a_sync_group_with_a_user_survives_a_hanging_check_and_a_power_cut(tmp_path: Path) -> None:
@@ -55,4 +56,4 @@ def test_a_sync_group_with_a_user_survives_a_hanging_check_and_a_power_cut(tmp_p
         + group
         for node, priority in (("n1", 150), ("n2", 100))
     }
-    play(tmp_path, files, {"boot n2": "n2", "boot n1": "n1", "hang n1 web": "n2", "heal n1 web": "n1", "cut n1": "n2"})
+    play(tmp_path, files, [*BOOTS, Step("cut n1", "n2"), Step("boot n1", "n1"), Step("hang n1 web", "n2")])

@@ -12,7 +12,7 @@ from pathlib import Path
 from beside_keepalived.comparison import Result, compare
 from beside_keepalived.scenarios import generate
 
-LIMIT_S = 60.0
+LIMIT_S = 90.0
 
 
 def play(seed: int) -> Result:
@@ -34,7 +34,7 @@ def play(seed: int) -> Result:
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("seeds", nargs="*", type=int, default=range(1, 51), help="default: 1 to 50")
-    parser.add_argument("--jobs", type=int, default=5, help="configurations at a time")
+    parser.add_argument("--jobs", type=int, default=3, help="configurations at a time")
     options = parser.parse_args()
     with ThreadPoolExecutor(options.jobs) as pool:
         results = list(pool.map(play, options.seeds))

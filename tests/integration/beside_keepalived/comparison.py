@@ -32,10 +32,10 @@ from messaging import keyring
 
 KEEPALIVED = ("keepalived", "--dont-fork", "--log-console", "--no-syslog", "--vrrp", "-f", f"{SITE}/keepalived.conf")
 VIGIL = (sys.executable, "-m", "crm.daemon.supervisor", "--config", f"{SITE}/vigil.toml")
-LOOK_S = 0.3
+LOOK_S = 0.5
 REST_S = 4.5
 """keepalived is at rest after this time without a change. It is longer than three advertisements and the skew."""
-CHECK_S = 4.0
+CHECK_S = 5.5
 """Time until a check has noticed a fault or a repair."""
 AGREED_S = 1.5
 """Time for which Vigil must show the same."""

@@ -7,6 +7,7 @@ no process. The switches and machines end with this process, because they wait f
 from __future__ import annotations
 
 import ipaddress
+import os
 import re
 import subprocess
 from collections.abc import Sequence
@@ -130,8 +131,10 @@ class Room:
 
 def _started(*command: str) -> subprocess.Popen[bytes]:
     """Start a command, and wait for the line that it prints when its namespaces exist."""
+    # With PYTHONPATH, the commands of agents could not use the warm process.
+    plain = {"PATH": os.environ["PATH"], "LANG": "C.UTF-8"}
     process = subprocess.Popen(
-        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, cwd="/", start_new_session=True
+        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0, cwd="/", env=plain, start_new_session=True
     )
     assert process.stdout is not None
     assert process.stdout.readline(), f"{command[0]} has ended"

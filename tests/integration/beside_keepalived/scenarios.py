@@ -80,7 +80,8 @@ class _Generator:
 
     def script(self, name: str) -> str:
         more = (self.maybe(0.5, self.weight()), self.maybe(0.2, "rise 2"), self.maybe(0.2, "user daemon"))
-        return block(f"vrrp_script {name}", f'script "{SITE}/check {name}"', "interval 2", "timeout 2", *more)
+        # With a timeout as long as the interval, keepalived can take the end of a killed run for a new failure.
+        return block(f"vrrp_script {name}", f'script "{SITE}/check {name}"', "interval 3", "timeout 2", *more)
 
     def tracking(self) -> str:
         scripts = [f"{name} {self.maybe(0.15, self.weight())}" for name in self.checks]

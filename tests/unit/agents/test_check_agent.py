@@ -15,6 +15,7 @@ import pytest
 from agents.paths import AgentPaths
 from agents.runner import Runner
 from agents.types import AgentId, OcfCode, Operation, OperationResult
+from crm.daemon.saved_state import SavedState
 
 CHECK = AgentId.parse("ocf:vigil:Check")
 
@@ -29,7 +30,7 @@ class Node:
         tool = self.folder / "attrd_updater"
         tool.write_text(f'#!/bin/sh\nshift 2\necho "$@" >> {self.folder}/told\n')
         tool.chmod(0o755)
-        self.paths = AgentPaths(rsctmp=self.folder / "state", tools=self.folder)
+        self.paths = AgentPaths(rsctmp=self.folder / "state", tools=self.folder, run_dir=self.folder)
 
     def run(self, action: str, command: str, interval_ms: int = 0, **parameters: str) -> OperationResult:
         operation = Operation(
@@ -91,6 +92,17 @@ def test_a_result_that_the_cluster_has_forgotten_is_written_again(node: Node, in
     (node.folder / "told").unlink()
     assert node.run("monitor", "false", interval_ms).ok
     assert node.told == ["-U 0"]
+
+
+@pytest.mark.parametrize(
+    ("known", "told"), [({"check": "0"}, []), ({"check": "1"}, ["-U 0"]), ({"recheck": "0"}, ["-U 0"])]
+)
+def test_a_monitor_writes_unless_the_cluster_has_its_result(node: Node, known: dict[str, str], told: list[str]) -> None:
+    assert node.run("start", "false").ok
+    (node.folder / "told").unlink()
+    SavedState(node.folder).attributes.save(known)
+    assert node.run("monitor", "false", 2000).ok
+    assert node.told == told
 
 
 @pytest.mark.needs("pgrep")
