@@ -56,7 +56,8 @@ class _Translator:
 
     def __init__(self, conf: Conf) -> None:
         self.conf = conf
-        self.tracking = Tracking(conf)
+        self.deadtime_ms = self._deadtime()
+        self.tracking = Tracking(conf, self.deadtime_ms)
         self.owners: list[Owner] = []
         self.nics: dict[str, str] = {}  # by address
 
@@ -91,10 +92,9 @@ class _Translator:
         self.conf.statements += balanced.statements
         self.conf.places |= balanced.places
         add_mail(self.conf)
-        deadtime_ms = self._deadtime()
-        settings = {"timers": {"deadtime_ms": deadtime_ms}}
+        settings = {"timers": {"deadtime_ms": self.deadtime_ms}}
         # A node that boots alone has waited for `initdead_ms` already, and would wait for 20 s more.
-        options = f"fencing-enabled=false no-quorum-policy=ignore dc-deadtime={math.ceil(deadtime_ms / 1000)}s"
+        options = f"fencing-enabled=false no-quorum-policy=ignore dc-deadtime={math.ceil(self.deadtime_ms / 1000)}s"
         report_unread(self.conf)
         return Found(
             name="",

@@ -6,6 +6,7 @@ that attribute means for one node. `keepalived_election` turns the tracks into l
 
 from __future__ import annotations
 
+import math
 import re
 import shlex
 from collections.abc import Iterator, Mapping
@@ -27,7 +28,7 @@ from crm.shell.importing.keepalived_conf import (
 from crm.shell.importing.keepalived_scripts import user_of
 
 DEFINITIONS: Final = {"track_script": "vrrp_script", "track_process": "vrrp_track_process"}
-LINK_INTERVAL_S: Final = "2"
+LINK_INTERVAL_S: Final = 2
 MIN_SCRIPT_S: Final = 5
 """Shortest time limit in seconds for a script without `timeout`.
 
@@ -65,8 +66,9 @@ Tracks = Mapping[str, tuple[Track, ...]]
 class Tracking:
     """Adds the checks for tracked objects. All instances share them."""
 
-    def __init__(self, conf: Conf) -> None:
+    def __init__(self, conf: Conf, deadtime_ms: int) -> None:
         self.conf = conf
+        self.deadtime_ms = deadtime_ms
         self.checks: dict[tuple[str, str], Check] = {}  # by the kind and the name of the object
 
     def of(self, unit: Unit) -> Tracks:
@@ -160,7 +162,12 @@ class Tracking:
     def _link(self, nic: str, place: Place) -> Check:
         """Return the check of a link. A missing interface is a result like any other, and no failure of a resource."""
         command = f"ip -o link show dev {nic} | grep -q LOWER_UP"
-        return self.check(("track_interface", f"link-{nic}"), command, LINK_INTERVAL_S, place)
+        # A node whose cable is back must first listen for the others, as in VRRP. Otherwise it takes the addresses
+        # while it is still alone.
+        has_vrrp = any(_own_interface(block) == nic for each in self.conf.instances for block in each.blocks.values())
+        rise = {"rise": str(1 + math.ceil(self.deadtime_ms / 1000 / LINK_INTERVAL_S))} if has_vrrp else {}
+        more = {file.node: rise for file in self.conf.files}
+        return self.check(("track_interface", f"link-{nic}"), command, str(LINK_INTERVAL_S), place, more)
 
     def check(
         self,

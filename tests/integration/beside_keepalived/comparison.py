@@ -37,6 +37,8 @@ REST_S = 4.5
 """keepalived is at rest after this time without a change. It is longer than three advertisements and the skew."""
 CHECK_S = 5.5
 """Time until a check has noticed a fault or a repair."""
+LISTEN_S = 7.0
+"""Time until a node whose link is back takes part in elections."""
 AGREED_S = 1.5
 """Time for which Vigil must show the same."""
 MAX_PACE = 1.5
@@ -148,7 +150,9 @@ class _Play:
             if step.master:
                 rests = all(holders == [step.master] for key, holders in old.items() if len(key) == 2)
             else:
-                rests = now - old_at > REST_S
+                rests = now - old_at > REST_S and (
+                    now - began > LISTEN_S or not step.text.startswith(("plug", "create"))
+                )
             keys = sorted(key for key in old | new if old.get(key, []) != new.get(key, []))
             if rests and not keys and now - new_at > AGREED_S:
                 return []

@@ -58,6 +58,12 @@ def test_a_weight_in_a_sync_group_counts_only_on_demand(tmp_path: Path, switch: 
     assert ("because the instance is in a sync group" in said) is not bool(switch)
 
 
+@pytest.mark.parametrize(("advert_s", "rise"), [(1, 3), (4, 7)])
+def test_a_node_whose_cable_is_back_listens_before_it_takes_part(tmp_path: Path, advert_s: int, rise: int) -> None:
+    site, _ = of(tmp_path, instance("A", 1, "192.0.2.1 dev eth3", f"advert_int {advert_s}"))
+    assert f"attribute=link-eth0 rise={rise} " in site and site.count("rise=") == 1
+
+
 def test_a_script_has_its_own_user_or_the_general_one(tmp_path: Path) -> None:
     scripts = "notify_master /m\n notify_backup /b root\n notify_fault /f mail adm"
     site, _ = of(tmp_path, "global_defs {\n script_user www\n}\n" + instance("A", 1, "192.0.2.1", scripts))
