@@ -1,17 +1,22 @@
-"""Builds the small C program that starts commands without Python: `python -m crm.warm.build`.
+"""Builds the small C program that starts commands without Python.
 
-It builds `client.c` and puts it in the place of the scripts that were installed for the commands. Without a compiler
-the scripts stay: they do the same, and take the time of an interpreter's start. The agent of virtual addresses gets
-`vigil-announce` in the same way (`agents/announce.c`).
+It builds `client.c` and puts it in the place of the scripts for the commands. Without a compiler the scripts stay: they
+do the same, and take the time of an interpreter's start. The agent of virtual addresses gets `vigil-announce` in the
+same way (`agents/announce.c`).
+
+`setup.py` does this for each wheel. `python -m crm.warm.build` does it for an existing or editable installation.
 """
 
 from __future__ import annotations
 
 import argparse
+import os
+import shlex
 import shutil
 import subprocess
 import sys
 import tempfile
+from collections.abc import Sequence
 from pathlib import Path
 
 from crm.warm.commands import COMMANDS
@@ -19,6 +24,37 @@ from crm.warm.commands import COMMANDS
 COMPILERS = ("cc", "gcc", "clang")
 ANNOUNCE = "vigil-announce"
 """Program that resource agents use. It is installed beside the interpreter, and is not for users."""
+START = "vigil-start"
+"""Script beside the commands. Its first line tells them the interpreter, which a wheel cannot know in advance."""
+_SCRIPT = "import sys\nfrom crm.warm.client import main\ndel sys.argv[0]\nmain()\n"
+
+
+def build(into: Path, python: str, commands: Sequence[str]) -> tuple[str, ...]:
+    """Put the compiled programs into a folder, and return the names of the new files. `CC` selects the compiler."""
+    files: dict[str, bytes] = {}
+    if client := _compiled(Path(__file__).with_name("client.c")):
+        files = {START: os.fsencode(f"#!{python}\n{_SCRIPT}"), **dict.fromkeys(commands, client)}
+    if announce := _compiled(Path(__file__).parents[2] / "agents/announce.c"):
+        files[ANNOUNCE] = announce
+    for name, content in files.items():
+        fresh = into / f".{name}.new"
+        fresh.write_bytes(content)
+        fresh.chmod(0o755)
+        fresh.replace(into / name)
+    return tuple(files)
+
+
+def _compiled(source: Path) -> bytes | None:
+    compiler = shlex.split(os.environ.get("CC", "")) or [next(filter(shutil.which, COMPILERS), COMPILERS[0])]
+    with tempfile.TemporaryDirectory() as folder:
+        program = Path(folder, "program")
+        flags = ("-O2", "-Wall", "-Wextra", "-s", f'-DSTART="{START}"')
+        try:
+            subprocess.run([*compiler, *flags, "-o", program, source], check=True)
+            return program.read_bytes()
+        except (OSError, subprocess.CalledProcessError):
+            sys.stderr.write(f"{compiler[0]} is missing or has failed: Python does the work of {source.name}, slower\n")
+            return None
 
 
 def main() -> int:
@@ -27,28 +63,7 @@ def main() -> int:
     parser.add_argument("--into", type=Path, default=Path(sys.executable).parent, help="folder of the commands")
     parser.add_argument("--python", default=sys.executable, help="interpreter of the installation")
     options = parser.parse_args()
-    compiler = next((found for name in COMPILERS if (found := shutil.which(name))), None)
-    if compiler is None:
-        sys.stderr.write("no C compiler: commands start through Python, which takes longer\n")
-        return 0
-    sources = {
-        Path(__file__).with_name("client.c"): [name for name in COMMANDS if (options.into / name).exists()],
-        Path(__file__).parents[2] / "agents/announce.c": [ANNOUNCE],
-    }
-    for source, names in sources.items():
-        with tempfile.TemporaryDirectory() as folder:
-            program = Path(folder, "program")
-            flags = ("-O2", "-Wall", "-Wextra", "-s", f'-DPYTHON="{options.python}"')
-            done = subprocess.run(
-                [compiler, *flags, "-o", program, source], check=False, capture_output=True, text=True
-            )
-            if done.returncode:
-                sys.stderr.write(f"{', '.join(names)}: Python does this, since {compiler} failed:\n{done.stderr}")
-                continue
-            for name in names:
-                fresh = options.into / f".{name}.new"
-                shutil.copy(program, fresh)
-                fresh.replace(options.into / name)
+    build(options.into, options.python, [name for name in COMMANDS if (options.into / name).exists()])
     return 0
 
 

@@ -1,16 +1,18 @@
 /* The start of a command without starting Python: ask the node's warm process to run it, else become Python.
 
-   The same as client.py, where the protocol is written down. Built by `python -m crm.warm.build`, which defines PYTHON, the interpreter of this installation. */
+   The same as client.py, where the protocol is written down. Built by build.py, which defines START, the name of a script beside this program. */
 
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
 #include <libgen.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/auxv.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/time.h>
@@ -23,6 +25,23 @@
 
 extern char **environ;
 static volatile pid_t command; /* the process that runs the command */
+static char script[PATH_MAX + sizeof START];
+static char python[PATH_MAX]; /* the interpreter of this installation */
+
+/* Read the interpreter from the first line of the script. Return 0 if that line does not name it. */
+static int find_python(void) {
+    if (!realpath((const char *)getauxval(AT_EXECFN), script) && !realpath("/proc/self/exe", script))
+        return 0;
+    strcpy(strrchr(script, '/') + 1, START);
+    int file = open(script, O_RDONLY | O_CLOEXEC);
+    if (file < 0)
+        return 0;
+    ssize_t length = pread(file, python, sizeof python - 1, strlen("#!"));
+    close(file);
+    python[strcspn(python, "\n")] = 0;
+    /* Some installers add options, or start the interpreter through a shell if its path has blanks. */
+    return length > 0 && strcmp(python, "/bin/sh") && !access(python, X_OK);
+}
 
 static void pass_on(int number) {
     int kept = errno;
@@ -69,12 +88,12 @@ static int append(char *body, size_t *used, const char *text) {
 }
 
 static char *request(int count, char **words, size_t *used) {
-    char *body = malloc(LIMIT), home[] = PYTHON, number[16];
+    char *body = malloc(LIMIT), home[sizeof python], number[16];
     if (!body)
         return NULL;
     mode_t mask = umask(077);
     umask(mask);
-    int fits = append(body, used, dirname(home));
+    int fits = append(body, used, dirname(strcpy(home, python)));
     snprintf(number, sizeof number, "%u", (unsigned)mask);
     fits = fits && append(body, used, number);
     snprintf(number, sizeof number, "%d", count);
@@ -176,15 +195,20 @@ static void ask(int count, char **words) {
 }
 
 int main(int count, char **words) {
-    if (count > 0 && !getenv("VIGIL_COLD"))
+    int found = find_python();
+    if (found && count > 0 && !getenv("VIGIL_COLD"))
         ask(count, words);
-    static char *start[] = {PYTHON, "-P", "-c", "import sys; del sys.argv[0]; from crm.warm.commands import main; main()"};
+    static char *start[] = {python, "-P", "-c", "import sys; del sys.argv[0]; from crm.warm.commands import main; main()"};
     char **all = calloc((size_t)count + 5, sizeof *all);
     if (!all)
         return 126;
     memcpy(all, start, sizeof start);
     memcpy(all + 4, words, (size_t)count * sizeof *words);
-    execv(PYTHON, all);
-    fprintf(stderr, "%s: cannot start %s: %s\n", count ? words[0] : "vigil", PYTHON, strerror(errno));
+    if (!found) { /* the script does the same, but slower */
+        all += 3;
+        all[0] = script;
+    }
+    execv(all[0], all);
+    fprintf(stderr, "%s: cannot start %s: %s\n", count ? words[0] : "vigil", all[0], strerror(errno));
     return 127;
 }

@@ -45,7 +45,7 @@ class Sources:
         assert ran.returncode == 0, f"{words}: {ran.stdout}{ran.stderr}"
         return ran.stdout
 
-    def installed(self, what: str | Path, environment: Path, *, used: bool) -> Path:
+    def installed(self, what: str | Path, environment: Path, *, used: bool, **more: str) -> Path:
         """Install Vigil and return the folder of its modules. They are compiled if `used` is true.
 
         The libraries come from the tests' own environment, so no test has to download them.
@@ -53,7 +53,7 @@ class Sources:
         self.run(sys.executable, "-m", "venv", "--without-pip", environment)
         pip = (sys.executable, "-m", "pip", "--python", environment / "bin" / "python", "--disable-pip-version-check")
         compiled = () if used else ("--no-compile",)
-        self.run(*pip, "install", "--quiet", "--no-deps", "--no-build-isolation", *compiled, what)
+        self.run(*pip, "install", "--quiet", "--no-deps", "--no-build-isolation", *compiled, what, **more)
         (modules,) = environment.glob("lib/python3*/site-packages")
         (modules / "libraries.pth").write_text(sysconfig.get_path("purelib") + "\n")
         return modules
@@ -64,7 +64,7 @@ def sources(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Sources]:
     folder = tmp_path_factory.mktemp("from")
     subprocess.run(["git", "clone", "--quiet", ROOT, folder / "clone"], check=True, capture_output=True)
     pip = (sys.executable, "-m", "pip", "--disable-pip-version-check")
-    subprocess.run([*pip, "install", "--quiet", "--target", folder / "tools", "setuptools>=75"], check=True)
+    subprocess.run([*pip, "install", "--quiet", "--target", folder / "tools", "setuptools>=77.0.3"], check=True)
     yield Sources(folder / "clone", folder / "tools")
 
 
@@ -95,6 +95,16 @@ def test_a_service_survives_from_wheel_sdist_and_git_url(sources: Sources, tmp_p
     # All three installations have the same files, so one run is enough.
     assert found["wheel"] == found["sdist"] == found["url"]
     main_job(tmp_path / "url" / "bin" / "crm", sources)
+
+
+@pytest.mark.needs("cc")
+@pytest.mark.parametrize(("compiler", "beginning"), [("cc", b"\x7fELF"), ("no-such-compiler", b"#!")])
+def test_pip_compiles_the_commands_if_it_can(sources: Sources, tmp_path: Path, compiler: str, beginning: bytes) -> None:
+    sources.installed(sources.clone, tmp_path / "with blank", used=False, CC=compiler)
+    link = tmp_path / "crm_error"
+    link.symlink_to(tmp_path / "with blank/bin/crm_error")
+    assert link.read_bytes().startswith(beginning)
+    assert sources.run(link, "0", VIGIL_RUN_DIR=str(tmp_path)) == "OK\n"
 
 
 def main_job(crm: Path, sources: Sources) -> None:

@@ -1,0 +1,43 @@
+"""Adds the compiled commands (crm/warm/build.py) to the wheel, if a C compiler works. pyproject.toml has the rest."""
+
+import shutil
+import sys
+import sysconfig
+from pathlib import Path
+
+from setuptools import setup
+from setuptools.command.bdist_wheel import bdist_wheel
+
+sys.path.insert(0, str(Path(__file__).parent))
+
+from crm.warm.build import build
+from crm.warm.commands import COMMANDS
+
+
+def name_of(entry_point: str) -> str:
+    return entry_point.partition("=")[0].strip()
+
+
+class WheelWithPrograms(bdist_wheel):
+    programs: tuple[str, ...] = ()
+
+    def run(self) -> None:
+        scripts = Path(self.bdist_dir, self.data_dir, "scripts")
+        shutil.rmtree(scripts, ignore_errors=True)  # A failed build leaves its files.
+        scripts.mkdir(parents=True)
+        declared = map(name_of, self.distribution.entry_points["console_scripts"])
+        # An installer replaces `#!python` by its interpreter (PEP 427).
+        self.programs = build(scripts, "python", [name for name in declared if name in COMMANDS])
+        if self.programs and not self.plat_name_supplied:
+            self.plat_name, self.plat_name_supplied = sysconfig.get_platform(), True
+        super().run()
+
+    def write_wheelfile(self, wheelfile_base: str, *more: str) -> None:
+        """Also remove the entry points of the compiled commands. The installer would write scripts over them."""
+        super().write_wheelfile(wheelfile_base, *more)
+        file = Path(wheelfile_base, "entry_points.txt")
+        lines = file.read_text(encoding="utf-8").splitlines(keepends=True)
+        file.write_text("".join(line for line in lines if name_of(line) not in self.programs), encoding="utf-8")
+
+
+setup(cmdclass={"bdist_wheel": WheelWithPrograms})
