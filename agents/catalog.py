@@ -14,7 +14,7 @@ from typing import Final
 
 from agents import linux_ha
 from agents.environment import base_environment
-from agents.paths import SHIPPED_FENCE, SHIPPED_OCF, SHIPPED_PROVIDER, AgentPaths
+from agents.paths import SHIPPED_FENCE, SHIPPED_OCF, SHIPPED_PROVIDER, STAND_INS, AgentPaths
 from agents.process import run_process
 from agents.types import AgentId, Standard
 
@@ -39,7 +39,7 @@ def ocf_agents(paths: AgentPaths, provider: str) -> list[str]:
     folders = [folder / provider for folder in paths.provider_folders()]
     if provider == SHIPPED_PROVIDER:
         folders.append(SHIPPED_OCF)
-    return _programs(folders)
+    return sorted({*_programs(folders), *(name for owner, name in STAND_INS if owner == provider)})
 
 
 def lsb_agents(paths: AgentPaths) -> list[str]:

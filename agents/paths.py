@@ -23,7 +23,7 @@ SHIPPED_OCF: Final = HERE / "ocf"
 SHIPPED_PROVIDER: Final = "vigil"
 SHIPPED_ALERTS: Final = HERE / "alerts"
 SHIPPED_FENCE: Final = HERE.parent / "fencing" / "plugins"
-STAND_INS: Final = {("pacemaker", "controld"): "DLM"}
+STAND_INS: Final = {("pacemaker", "controld"): SHIPPED_OCF / "DLM", ("pacemaker", "remote"): HERE / "built_in/remote"}
 """Agents that come only with Pacemaker's daemons, and our agents that run if they are not installed."""
 
 ENV_OCF_PATH: Final = "VIGIL_OCF_PATH"
@@ -37,6 +37,31 @@ ENV_RSCTMP: Final = "HA_RSCTMP"
 ENV_SBIN: Final = "HA_SBIN_DIR"
 DEFAULT_RUN_DIR: Final = Path("/run/vigil")
 SYSTEM_PATH: Final = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+PACEMAKERS_COMMANDS: Final = (
+    "attrd_updater",
+    "cibadmin",
+    "cibsecret",
+    "crm_attribute",
+    "crm_diff",
+    "crm_error",
+    "crm_failcount",
+    "crm_master",
+    "crm_mon",
+    "crm_node",
+    "crm_report",
+    "crm_resource",
+    "crm_rule",
+    "crm_shadow",
+    "crm_simulate",
+    "crm_standby",
+    "crm_ticket",
+    "crm_verify",
+    "crmadmin",
+    "iso8601",
+    "pacemakerd",
+    "stonith_admin",
+)
+"""The commands that Vigil has in common with Pacemaker."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,8 +124,8 @@ class AgentPaths:
     def ocf_candidates(self, provider: str, name: str) -> tuple[Path, ...]:
         """Return every possible path of an agent, in the order of the search."""
         found = tuple(folder / provider / name for folder in self.provider_folders())
-        shipped = name if provider == SHIPPED_PROVIDER else STAND_INS.get((provider, name))
-        return found if shipped is None else (*found, SHIPPED_OCF / shipped)
+        shipped = SHIPPED_OCF / name if provider == SHIPPED_PROVIDER else STAND_INS.get((provider, name))
+        return found if shipped is None else (*found, shipped)
 
     def fence_candidates(self, name: str) -> tuple[Path, ...]:
         return tuple(folder / name for folder in self.fence_search)

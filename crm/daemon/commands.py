@@ -14,32 +14,10 @@ import sys
 from pathlib import Path
 from typing import Final
 
+from agents.paths import PACEMAKERS_COMMANDS
 from crm.api.client import COMMANDS_FOLDER
 
-COMMANDS: Final = (
-    "attrd_updater",
-    "cibadmin",
-    "cibsecret",
-    "crm_attribute",
-    "crm_diff",
-    "crm_error",
-    "crm_failcount",
-    "crm_master",
-    "crm_mon",
-    "crm_node",
-    "crm_report",
-    "crm_resource",
-    "crm_rule",
-    "crm_shadow",
-    "crm_simulate",
-    "crm_standby",
-    "crm_ticket",
-    "crm_verify",
-    "crmadmin",
-    "iso8601",
-    "pacemakerd",
-    "stonith_admin",
-)
+COMMANDS: Final = PACEMAKERS_COMMANDS
 RENAMED: Final = {"dlm_stonith": "vigil-dlm-fence"}
 """Programs of other packages that would ask Pacemaker's daemons, with the commands that take their place."""
 

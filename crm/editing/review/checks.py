@@ -28,7 +28,7 @@ from crm.cib import verify, xml
 from crm.cib.report import ReportItem, Severity
 from crm.editing.catalogue import Catalogue, UnknownAgentError, agent_of
 from crm.editing.configuration import Configuration
-from crm.editing.review import lock_manager, self_starting
+from crm.editing.review import lock_manager, self_starting, unreached
 from crm.editing.review.ineffective_settings import overlooked
 from crm.policy.settings import Settings
 from crm.verbs import fence_devices, lifecycle
@@ -121,6 +121,7 @@ def check_agents(
     yield from _alerts(root, only)
     yield from fence_devices.mistakes(root, only)
     yield from self_starting.find(root, only)
+    yield from unreached.find(root, only)
     yield from lock_manager.without_corosync(root, only)
     default_ms = _default_ms(root)
     resources = xml.section(root, "resources")

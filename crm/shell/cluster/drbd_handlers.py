@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import glob
 import re
-import shutil
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from itertools import pairwise
 from pathlib import Path
 from typing import Final
+
+from crm.verbs.callers import Call, instead_of
 
 CONFIGURATION: Final = Path("/etc/drbd.conf")
 KERNEL_PATH: Final = "/sbin:/usr/sbin:/bin:/usr/bin"
@@ -28,28 +29,27 @@ _TOKEN: Final = re.compile(r'#.*|"((?:[^"\\]|\\.)*)"|([^\s;{}"#]+)')
 def problems(commands: Path, configuration: Path = CONFIGURATION, kernel_path: str = KERNEL_PATH) -> list[str]:
     """Return a text with the cure for each file whose handlers would not find the commands in the folder `commands`."""
     found: dict[Path, dict[str, str]] = {}
-    for file, handler, line in _settings(configuration, set()):
-        command = next((command for script, command in _CALLS.items() if script in line), None)
-        if command is not None and (wrong := _instead_of(commands / command, line, kernel_path)):
-            found.setdefault(file, {})[handler] = wrong
+    for file, handler, wrong in _wrong((commands,), configuration, kernel_path):
+        found.setdefault(file, {})[handler] = wrong
     return [
         f"{file}: DRBD's handlers ({', '.join(handlers)}) find {next(iter(handlers.values()))} and cannot reach Vigil, "
         f"so a broken replication link can freeze all writes. Begin their commands with  PATH={commands}:$PATH  "
-        "on every node"
+        "on every node, or run there:  vigil takeover commands"
         for file, handlers in found.items()
     ]
 
 
-def _instead_of(ours: Path, line: str, kernel_path: str) -> str:
-    """Return what a line of the shell finds in place of our command; empty if it finds ours."""
-    given = re.search(r"\bPATH='?([^\s;']+)", line)
-    path = given[1].replace("${PATH}", "$PATH").replace("$PATH", kernel_path) if given else kernel_path
-    for folder in path.split(":"):
-        if Path(folder).resolve() == ours.parent.resolve():  # Before a takeover this folder does not exist yet.
-            return ""
-        if program := shutil.which(ours.name, path=folder):
-            return "" if Path(program).resolve() == ours.resolve() else program
-    return f"no {ours.name}"
+def calls(ours: Collection[Path]) -> Iterator[Call]:
+    """Yield the handlers that miss Vigil, if its commands are in the folders `ours`."""
+    for file, handler, wrong in _wrong(ours, CONFIGURATION, KERNEL_PATH):
+        yield Call(f"DRBD's handler {handler} in {file}", wrong)
+
+
+def _wrong(ours: Collection[Path], configuration: Path, kernel_path: str) -> Iterator[tuple[Path, str, str]]:
+    for file, handler, line in _settings(configuration, set()):
+        command = next((command for script, command in _CALLS.items() if script in line), None)
+        if command is not None and (wrong := instead_of(command, line, kernel_path, ours)):
+            yield file, handler, wrong
 
 
 def _settings(file: Path, seen: set[Path]) -> Iterator[tuple[Path, str, str]]:

@@ -7,13 +7,15 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from crm.api.client import COMMANDS_FOLDER, socket_path
+from crm.api.client import socket_path
 from crm.api.errors import PERMISSION_DENIED, ApiError
+from crm.cib import xml
 from crm.shell.cluster import drbd_handlers, usable
 from crm.shell.cluster.daemons import lack_vigild
 from crm.shell.cluster.level import program
 from crm.shell.shell import Shell
-from crm.verbs import fencing, secrets
+from crm.verbs import callers, fencing, secrets
+from crm.verbs.agents import node_paths
 from crm.verbs.status.findings import Code, Finding, Level, Verdict
 from crm.verbs.status.model import ClusterStatus
 from crm.verbs.status.read import read
@@ -84,7 +86,12 @@ def _of_this_machine(shell: Shell, status: ClusterStatus) -> Iterator[Finding]:
         yield Finding(Code.DAEMON_DOWN, Level.ERROR, "vigild", cause, f"Start it:  {program()} cluster start")
     for text in wrong_files(shell):
         yield Finding(Code.LOCAL_FILES, Level.WARNING, status.here, text, "Correct it before this node restarts.")
-    for text in drbd_handlers.problems(Path(socket_path(shell.run_dir)).with_name(COMMANDS_FOLDER)):
+    commands = callers.commands_folder(shell.run_dir)
+    configured = callers.of_cluster(shell.live.query_cib(), node_paths(shell.run_dir), (commands,))
+    calls = {f"{xml.describe(element)}: {call}": call for element, call in configured}
+    for text, call in (calls | {str(call): call for call in callers.of_machine((commands,))}).items():
+        yield Finding(Code.LOCAL_FILES, Level.WARNING, status.here, text, call.cure)
+    for text in drbd_handlers.problems(commands):
         yield Finding(Code.LOCAL_FILES, Level.WARNING, status.here, text, "It needs no restart: docs/recipes/drbd.md")
 
 
