@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: setup demo quick test test-all test-rest test-storage power-cut basic units computed machines undisturbed data-faults beside-keepalived database-gaps soak check format proto deb clean
+.PHONY: setup demo quick test test-all test-rest test-storage test-debian-13 test-oldest power-cut basic units computed machines undisturbed data-faults beside-keepalived database-gaps soak check format proto deb clean
 
 setup: $(STAMP)
 
@@ -62,6 +62,15 @@ test-storage: setup
 power-cut: setup
 	$(PYTEST) -q --tb=short tests/storage/test_drbd.py::test_a_power_cut_loses_nothing
 
+# The packages, the takeover, crmsh and pcs on Debian 13, and the RPMs.
+test-debian-13: setup
+	.ci/debian-13
+	$(PYTEST) -q tests/debian_13
+
+# An installation with the lower bounds of pyproject.toml.
+test-oldest: setup
+	.ci/oldest-libraries
+
 # Further seeds of all scopes on all cores, each for a third of MINUTES, from SEED on; fails when a checker did.
 MINUTES ?= 10
 SEED ?= 1000001
@@ -106,6 +115,7 @@ format: setup
 
 deb: setup
 	install/deb/build
+	install/deb/build-pacemaker
 
 clean:
 	rm -rf $(VENV) build dist *.egg-info .pytest_cache .mypy_cache .ruff_cache .hypothesis

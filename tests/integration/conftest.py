@@ -41,7 +41,7 @@ LONGEST = (
     *("test_console_daily", "test_console_forms", "test_data_faults", "test_postgresql_agent", "test_rolling_update"),
     *("test_database_wizards", "test_replicated_databases", "test_paf"),
     *("test_lab_survival", "test_recipes", "test_packages", "test_messaging_links", "test_daemon_kills"),
-    *("test_monitoring", "test_ansible", "test_beside_keepalived"),
+    *("test_monitoring", "test_ansible", "test_pacemakers_place", "test_beside_keepalived"),
     *("test_takeover", "test_exercises", "test_lab_services", "test_ocf_agents", "test_systemd", "test_installed"),
     *("test_console", "test_daemon_cluster", "test_lab_qdisk", "test_lab_bad_input", "test_earlier_version"),
     *("test_lab_agents", "test_fence_poison_pill", "test_clients_crmsh_pcs", "test_bundles", "test_daemon_vigild"),

@@ -50,7 +50,9 @@ class Router:
 
 
 @contextmanager
-def lan(folder: Path, addresses: Mapping[str, str]) -> Iterator[tuple[dict[str, Server], Router]]:
+def lan(
+    folder: Path, addresses: Mapping[str, str], system: Path = Path("/")
+) -> Iterator[tuple[dict[str, Server], Router]]:
     router = Router(f"vigil-{folder.parent.name}-{folder.name}")
     subprocess.run(["ip", "netns", "add", router.name], check=True)
     try:
@@ -64,7 +66,7 @@ def lan(folder: Path, addresses: Mapping[str, str]) -> Iterator[tuple[dict[str, 
             servers = {}
             for name, address in addresses.items():
                 (folder / name).mkdir(parents=True)
-                server = servers[name] = stack.enter_context(Server(folder / name))
+                server = servers[name] = stack.enter_context(Server(folder / name, system=system))
                 peer = ("peer", "name", "eth0", "netns", str(server.pid))
                 router.run("ip", "link", "add", name, "type", "veth", *peer)
                 router.run("ip", "link", "set", name, "master", "lan", "up")

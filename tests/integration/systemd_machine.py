@@ -35,19 +35,23 @@ NAMESPACES = ("--pid", "--mount", "--uts", "--ipc", "--net", "--cgroup")
 
 _BOOT = r"""
 set -e
-folder=$1 systemd=$2
-shift 2
+folder=$1 systemd=$2 system=$3
+shift 3
 mount --make-rprivate /
 mount -t tmpfs tmpfs "$folder"
 mkdir "$folder/upper" "$folder/work" "$folder/root"
-mount -t overlay overlay -o "lowerdir=/,upperdir=$folder/upper,workdir=$folder/work" "$folder/root"
+mount -t overlay overlay -o "lowerdir=$system,upperdir=$folder/upper,workdir=$folder/work" "$folder/root"
 cd "$folder/root"
 mount -t proc proc proc
 mount -o bind,ro proc/sys proc/sys
 mount -t sysfs -o ro sysfs sys
-mount -t tmpfs tmpfs sys/fs/cgroup
-mkdir sys/fs/cgroup/systemd
-mount -t cgroup -o none,name=systemd cgroup sys/fs/cgroup/systemd
+if [ "$system" = / ]; then
+    mount -t tmpfs tmpfs sys/fs/cgroup
+    mkdir sys/fs/cgroup/systemd
+    mount -t cgroup -o none,name=systemd cgroup sys/fs/cgroup/systemd
+else  # systemd 256 and newer refuse version 1
+    mount -t cgroup2 cgroup2 sys/fs/cgroup
+fi
 mount -t tmpfs -o mode=755 tmpfs run
 mount -t tmpfs -o mode=1777 tmpfs tmp
 mount --rbind /dev dev
@@ -80,6 +84,8 @@ class SystemdMachine(evidence.Witness):
     _outer: subprocess.Popen[bytes] | None = field(default=None, repr=False)
     _groups: tuple[Path, ...] = field(default=(), repr=False)
     kept: list[evidence.Section] | None = None
+    system: Path = Path("/")
+    """The root folder of the operating system."""
 
     def __enter__(self) -> Self:
         evidence.call(self)
@@ -87,6 +93,7 @@ class SystemdMachine(evidence.Witness):
         root.mkdir()
         self._groups = systemd_init.groups(f"-test-{os.getpid()}-{self.folder.name}")
         unshare = ["unshare", *NAMESPACES, "--fork", "--kill-child", "sh", "-c", _BOOT, "sh", str(root), str(SYSTEMD)]
+        unshare.append(str(self.system))
         unshare += sorted({str(ROOT), sys.prefix, sys.base_prefix} - {"/usr"})
         with (self.folder / "boot.log").open("wb") as log:
             self._outer = subprocess.Popen(

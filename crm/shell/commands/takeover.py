@@ -99,7 +99,7 @@ def detach(
         shell.say(
             f"copy {remotes.certificate(folder, remote)} to {remote} as /etc/vigil/remote.pem, mode 0600. "
             f"When all members run Vigil, there:  "
-            "systemctl disable --now pacemaker_remote; systemctl enable --now vigil-remote"
+            "systemctl disable --now pacemaker_remote; systemctl enable --now vigil-remote; vigil takeover commands"
         )
 
 
@@ -152,6 +152,25 @@ def attach(context: typer.Context, folder: Folder = FOLDER) -> None:
 
 
 @app.command()
+def commands(
+    context: typer.Context,
+    undo: Annotated[bool, typer.Option("--back", help="Restore what was there before.")] = False,
+) -> None:
+    """Put Vigil's commands into /usr/sbin of this machine, where other programs look for Pacemaker's."""
+    from crm.shell.takeover.commands import give_back, take
+
+    shell = shell_of(context)
+    if shell.host:
+        raise ShellError(f"this changes the machine on which you type it: log in to {shell.host}")
+    if undo:
+        give_back()
+        shell.say("/usr/sbin has the commands that it had before")
+    else:
+        take()
+        shell.say("/usr/sbin has Vigil's commands")
+
+
+@app.command()
 def back(context: typer.Context, folder: Folder = FOLDER) -> None:
     """On every node: stop Vigil, and start corosync and Pacemaker again. The services continue."""
     from crm.shell.takeover import remotes, steps
@@ -161,7 +180,7 @@ def back(context: typer.Context, folder: Folder = FOLDER) -> None:
         left = steps.back(shell, folder)
     for remote in remotes.with_certificate(folder):
         shell.say(
-            f"first, on {remote}:  systemctl disable --now vigil-remote; "
+            f"first, on {remote}:  systemctl disable --now vigil-remote; vigil takeover commands --back; "
             f"systemctl enable --now pacemaker_remote     (else its services would start a second time)"
         )
     shell.say("Pacemaker is running here; when it does everywhere, on one node:")

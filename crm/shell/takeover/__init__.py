@@ -8,6 +8,8 @@ Each step can be repeated, and `back` undoes all of them. Until the last step, n
     pacemaker   commands of the running Pacemaker cluster
     plan        Vigil's configuration, and what would be different
     steps       detach, switch, attach and back
+    commands    Vigil's commands in the place of Pacemaker's
+    programs    other programs that use Pacemaker
     carried     tickets and promotion scores
     sbd         fencing with SBD's disks, for vigil-sbd
 """

@@ -18,8 +18,8 @@ from crm.cib import xml
 from crm.shell.cluster.service import may_run
 from crm.shell.session import ShellError
 from crm.shell.takeover.carried import Carried
+from crm.shell.takeover.commands import FOLDER, are_taken, give_back, original
 
-FOLDER: Final = Path("/usr/sbin")
 COROSYNC_CONF: Final = Path("/etc/corosync/corosync.conf")
 SERVICES: Final = ("pacemaker", "corosync")
 """Services in the order in which they are stopped."""
@@ -33,15 +33,17 @@ POLL_S: Final = 0.5
 
 def ask(command: str, *words: str) -> str:
     """Run one of Pacemaker's commands and return its output. Raise ShellError with its message if it fails."""
-    path = FOLDER / command
+    path = original(command)
+    if path is None:
+        raise ShellError(f"Pacemaker's {FOLDER / command} is not there: run this on a node of the Pacemaker cluster")
     # These variables may select a shadow or a file, but only the running cluster counts here.
     environment = {name: value for name, value in os.environ.items() if name not in ("CIB_file", "CIB_shadow")}
     try:
         ended = subprocess.run(
             [path, *words], capture_output=True, text=True, check=False, timeout=LIMIT_S, env=environment
         )
-    except FileNotFoundError:
-        raise ShellError(f"{path} is not there: run this on a node of the Pacemaker cluster") from None
+    except OSError as error:
+        raise ShellError(f"cannot start {path}: {error.strerror}") from None
     except subprocess.TimeoutExpired:
         raise ShellError(f"{path} {' '.join(words)} has not ended after {LIMIT_S} s") from None
     if ended.returncode != 0:
@@ -80,12 +82,12 @@ def settle() -> None:
 
 
 def is_running() -> bool:
-    return may_run("pacemaker")
+    return not are_taken() and may_run("pacemaker")
 
 
 def stop_here() -> None:
     """Stop Pacemaker on this node and keep it off at the next boot. Start it again when it cannot be stopped."""
-    for service in SERVICES:
+    for service in SERVICES[1:] if are_taken() else SERVICES:
         ended = subprocess.run(["systemctl", "stop", service], capture_output=True, text=True, check=False)
         if ended.returncode != 0:
             start_here()
@@ -96,6 +98,7 @@ def stop_here() -> None:
 
 
 def start_here() -> None:
+    give_back()
     services = _services()
     subprocess.run(["systemctl", "enable", "--quiet", *services], check=False)
     ended = subprocess.run(["systemctl", "start", *reversed(services)], capture_output=True, text=True, check=False)

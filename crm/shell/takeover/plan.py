@@ -12,17 +12,15 @@ from typing import Final
 from lxml import etree
 
 from crm import config as configuration
-from crm.api.client import COMMANDS_FOLDER, DEFAULT_RUN_DIR
 from crm.editing.review import lock_manager
 from crm.policy.model import Primitive
 from crm.policy.render.summary import Summary
 from crm.policy.schedule import schedule
 from crm.policy.state import unpack
-from crm.shell.cluster import drbd_handlers
 from crm.shell.importing import detect, write
 from crm.shell.importing.found import FoundNode, NotUnderstoodError
 from crm.shell.session import ShellError
-from crm.shell.takeover import carried, guard, pacemaker, remotes, sbd
+from crm.shell.takeover import carried, guard, pacemaker, programs, remotes, sbd
 from crm.shell.takeover.carried import Carried
 from fencing.poison import settings
 
@@ -80,7 +78,7 @@ def make(corosync_conf: Path, given: Sequence[str], this_node: str = "") -> Plan
         for note in found.notes
         if note.needed and "cibadmin -Q" not in note.text and "has no name" not in note.text
     ]
-    notes += drbd_handlers.problems(Path(DEFAULT_RUN_DIR, COMMANDS_FOLDER))
+    notes += programs.notes(cib)
     own = for_vigil(cib, {node.name: str(node.id) for node in config.nodes})
     pills, why_not = sbd.convert(own, has_watcher=sbd.has_unit())
     if is_alone:

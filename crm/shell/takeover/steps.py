@@ -18,7 +18,7 @@ from crm.shell.cluster.level import CONFIG
 from crm.shell.loading import load_xml
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, wait_idle
-from crm.shell.takeover import carried, guard, pacemaker, remotes, sbd
+from crm.shell.takeover import carried, commands, guard, pacemaker, remotes, sbd
 from crm.shell.takeover.carried import Carried
 from crm.shell.takeover.plan import Plan, changes, where
 from crm.verbs.target import edit
@@ -101,7 +101,7 @@ def without_sbd(folder: Path) -> bool:
 
 
 def switch(shell: Shell, folder: Path, node: str) -> str:
-    """Stop Pacemaker on this node and start Vigil.
+    """Stop Pacemaker on this node, start Vigil, and put its commands in the place of Pacemaker's.
 
     If Vigil does not start, start Pacemaker again. Return the node's name.
     """
@@ -136,6 +136,11 @@ def switch(shell: Shell, folder: Path, node: str) -> str:
     made = setup.join(
         str(folder / "vigil.toml"), str(folder / "keys"), node, Path(CONFIG), None, force=True, then=begin
     )
+    try:
+        commands.take()
+    except ShellError as error:  # The node runs, and its agents have their commands.
+        why = "; ".join((error.message, *error.items))
+        shell.warn(f"{commands.FOLDER} may still have Pacemaker's commands: {why}. Try again:  vigil takeover commands")
     return made.node.name
 
 
@@ -206,9 +211,12 @@ def back(shell: Shell, folder: Path) -> list[str]:
     """
     state = _state(folder, missing={"tickets": {}, "attributes": {}})
     known = Carried(state["tickets"], state["attributes"])
-    if service.is_known() and service.may_run(service.NAME):
-        if not service.is_active():  # It would start beside Pacemaker, also after it has been disabled.
-            raise ShellError("vigild is starting; wait for it, or end it:  systemctl stop vigild")
+    runs = service.is_known() and service.may_run(service.NAME)
+    if runs and not service.is_active():  # It would start beside Pacemaker, also after it has been disabled.
+        raise ShellError("vigild is starting; wait for it, or end it:  systemctl stop vigild")
+    if not all(map(commands.original, ("pacemakerd", "cibadmin"))):
+        raise ShellError("Pacemaker is not installed here; first:  apt-get install pacemaker pacemaker-cli-utils")
+    if runs:
         cib = shell.session.query_cib()
         options = {pair.get("name"): pair.get("value") for pair in cib.iterfind("configuration/crm_config//nvpair")}
         if options.get("maintenance-mode") != "true" and cib.find("configuration/resources/*") is not None:
