@@ -92,6 +92,8 @@ class SystemdMachine(evidence.Witness):
         root = self.folder / "machine"
         root.mkdir()
         self._groups = systemd_init.groups(f"-test-{os.getpid()}-{self.folder.name}")
+        if self.system != Path("/"):
+            self._groups = self._groups[-1:]  # It sees only version 2.
         unshare = ["unshare", *NAMESPACES, "--fork", "--kill-child", "sh", "-c", _BOOT, "sh", str(root), str(SYSTEMD)]
         unshare.append(str(self.system))
         unshare += sorted({str(ROOT), sys.prefix, sys.base_prefix} - {"/usr"})
