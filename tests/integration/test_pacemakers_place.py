@@ -107,7 +107,7 @@ def vigil_answers(server: Server) -> None:
     assert 'id="job"' in typed(server, "cibadmin -Ql")
     assert "Vigil" in typed(server, "/usr/sbin/pacemakerd --version")
     await_text(server, "systemctl show -p ActiveState pacemaker", "=active")
-    assert shell(server, "pgrep -x 'pacemakerd|corosync'").stdout == ""
+    assert shell(server, "pidof pacemakerd corosync").stdout == ""
 
 
 def there_and_back(server: Server, clients: dict[str, str]) -> None:

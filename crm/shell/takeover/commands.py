@@ -46,6 +46,11 @@ RefuseManualStop=yes
 Type=oneshot
 ExecStart=/bin/true
 RemainAfterExit=yes
+# The services that Pacemaker has started are still in this unit's control group. systemd must leave them alone.
+KillMode=process
+SendSIGKILL=no
+OOMPolicy=continue
+TasksMax=infinity
 """
 _DROP_IN_TEXT: Final = f"""{_MARK}
 [Service]
