@@ -51,7 +51,7 @@ CLIENTS = {
     "crm configure property batch-limit=7": "",
     "crm configure primitive far ocf:pacemaker:remote params server=10.0.0.9 meta target-role=Stopped": "",
     "crm configure show": "primitive far",
-    "pcs property set stonith-timeout=70s": "",
+    "pcs property set cluster-delay=70s": "",
     "pcs stonith create power fence_virsh ip=10.0.0.254 username=u password=p pcmk_host_list=alpha --disabled": "",
     "pcs status": "fence_virsh",
     "vigil configure show": "batch-limit=7",
