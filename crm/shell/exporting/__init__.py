@@ -4,5 +4,5 @@ Theory of operation. `corosync_conf` and `pacemaker_cib` are pure functions. The
 line for each setting that has no counterpart there, so that nothing is dropped silently. `crm export` prints or writes
 both.
 
-    corosync_conf    from vigil.toml        pacemaker_cib    from the CIB
+    corosync_conf    from vigil.toml        pacemaker_cib    from the CIB, with pacemaker_syntax
 """

@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from typing import Final
 
 from crm import config as configuration
+from crm.config.addresses import parse_endpoint
 
 MAX_LINKS: Final = 8
+MIN_TOKEN_MS: Final = 250
+"""Shortest token that is written. corosync derives other times from it, and refuses any of them below 30 ms."""
+MAX_VALUE_BYTES: Final = 450
+"""Longest value. corosync reads lines of up to 512 bytes."""
+_UNWRITABLE: Final = re.compile(r"[{}\x00-\x1f]")
+"""Characters that no value can have: the file has no quotes or escapes."""
 ON: Final = {True: "1", False: "0"}
 
 
@@ -30,13 +38,17 @@ def _section(name: str, inside: list[str]) -> list[str]:
 
 def _totem(config: configuration.Config) -> Iterator[str]:
     yield "version: 2"
-    yield f"cluster_name: {config.cluster_name}"
+    yield f"cluster_name: {_cluster_name(config)}"
     yield "transport: knet"
-    yield f"token: {config.timers.deadtime_ms}"
+    yield f"token: {max(config.timers.deadtime_ms, MIN_TOKEN_MS)}"
     # Vigil's deadtime does not grow with the number of nodes.
     yield "token_coefficient: 0"
     yield "crypto_hash: sha256"
     yield f"crypto_cipher: {'none' if config.encryption == 'none' else 'aes256'}"
+
+
+def _cluster_name(config: configuration.Config) -> str:
+    return _UNWRITABLE.sub("_", config.cluster_name)
 
 
 def _networks(config: configuration.Config) -> list[int]:
@@ -79,9 +91,13 @@ def _quorum(config: configuration.Config, lost: list[str]) -> Iterator[str]:
         yield "allow_downscale: 1"
     breaker = quorum.tie_breaker
     if breaker.type == "arbiter":
-        host = breaker.address.rpartition(":")[0] if breaker.address.count(":") == 1 else breaker.address
+        endpoint = parse_endpoint(breaker.address, 1)  # corosync-qnetd has a port of its own.
+        host = breaker.address if endpoint is None else endpoint.host
+        prefer = "lowest" if breaker.prefer == "resources" else breaker.prefer
+        if prefer != breaker.prefer:
+            lost.append('quorum.tie_breaker.prefer = "resources": corosync-qnetd prefers the lowest id instead')
         votes = ["votes: 1"] if breaker.algorithm == "ffsplit" else []
-        net = _section("net", [f"host: {host}", f"algorithm: {breaker.algorithm}", f"tie_breaker: {breaker.prefer}"])
+        net = _section("net", [f"host: {host}", f"algorithm: {breaker.algorithm}", f"tie_breaker: {prefer}"])
         yield from _section("device", ["model: net", *votes, *net, *_heuristics(breaker, lost)])
         lost.append(
             f"quorum.tie_breaker: {host} needs corosync-qnetd in place of vigil-arbiter, "
@@ -94,7 +110,15 @@ def _heuristics(breaker: configuration.TieBreaker, lost: list[str]) -> Iterator[
 
     In corosync all programs must succeed, and they have one interval and one timeout.
     """
-    programs = breaker.heuristics
+    programs = []
+    for each in breaker.heuristics:
+        if _UNWRITABLE.search(each.program) or len(each.program.encode()) > MAX_VALUE_BYTES:
+            lost.append(
+                f"quorum.tie_breaker.heuristics: {each.program!r} is left out, because corosync.conf cannot hold it; "
+                f"put it into a script"
+            )
+        else:
+            programs.append(each)
     if not programs:
         return
     interval, timeout = max(each.interval_ms for each in programs), max(each.timeout_ms for each in programs)
@@ -111,6 +135,13 @@ def _heuristics(breaker: configuration.TieBreaker, lost: list[str]) -> Iterator[
 def _reported(config: configuration.Config) -> list[str]:
     """Return a line for each setting that corosync does not have."""
     found = []
+    if _cluster_name(config) != config.cluster_name:
+        found.append(f"cluster.name becomes {_cluster_name(config)}: corosync.conf cannot hold all its characters")
+    if config.timers.deadtime_ms < MIN_TOKEN_MS:
+        found.append(
+            f"timers.deadtime_ms = {config.timers.deadtime_ms} (or from failover_ms) is too short for corosync: "
+            f"the token is {MIN_TOKEN_MS} ms"
+        )
     breaker = config.quorum.tie_breaker
     if breaker.type == "ping":
         found.append(

@@ -1,17 +1,24 @@
 """Convert the CIB of a Vigil cluster to one that Pacemaker 2.1 accepts, with its names of options and agents, and
-without status."""
+without histories."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
+from contextlib import suppress
 from copy import deepcopy
 from pathlib import Path
 from typing import Final
 
 from lxml import etree
 
-from crm.cib import options
+from crm.cib import options, schema, xml
+from crm.cib.report import Severity
+from crm.cib.upgrades import Conversion
+from crm.policy.model import Clone
 from crm.policy.settings import Settings
+from crm.policy.values import parse_score
+from crm.shell.exporting.pacemaker_syntax import conform, spelling
+from crm.verbs.resources import state_in
 
 SCHEMA: Final = "pacemaker-3.9"
 """Newest schema that both Pacemaker 2.1 and 3.0 know."""
@@ -19,12 +26,34 @@ ONLY_HERE: Final = frozenset(
     ("crm-restart-grace", "cut-off-grace", "fencing-budget", "fencing-budget-window", "move-lifetime")
 )
 """Cluster properties that Pacemaker does not have."""
+NEWER: Final = frozenset(("node-pending-timeout", "fence-remote-without-quorum"))
+"""Cluster properties that only later versions than 2.1.5 have."""
+VALUES: Final = {("no-quorum-policy", "fence"): "suicide", ("fencing-action", "poweroff"): "off"}
+"""Values that only one of Pacemaker 2.1 and 3.0 knows, and the synonyms that both know."""
+LEAST: Final = {"cluster-ipc-limit": 1, "fencing-max-attempts": 1, "migration-threshold": 0}
+"""Smallest values that Pacemaker takes."""
 META_ONLY_HERE: Final = frozenset(("failure-expiry", "probes"))
 """Options of resources and alerts that Pacemaker does not have."""
 OF_THE_CLUSTER: Final = frozenset(("cluster-infrastructure", "dc-version", "have-watchdog", "last-lrm-refresh"))
 """Properties that a running cluster writes itself."""
+_REQUIRES: Final = (
+    "meta_attributes/nvpair[@name='requires'][contains(translate(@value, 'FENCIG', 'fencig'), 'fencing')]"
+)
+DISCOURAGED: Final = {
+    "node[@type='ping']": "the type ping",
+    "group[meta_attributes/nvpair[@name='ordered' or @name='collocated']]": "ordered and collocated",
+    "rsc_order[@require-all]": "require-all",
+    "resource_set[@ordering='listed']": "ordering=listed",
+    f"primitive[@class='stonith'][{_REQUIRES}]": "a fence device that requires fencing",
+}
+"""Settings that Pacemaker loads, but for which `crm_verify` may fail. No other setting means the same."""
+NEED_FENCING: Final = {
+    "rsc_ticket[@loss-policy='fence']": "loss-policy=fence without fencing",
+    "op[@on-fail='fence']": "on-fail=fence without fencing",
+    f"*[{_REQUIRES}]": "this value of requires without fencing",
+}
 AGENTS: Final = {
-    "IPaddr": ("heartbeat", "IPaddr2", {"ip", "cidr_netmask", "nic"}),
+    "IPaddr": ("heartbeat", "IPaddr2", {"ip", "cidr_netmask", "nic", "iflabel", "broadcast"}),
     "Dummy": ("pacemaker", "Dummy", {"state"}),
     "Stateful": ("pacemaker", "Stateful", {"state"}),
 }
@@ -34,15 +63,67 @@ AGENTS: Final = {
 def convert(cib: etree._Element) -> tuple[etree._Element, list[str]]:
     """Return the document, and a line for each setting that Pacemaker does not have."""
     copy = deepcopy(cib)
+    lost = list(_syntax(copy))
     for status in copy.findall("status"):
         copy.remove(status)
-    etree.SubElement(copy, "status")
+    copy.append(_status(copy))
     for name in list(copy.attrib):
         if name not in ("admin_epoch", "epoch", "num_updates"):
             del copy.attrib[name]
     copy.set("validate-with", SCHEMA)
-    lost = [*_properties(copy), *_meta(copy), *_agents(copy), *_fencing(copy), *_alerts(copy)]
+    _clones(copy)
+    lost += [*_properties(copy), *_meta(copy), *_agents(copy), *_fencing(copy), *_alerts(copy), *_objections(copy)]
     return copy, lost
+
+
+def _status(cib: etree._Element) -> etree._Element:
+    """Return a status in which all members are up, and nothing is probed yet.
+
+    `crm_verify` fails for a node without a state. To call it stopped would be unsafe: it would not be fenced.
+    """
+    status = etree.Element("status")
+    for node in cib.iterfind("configuration/nodes/node"):
+        if node.get("type") != "remote":
+            names = {name: node.get(name, "") for name in ("id", "uname")}
+            etree.SubElement(
+                status, "node_state", names, in_ccm="true", crmd="online", join="member", expected="member"
+            )
+    return status
+
+
+def _syntax(cib: etree._Element) -> Iterator[str]:
+    """Convert from an older schema, as the policy engine does, and then to the syntax of `SCHEMA`."""
+    for configuration in cib.findall("configuration"):
+        with suppress(ValueError):  # The policy engine, too, reads an unknown schema as the current one.
+            if cib.get("validate-with", "none") != "none":
+                upgraded = schema.upgrade(cib, SCHEMA)
+                configuration[:] = list(upgraded.configuration)
+                yield from (
+                    f"{each.element}: {each.message}" for each in upgraded.notes if each.severity is Severity.WARNING
+                )
+        yield from conform(configuration)
+
+
+def _clones(cib: etree._Element) -> None:
+    """Write out what Vigil concludes from `clone-node-max` and `globally-unique`, with the options' current names.
+
+    Several instances on a node are unique, unless the clone denies that. Then a node has one.
+    """
+    unique = {rsc.id: rsc.unique for rsc in state_in(cib).resources if isinstance(rsc, Clone)}
+    conversion = Conversion(cib)
+    for clone in cib.findall("configuration/resources/*"):
+        if (is_unique := unique.get(clone.get("id", ""))) is None:
+            continue
+        if is_unique:
+            conversion.meta(clone, "globally-unique", "true")
+        pairs = clone.findall("meta_attributes/nvpair[@name]")
+        names = {pair.get("name") for pair in pairs}
+        for pair in pairs:
+            current = options.spellings(pair.get("name", ""), "meta_attributes")[0]
+            if current not in names:
+                pair.set("name", current)
+            if current == "clone-node-max" and not is_unique:
+                pair.set("value", "1")
 
 
 def _drop(element: etree._Element) -> None:
@@ -67,26 +148,40 @@ def _properties(cib: etree._Element) -> Iterator[str]:
     _keep_effective(cib)
     for pair in list(cib.iterfind("configuration/crm_config//nvpair")):
         name = pair.get("name", "")
-        option = options.CLUSTER_PROPERTIES.get(name)
+        option = options.CLUSTER_PROPERTIES.get(options.spellings(name)[0])
         if name in ONLY_HERE:
             _drop(pair)
             yield f"property {name}={pair.get('value')}: Pacemaker has no such option"
-        elif name in OF_THE_CLUSTER:
+        elif _too_small(pair):
             _drop(pair)
-        elif option is not None and option.aliases:
-            # Older versions of Pacemaker know only the older spelling. Newer ones know both.
-            pair.set("name", option.aliases[0])
+            yield f"property {name}={pair.get('value')}: Pacemaker refuses this value, so its default applies"
+        elif name in OF_THE_CLUSTER or name == "remove-after-stop":  # That has no effect here, and is deprecated there.
+            _drop(pair)
+        elif option is not None:
+            # Pacemaker 2.1 lacks the newest names, and 3.0 has dropped those that begin with "crmd-".
+            pair.set("name", next((each for each in option.aliases if not each.startswith("crmd-")), option.name))
+            if (text := pair.get("value")) is not None:
+                value = spelling(option.type, text)
+                pair.set("value", VALUES.get((option.name, value), value))
+            if name in NEWER:
+                yield f"property {name}={text}: Pacemaker 2.1.5 ignores this option"
+
+
+def _too_small(pair: etree._Element) -> bool:
+    least = LEAST.get(options.spellings(pair.get("name", ""))[0])
+    return least is not None and (parse_score(pair.get("value")) or 0) < least
 
 
 def _meta(cib: etree._Element) -> Iterator[str]:
     for pair in list(cib.iterfind("configuration//meta_attributes/nvpair")):
-        if pair.get("name") not in META_ONLY_HERE:
+        if pair.get("name") not in META_ONLY_HERE and not _too_small(pair):
             continue
         holder = pair.getparent()
         owner = None if holder is None else holder.getparent()
         _drop(pair)
         whose = "" if owner is None else owner.get("id") or owner.tag
-        yield f"{whose}: {pair.get('name')}={pair.get('value')}: Pacemaker has no such option"
+        reason = "refuses this value" if _too_small(pair) else "has no such option"
+        yield f"{whose}: {pair.get('name')}={pair.get('value')}: Pacemaker {reason}"
 
 
 def _agents(cib: etree._Element) -> Iterator[str]:
@@ -96,8 +191,8 @@ def _agents(cib: etree._Element) -> Iterator[str]:
         name, kind = primitive.get("id"), primitive.get("type", "")
         if kind not in AGENTS:
             yield (
-                f"{name}: ocf:vigil:{kind} comes with Vigil; leave its package installed on the nodes, "
-                f"or choose another agent"
+                f"{name}: ocf:vigil:{kind} comes with Vigil, whose package has it in /usr/lib/ocf (pip does not); "
+                f"leave that package installed on the nodes, or choose another agent"
             )
             continue
         provider, other, known = AGENTS[kind]
@@ -134,3 +229,9 @@ def _alerts(cib: etree._Element) -> Iterator[str]:
                 f"alert {alert.get('id')}: the agent {alert.get('path')!r} comes with Vigil; "
                 f"Pacemaker needs the path of a program"
             )
+
+
+def _objections(cib: etree._Element) -> Iterator[str]:
+    for path, what in (DISCOURAGED | ({} if state_in(cib).options.fencing_enabled else NEED_FENCING)).items():
+        for element in xml.xpath(cib, f"/cib/configuration//{path}"):
+            yield f"{xml.describe(element)}: Pacemaker's crm_verify may object to {what}"
