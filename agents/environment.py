@@ -29,7 +29,10 @@ _META: Final = "CRM_meta_"
 _USE_SYSTEM_SBIN: Final = frozenset(("nfsnotify", "clvm"))
 """Agents that look in HA_SBIN_DIR for programs of the system, such as sm-notify (resource-agents 4.12)."""
 _NOT_OURS_TO_PASS: Final = frozenset(
-    ("NOTIFY_SOCKET", "LISTEN_FDS", "LISTEN_PID", "LISTEN_FDNAMES", "WATCHDOG_USEC", "WATCHDOG_PID", "PYTHONSTARTUP")
+    (
+        *("NOTIFY_SOCKET", "LISTEN_FDS", "LISTEN_PID", "LISTEN_FDNAMES", "WATCHDOG_USEC", "WATCHDOG_PID"),
+        *("PYTHONSTARTUP", "CIB_user"),
+    )
 )
 
 

@@ -25,6 +25,8 @@ The gateway may call no other methods in its own name, except `login`.
 """
 NAMING: Final = frozenset({"cib.query", "cib.apply"})
 """Methods with a parameter `user`, with which root and hacluster can ask in the name of another user."""
+AS_USER: Final = "as_user"
+"""Parameter of every method, with the same meaning. It comes from the environment, so other users may send it."""
 _IMPOSSIBLE = re.compile("[^\t\n\r\x20-\ud7ff\ue000-\ufffd\U00010000-\U0010ffff]")
 """Pattern for characters that XML 1.0 does not have (section 2.2), and for halves of surrogate pairs."""
 
@@ -64,7 +66,12 @@ class Call:
     params: Mapping[str, Any]
     peer: Peer
     named_groups: tuple[str, ...] = ()
-    """The groups of the user in the parameter `user` of a `NAMING` method."""
+    """The groups of `named_user`."""
+
+    @property
+    def named_user(self) -> str | None:
+        """The user in whose name the client wants to ask."""
+        return self.text("user", self.text(AS_USER)) if self.method in NAMING else self.text(AS_USER)
 
     def text(self, name: str, default: str | None = None, *, choices: tuple[str, ...] = ()) -> str | None:
         """Return a string parameter, or `default` when it is absent. With `choices`, it must be one of them."""
@@ -101,7 +108,7 @@ class Call:
 
     def only(self, *names: str) -> None:
         """Raise an ApiError that names all unknown parameters, since a misspelt one must not be ignored."""
-        unknown = sorted(set(self.params) - set(names))
+        unknown = sorted(set(self.params) - {*names, AS_USER})
         if unknown:
             expected = f"expected {', '.join(names)}" if names else "it takes none"
             items = [

@@ -36,6 +36,8 @@ DEFAULT_TIMEOUT_S: Final = 60.0
 """Time that a call waits for its answer. It is longer than the default timeout of a fencing action."""
 ENV_REASON: Final = "VIGIL_REASON"
 """Environment variable with the reason of all changes that a command makes: `crm --reason`."""
+ENV_USER: Final = "CIB_user"
+"""Environment variable with the user whose permissions root or hacluster wants to have."""
 MAX_REASON: Final = 200
 """Maximum number of characters in a reason. It is part of the line that says who changed the configuration."""
 _REMARKED: Final = frozenset(
@@ -64,6 +66,12 @@ def socket_path(run_dir: str | None = None) -> str:
     """
     folder = run_dir or os.environ.get("VIGIL_RUN_DIR") or _called_from() or DEFAULT_RUN_DIR
     return os.path.join(folder, wire.SOCKET_NAME)  # noqa: PTH118 (pathlib costs 10 ms)
+
+
+def acting_user() -> str:
+    """Return the user in `CIB_user`. Empty without one, or if access control lists never apply to this user."""
+    user = os.environ.get(ENV_USER, "")
+    return "" if user in ("root", "hacluster") else user
 
 
 def _called_from() -> str:
@@ -169,6 +177,8 @@ class Client:
     def _send(self, method: str, params: dict[str, Any]) -> int:
         self._last_id += 1
         given = {key: value for key, value in params.items() if value is not None}
+        if user := acting_user():
+            given["as_user"] = user
         frame = wire.encode({"id": self._last_id, "method": method, "params": given})
         connection = self._connect()
         self._limit(connection)

@@ -313,11 +313,12 @@ class Connection:
             raise ApiError(errors.PERMISSION_DENIED, f"only the cluster's gateway may call {call.method}")
         if call.method not in FOR_GATEWAY and gateway and not own:
             raise ApiError(errors.PERMISSION_DENIED, "the gateway may do nothing in its own name")
+        call = await with_named_user(call)
         handler = self._methods.calls.get(call.method)
         if handler is not None or call.method in self._methods.subscriptions:
             self._methods.guard(call)
         if handler is not None:
-            return await handler(await with_named_user(call))
+            return await handler(call)
         subscription = self._methods.subscriptions.get(call.method)
         if subscription is None:
             known = ", ".join(self._methods.names())

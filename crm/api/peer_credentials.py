@@ -10,7 +10,7 @@ import socket
 import struct
 from dataclasses import replace
 
-from crm.api.calls import NAMING, Call, Peer
+from crm.api.calls import Call, Peer
 from crm.api.name_services import look_up_users
 from crm.api.users import group_names, groups_of, user_name
 
@@ -46,8 +46,8 @@ def identified(peer: Peer) -> Peer:
 
 async def with_named_user(call: Call) -> Call:
     """Return a call with the groups of the user in whose name it asks, if there is one."""
-    user = call.params.get("user") if call.method in NAMING else None
-    return replace(call, named_groups=await look_up_users(groups_of, user)) if isinstance(user, str) else call
+    user = call.named_user
+    return replace(call, named_groups=await look_up_users(groups_of, user)) if user is not None else call
 
 
 def _groups_of_user(who: int | str) -> tuple[int, ...]:

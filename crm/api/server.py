@@ -171,8 +171,9 @@ class ApiServer:
         if where is not None:
             text = f"parameter {where}: expected text that XML can hold, got control characters or broken UTF-8"
             raise ApiError(errors.BAD_REQUEST, text)
+        call = await with_named_user(call)
         self._methods.guard(call)
-        return await handler(await with_named_user(call))
+        return await handler(call)
 
     def subscription(self, name: str, handler: SubscriptionHandler) -> None:
         """Register a subscription. It ends when the handler returns or raises, or when the client disconnects."""

@@ -22,12 +22,15 @@ from typing import Final
 from lxml import etree
 
 from crm.cib import upgrades, xml
-from crm.cib.report import ReportItem
+from crm.cib.operation_types import Operation
+from crm.cib.report import ReportItem, Severity
 from crm.cib.upgrades import Conversion
 
 _DECLARED = re.compile(r"pacemaker-([0-9]+)\.([0-9]+)\Z")
 _OLDEST: Final = (1, 0)
 _CURRENT: Final = (4, 0)
+_LAST_MINOR: Final = {0: 7, 1: 3, 2: 10, 3: 10, _CURRENT[0]: _CURRENT[1]}
+_IN_TEXT = re.compile(r"""<cib\b[^<>]*\svalidate-with\s*=\s*["'](pacemaker-([0-9]{1,99})\.([0-9]{1,99}))["']""")
 SCHEMAS: Final = "/usr/share/pacemaker"
 """Folder in which Pacemaker's packages install the grammars. The environment can name another one."""
 ENV_SCHEMAS: Final = "PCMK_schema_directory"
@@ -97,6 +100,20 @@ def declared(document: etree._Element) -> tuple[int, int]:
     if match is None:
         raise ValueError(f"validate-with: expected a schema such as {xml.CURRENT_SCHEMA}, got {text!r}")
     return int(match[1]), int(match[2])
+
+
+def unknown_in(document: etree._Element, operation: Operation) -> list[ReportItem]:
+    """Return an error for each schema that an operation would declare, and that does not exist.
+
+    The node that gets the request checks this. Members cannot: older ones would apply what newer ones refuse.
+    """
+    expected = f"validate-with: expected a schema from pacemaker-1.0 to {xml.CURRENT_SCHEMA}"
+    return [
+        ReportItem(Severity.ERROR, "schema", "cib", f"{expected}, got {name!r}", "validate-with")
+        for step in (operation, *operation.steps)
+        for name, major, minor in _IN_TEXT.findall(step.xml)
+        if int(minor) > _LAST_MINOR.get(int(major), -1) and name != document.get("validate-with")
+    ]
 
 
 def upgrade(document: etree._Element, schema: str = xml.CURRENT_SCHEMA) -> Upgraded:

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Final, Self
 
 from crm.commands.command import Author, Command, Departure, at_once
 from crm.policy.values import truthy
@@ -61,6 +62,9 @@ class SetAttribute(Command[None]):
     @property
     def named(self) -> tuple[str, ...]:
         return (self.place.node,) if self.place.node else ()
+
+    def with_nodes(self, spell: Callable[[str], str]) -> Self:
+        return replace(self, place=self.place.on(spell(self.place.node)))
 
     @property
     def departure(self) -> Departure | None:

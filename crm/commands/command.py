@@ -6,7 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING, ClassVar, Final, Generic, TypeVar
+from typing import TYPE_CHECKING, ClassVar, Final, Generic, Self, TypeVar
 
 from crm.commands.costs import Cost, Kind
 from crm.verbs.documents import DocumentTarget
@@ -63,6 +63,10 @@ class Command(ABC, Generic[T_co]):
     def assume(self, copy: DocumentTarget) -> None:
         """Change a copy of the CIB as `run` changes the cluster, and raise the same errors."""
         self.run(copy, ANYBODY)
+
+    def with_nodes(self, spell: Callable[[str], str]) -> Self:
+        """Return the command with the names of its nodes as the cluster spells them. A review compares names."""
+        return self
 
     def later(self) -> tuple[Stage, ...]:
         """Return further changes of the copy. `run` waits for the cluster to be idle before each of them."""

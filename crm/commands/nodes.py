@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Any, Self
 
 from crm.commands.command import Author, Command, Departure, at_once
 from crm.verbs import nodes
@@ -23,6 +23,9 @@ class OnNodes(Command[None]):
     @property
     def named(self) -> tuple[str, ...]:
         return self.names
+
+    def with_nodes(self, spell: Callable[[str], str]) -> Self:
+        return replace(self, names=tuple(map(spell, self.names)))
 
     def _set(self, target: Target, author: Author, verb: Callable[[Target, str, str], str], lifetime: str) -> None:
         """Set an attribute: in the status section if it ends with the node's restart, else in the configuration."""
@@ -111,6 +114,9 @@ class Fence(Command[None]):
     @property
     def named(self) -> tuple[str, ...]:
         return (self.node,)
+
+    def with_nodes(self, spell: Callable[[str], str]) -> Self:
+        return replace(self, node=spell(self.node))
 
     @property
     def departure(self) -> Departure | None:

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import time
 from abc import abstractmethod
-from collections.abc import Iterator
-from dataclasses import KW_ONLY, dataclass
-from typing import TYPE_CHECKING, ClassVar, Final, TypeVar
+from collections.abc import Callable, Iterator
+from dataclasses import KW_ONLY, dataclass, replace
+from typing import TYPE_CHECKING, ClassVar, Final, Self, TypeVar
 
 from crm.api import errors
 from crm.api.errors import ApiError
@@ -82,6 +82,9 @@ class OnResource(Command[T]):
     @property
     def named(self) -> tuple[str, ...]:
         return (self.resource,)
+
+    def with_nodes(self, spell: Callable[[str], str]) -> Self:
+        return replace(self, node=self.node and spell(self.node))
 
 
 @dataclass(frozen=True)
@@ -201,6 +204,9 @@ class Cleanup(Command[int]):
     alone: bool = False
     operation: str | None = None
     interval_ms: int = 0
+
+    def with_nodes(self, spell: Callable[[str], str]) -> Self:
+        return replace(self, node=self.node and spell(self.node))
 
     def run(self, target: Target, author: Author) -> int:
         return lifecycle.forget(

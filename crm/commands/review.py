@@ -30,6 +30,7 @@ from crm.policy.settings import Settings
 from crm.policy.values import truthy
 from crm.verbs import catching_up, data_loss, lifecycle, losses
 from crm.verbs.documents import DocumentTarget
+from crm.verbs.nodes import spelled_in
 from crm.verbs.target import read
 
 if TYPE_CHECKING:
@@ -45,6 +46,7 @@ _OF_PLAN: Final = frozenset((Kind.NO_NODE, Kind.UNWATCHED, Kind.OTHERS, Kind.OTH
 def review(command: Command[object], cluster: Target, *, thorough: bool = False) -> Review:
     """Return the review of a command. Raise ApiError if the command is impossible. `thorough`: see `Review`."""
     before = read(cluster)
+    command = command.with_nodes(lambda name: spelled_in(before, name))
     after = deepcopy(before)
     command.assume(DocumentTarget(after, check=False))
     lost_votes, afterwards = departure.assume(command, cluster, after)

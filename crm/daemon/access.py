@@ -146,16 +146,16 @@ def user_of(call: Call) -> tuple[str, tuple[str, ...]]:
 
     The name is empty for root and the daemon's own user, who may do everything.
 
-    Root, the daemon's user and hacluster may ask in the name of another user (parameter `user`), to see what that user
-    can read or change.
+    Root, the daemon's user and hacluster may ask in the name of another user (`Call.named_user`), to see what that
+    user can read or change.
     """
     peer = call.peer
-    wanted = call.text("user") if call.method in NAMING else None
+    wanted = call.named_user
     unrestricted = not peer.user and peer.uid in (0, os.geteuid())
-    if wanted is not None:
-        if not unrestricted and name_of(peer) not in acl.UNRESTRICTED:
-            raise ApiError(errors.PERMISSION_DENIED, "only root and hacluster may ask in the name of another user")
+    if wanted is not None and (unrestricted or name_of(peer) in acl.UNRESTRICTED):
         return ("", ()) if wanted in acl.UNRESTRICTED else (wanted, call.named_groups)
+    if call.method in NAMING and call.text("user") is not None:
+        raise ApiError(errors.PERMISSION_DENIED, "only root and hacluster may ask in the name of another user")
     if unrestricted:
         return "", ()
     return name_of(peer), peer.group_names

@@ -216,7 +216,7 @@ def add_duration(start: int, duration: _Element, offset: int = 0) -> int | None:
 # --- date_spec --------------------------------------------------------------------------------------------------------
 
 _RANGE = re.compile(r"([0-9]+)?(-)?([0-9]+)?\Z")
-_SPEC_UNITS = (
+SPEC_UNITS = (
     "years",
     "months",
     "monthdays",
@@ -262,7 +262,7 @@ def matches_spec(spec: _Element, now: int) -> bool:
         "weeks": week,
         "weekdays": weekday,
     }
-    return all(in_text_range(spec.get(unit, ""), values[unit]) for unit in _SPEC_UNITS if spec.get(unit) is not None)
+    return all(in_text_range(spec.get(unit, ""), values[unit]) for unit in SPEC_UNITS if spec.get(unit) is not None)
 
 
 def show_utc(epoch: int) -> str:

@@ -56,16 +56,20 @@ def node_state(cib: _Element, name: str) -> _Element:
     """Return the `node_state` of a node. Add an unknown node to the cluster."""
     status = child(cib, "status")
     for element in status.iterchildren("node_state"):
-        if element.get("uname") == name:
+        if _is_named(element, name):
             return element
     identity = name
     nodes = child(child(cib, "configuration"), "nodes")
-    known = next((element for element in nodes.iterchildren("node") if element.get("uname") == name), None)
+    known = next((element for element in nodes.iterchildren("node") if _is_named(element, name)), None)
     if known is not None:
-        identity = known.get("id") or name
+        identity, name = known.get("id") or name, known.get("uname", name)
     else:
         SubElement(nodes, "node", id=name, uname=name)
     return SubElement(status, "node_state", id=identity, uname=name)
+
+
+def _is_named(node: _Element, name: str) -> bool:
+    return node.get("uname", "").lower() == name.lower()
 
 
 def _set_state(element: _Element, in_ccm: str, crmd: str, join: str, expected: str) -> None:

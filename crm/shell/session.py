@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 from lxml import etree
 
 from crm.api import errors, shadows
-from crm.api.client import Client
+from crm.api.client import Client, acting_user
 from crm.api.errors import ApiError
 from crm.cib import xml
 from crm.verbs.target import Cluster
@@ -207,7 +207,7 @@ class FileSession:
         self.read_only = False
         self.path = Path(path)
         self.name = name or self.path.stem
-        self._client = FileTarget(str(path), check=False)
+        self._client = FileTarget(str(path), check=False, user=acting_user())
 
     @property
     def target(self) -> Target:

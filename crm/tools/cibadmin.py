@@ -12,7 +12,7 @@ import sys
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.tools import exits
-from crm.tools.cluster import connect, query
+from crm.tools.cluster import connect, query, schema_named
 from crm.tools.command import Failure, Given, run, usage
 from crm.verbs.xmltext import elements
 
@@ -54,6 +54,7 @@ TABLE: Final[Table] = (
     ("t", "timeout", "SECONDS", "Time to wait for the answer"),
     ("U", "user", "NAME", "Do it with the permissions of this user (for root and hacluster)"),
     ("S", "show-access", "[HOW]", "With -Q and -U: what the access control lists say (color, text, namespace)"),
+    ("", "score", "", ""),  # NAME++ and NAME+=N always count.
     ("s", "sync-call", "", ""),
     ("l", "local", "", ""),
     ("N", "node", "NAME", ""),
@@ -93,17 +94,10 @@ def work(given: Given) -> int:
 
 
 def _without_cluster(command: str, given: Given) -> int:
-    from crm.cib import patchset, schema, xml
+    from crm.cib import patchset, xml
 
     if command == "empty":
-        document = xml.empty(schema=schema.for_clients())
-        if given.rest:
-            document.set("validate-with", given.rest[0])
-            try:
-                schema.declared(document)
-            except ValueError as error:
-                usage(str(error))
-        print(xml.to_text(document), end="")
+        print(xml.to_text(xml.empty(schema=schema_named(next(iter(given.rest), "")))), end="")
         return exits.OK
     text = _given_xml(given)
     if text is None:
@@ -200,17 +194,16 @@ def _scope(given: Given) -> str | None:
 def _change(cluster: Cluster, command: str, given: Given) -> int:
     params: dict[str, Any] = {"operation": "delete" if command == "delete-all" else command, "scope": _scope(given)}
     text = _given_xml(given)
-    if command in _NEEDS_XML or (command == "delete" and not given.has("xpath")):
+    if command in _NEEDS_XML or (command.startswith("delete") and not given.has("xpath")):
         if text is None:
             usage(f"--{command} needs XML: -X, -x or -p")
         params["xml"] = _of_section(text, _scope(given)) if "<cib" in text else text
-    if command == "delete-all" and not given.has("xpath"):
-        usage("--delete-all requires --xpath")
     if given.has("xpath"):
         params["xpath"] = given.text("xpath")
     if command == "replace" and not given.has("force"):
         _keep_from_emptying(cluster, text or "", given)
-    params["allow_create"] = True if given.has("allow-create") else None
+    whole_section = command == "modify" and _is_section(params["xml"], _scope(given))
+    params["allow_create"] = True if given.has("allow-create") or whole_section else None
     params["user"] = given.get("user")
     params["all_matches"] = True if command == "delete-all" else None
     try:
@@ -220,6 +213,18 @@ def _change(cluster: Cluster, command: str, given: Given) -> int:
         if error.code != errors.NOT_FOUND or not command.startswith("delete"):
             raise ApiError(error.code, f"Call failed: {error.message}", error.items) from None
     return exits.OK
+
+
+def _is_section(text: str, scope: str | None) -> bool:
+    """Return whether the XML is the section itself. Its modification creates it, if the CIB lacks it."""
+    if scope is None or f"<{scope}" not in text:
+        return False
+    from crm.cib import xml
+
+    try:
+        return xml.parse_fragment(text).tag == scope
+    except xml.CibSyntaxError:
+        return False  # the daemon refuses invalid XML
 
 
 def _of_section(text: str, scope: str | None) -> str:

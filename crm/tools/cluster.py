@@ -15,7 +15,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from crm.verbs.target import Target as Cluster
 
-__all__ = ("Cluster", "cib_file", "connect", "local_node", "milliseconds", "query", "standard_input")
+__all__ = ("Cluster", "cib_file", "connect", "local_node", "milliseconds", "query", "schema_named", "standard_input")
 
 
 def standard_input() -> bytes:
@@ -27,6 +27,19 @@ def standard_input() -> bytes:
         return compressed.expand(data, xml.MAX_BYTES)
     except ValueError as error:
         raise Failure(f"standard input: {error}", exits.DATAERR) from None
+
+
+def schema_named(name: str) -> str:
+    """Return the schema for an empty CIB: the named one, or else the default. Raise Failure if the name is invalid."""
+    from crm.cib import schema, xml
+
+    if not name:
+        return schema.for_clients()
+    try:
+        schema.declared(xml.empty(schema=name))
+    except ValueError as error:
+        usage(str(error))
+    return name
 
 
 def milliseconds(text: str, option: str) -> int:

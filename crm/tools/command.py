@@ -41,6 +41,12 @@ COMMON: Final[Table] = (
     ("$", "version", "", "Display software version and exit"),
     ("V", "verbose", "", "Increase debug output (may be given several times)"),
 )
+HTML: Final[Table] = (
+    ("", "html-cgi", "", "Begin with the headers of a web server's answer (with --output-as=html)"),
+    ("", "html-stylesheet", "URI", "Link to an external stylesheet (with --output-as=html)"),
+    ("", "html-title", "TITLE", "The title of the page (with --output-as=html)"),
+)
+"""Options of the commands that can answer with a web page."""
 _COLUMN: Final = 34
 FORMS: Final = ("text", "xml", "none")
 API_VERSION: Final = "2.25"
@@ -214,10 +220,9 @@ def run(
             show_help(name, purpose, table)
             return exits.OK
         if given.has("version"):
-            print(_version(name))
-            return exits.OK
+            table, quoted = (), False  # All commands answer this in the same way.
         with _output(given, table, quoted=quoted):
-            code = work(given)
+            code = _version(name, given) if given.has("version") else work(given)
             sys.stdout.flush()
     except Failure as failure:
         code, problem, plain = failure.code, str(failure), failure.plain
@@ -243,10 +248,13 @@ def run(
     return code
 
 
-def _version(name: str) -> str:
-    from importlib.metadata import version
+def _version(name: str, given: Given) -> int:
+    from crm.tools import versions
+    from crm.verbs.xmltext import element
 
-    return f"{name} (Vigil {version('vigil')})"
+    print(versions.text(name))
+    given.answer(element("version", versions.attributes()))
+    return exits.OK
 
 
 class _output:
@@ -258,10 +266,10 @@ class _output:
     def __init__(self, given: Given, table: Table, *, quoted: bool) -> None:
         itself = any(row[1] == "output-as" for row in table if not isinstance(row, str))
         form = "text" if itself else given.get("output-as") or "text"
-        if form not in FORMS:
+        if form not in FORMS and not (form == "html" and HTML[0] in table):
             raise Failure(f"Error creating output format {form}: Unknown output format", exits.ERROR)
         given.form = form
-        if quoted and form == "xml":
+        if form == "html" or (quoted and form == "xml"):
             self.to: _quotation | _destination = _quotation(given)
         else:
             self.to = _destination(given, discard=form != "text", kept=itself)
@@ -297,7 +305,7 @@ class _destination:
 
 
 class _quotation:
-    """Context manager that puts printed text into the answer, in Pacemaker's element for the output of a program."""
+    """Context manager that puts printed text into a web page, or into Pacemaker's element for a program's output."""
 
     def __init__(self, given: Given) -> None:
         self.given = given
@@ -311,9 +319,21 @@ class _quotation:
         from crm.verbs.xmltext import escape
 
         sys.stdout = self.before
-        if said := self.text.getvalue():
+        if self.given.form == "html":
+            with _destination(self.given):
+                print(as_page(self.text.getvalue().splitlines(), self.given, "Vigil"), end="")
+        elif said := self.text.getvalue():
             output = f'<output source="stdout">{escape(said, inside=True)}</output>'
             self.given.answers.append(f'<command code="0">{output}</command>')
+
+
+def as_page(lines: list[str], given: Given, title: str, refresh_s: float = 0) -> str:
+    """Return lines of text as a web page, as the options of `HTML` say."""
+    from crm.verbs.overview import html
+
+    title = given.get("html-title") or title
+    text = html.page(lines, title=title, stylesheet=given.text("html-stylesheet"), refresh_s=refresh_s)
+    return f"Content-Type: text/html\n\n{text}" if given.has("html-cgi", "web-cgi") else text
 
 
 def _quoted(word: str) -> str:

@@ -45,7 +45,7 @@ TABLE: Final[Table] = (
     ("d", "default", "VALUE", "(Advanced) Value to show if none is set"),
     ("l", "lifetime", "LIFETIME", "Lifetime of the node attribute: reboot, forever"),
     ("NU", "node", "NODE", "An attribute of this node (instead of a cluster option)"),
-    ("t", "type", "SECTION", "Where: crm_config, rsc_defaults, op_defaults; nodes, status"),
+    ("t", "type", "SECTION", "Where: crm_config, rsc_defaults, op_defaults; nodes (forever), status (reboot)"),
     ("z", "utilization", "", "An utilization attribute of the node"),
     ("qQ", "quiet", "", "Print only the value"),
     ("", "get-value", "", ""),
@@ -58,6 +58,7 @@ TABLE: Final[Table] = (
     ("W", "wait", "UNTIL", "Accepted (no, local, cluster): every member has the value when the command ends"),
     ("", "list-options", "TYPE", "List all options of this kind (cluster) with their defaults"),
     ("", "all", "", "With --list-options: also those that are rarely needed"),
+    ("", "score", "", ""),  # NAME++ and NAME+=N always count.
     asking.FORCE,
 )
 _ALIASES: Final = {
@@ -76,20 +77,14 @@ def place_of(given: Given, cluster: Cluster) -> Place:
 
     Raise Failure if the options contradict each other.
     """
-    name, node, lifetime, section = given.text("name"), given.text("node"), given.get("lifetime"), given.get("type")
-    if lifetime is not None and lifetime not in _LIFETIMES:
-        usage(f"Invalid value '{lifetime}' for lifetime (reboot or forever expected)")
+    name, node, section = given.text("name"), given.text("node"), _section(given)
     if given.has("promotion"):
         resource = given.text("promotion") or os.environ.get("OCF_RESOURCE_INSTANCE", "")
         if not resource:
             usage("-p/--promotion must be called from an OCF resource agent or with a resource ID specified")
-        name, section = f"master-{resource}", _LIFETIMES[lifetime or "reboot"]
-    if section in (None, *_LIFETIMES.values()) and lifetime is not None:
-        section = _LIFETIMES[lifetime]
+        name, section = f"master-{resource}", section or "status"
     if section is None:
         section = "nodes" if node or given.has("utilization") else "crm_config"
-    if section not in attributes.SECTIONS:
-        usage(f"Invalid value '{section}' for type ({', '.join(attributes.SECTIONS)} expected)")
     if section in ("nodes", "status") and not node:
         node = local_node(cluster)
     place = Place(section, name, node if section in ("nodes", "status") else "")
@@ -97,6 +92,19 @@ def place_of(given: Given, cluster: Cluster) -> Place:
         place.scope, place.set_tag = "nodes", "utilization"
     place.set_id, place.pair_id = given.text("set-name"), given.text("id")
     return place
+
+
+def _section(given: Given) -> str | None:
+    """Return the section that `-t` or `-l` names. In Pacemaker they are one option, and the last one counts."""
+    option = given.chosen(("type", "lifetime"))
+    if option is None:
+        return None
+    word = given.text(option).lower()
+    section = _LIFETIMES.get(word, word)
+    if section not in attributes.SECTIONS:
+        expected = "reboot or forever" if option == "lifetime" else ", ".join(attributes.SECTIONS)
+        usage(f"Invalid value '{given.text(option)}' for {option} ({expected} expected)")
+    return section
 
 
 def work(given: Given) -> int:
@@ -119,6 +127,8 @@ def work(given: Given) -> int:
         asking.change(given, cluster, lambda target: attributes.put(target, place, given.text("update")))
     else:
         gone = asking.change(given, cluster, lambda target: attributes.delete(target, place))
+        if not gone and place.node:
+            attributes.need_node(cluster, place.node)
         deleted(gone, place, given.has("quiet"))
     if place.scope == "crm_config" and place.name in FENCING:
         warn_without_device(cluster)
@@ -130,14 +140,14 @@ def work(given: Given) -> int:
 
 def show(cluster: Cluster, place: Place, default: str | None, given: Given) -> int:
     found = attributes.every(cluster, place)
-    shown = f" id={place.pair_id} " if place.pair_id and found else "  "
-    if not found and default is not None:
-        found = [(place.name, default)]
-    if not found:
-        if place.node:
-            attributes.node_id(cluster, place.node)
+    if found:
+        print_values(found, place.scope, given, place.pair_id)
+        return exits.OK
+    if place.node:
+        attributes.need_node(cluster, place.node)
+    if default is None:
         raise nothing()
-    print_values(found, place.scope, given, shown)
+    print_values([(place.name, default)], place.scope, given)
     return exits.OK
 
 
@@ -145,10 +155,11 @@ def nothing() -> Failure:
     return Failure("Error performing operation: No such device or address", exits.NOSUCH)
 
 
-def print_values(found: list[tuple[str, str]], scope: str, given: Given, shown: str = "  ") -> None:
+def print_values(found: list[tuple[str, str]], scope: str, given: Given, pair_id: str = "") -> None:
+    shown, identity = (f" id={pair_id} ", {"id": pair_id}) if pair_id else ("  ", {})
     for name, value in found:
         print(value if given.has("quiet") else f"scope={scope}{shown}name={name} value={value}")
-        given.answer(element("attribute", {"name": name, "value": value, "scope": scope}))
+        given.answer(element("attribute", {**identity, "name": name, "value": value, "scope": scope}))
 
 
 # --- change -----------------------------------------------------------------------------------------------------------

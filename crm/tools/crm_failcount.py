@@ -44,7 +44,7 @@ def work(given: Given) -> int:
     interval_ms = milliseconds(given.text("interval"), "--interval") if given.has("interval") else 0
     cluster = connect()
     node = given.get("node") or local_node(cluster)
-    attributes.node_id(cluster, node)
+    attributes.need_node(cluster, node)
     if command == "delete":
         which = {} if operation is None else {"operation": operation, "interval_ms": interval_ms}
         cluster.call("resource.cleanup", resource=resource, node=node, **which)

@@ -14,14 +14,15 @@ from typing import TYPE_CHECKING, Final
 from lxml import etree
 
 from crm.api.errors import ApiError
+from crm.api.node_names import spelled
 from crm.cib import xml
 from crm.policy.model import ClusterState, Primitive
 from crm.policy.render.status import Detail
 from crm.tools import exits
 from crm.tools.cluster import cib_file, connect, milliseconds
-from crm.tools.command import Failure, Given, run, usage
+from crm.tools.command import HTML, Failure, Given, as_page, run, usage
 from crm.tools.watching import Watcher, to_the_background
-from crm.verbs.overview import fencing_history, html, xmlform
+from crm.verbs.overview import fencing_history, xmlform
 from crm.verbs.overview.text import DEFAULT, SECTIONS, SUMMARY, View, report
 from crm.verbs.overview.xmlchoice import Choice
 from crm.verbs.resources import state_in
@@ -78,9 +79,7 @@ TABLE: Final[Table] = (
     ("i", "interval", "TIMESPEC", "How often the status is renewed (5 seconds)"),
     ("", "output-as", "FORMAT", "console (the default), text, html or xml"),
     ("", "output-to", "DEST", 'The file for the output (or "-" for stdout)'),
-    ("", "html-cgi", "", "Begin with the headers of a web server's answer (with --output-as=html)"),
-    ("", "html-stylesheet", "URI", "Link to an external stylesheet (with --output-as=html)"),
-    ("", "html-title", "TITLE", "The title of the page (with --output-as=html)"),
+    *HTML,
     ("", "text-fancy", "", ""),
     "Additional Options:",
     ("d", "daemonize", "", "Run in the background. Requires --output-to or --external-agent"),
@@ -157,7 +156,7 @@ def as_xml(state: ClusterState, given: Given, sections: frozenset[str], path: st
         _write(path, xmlform.older_document(state, said, choice))
         return exits.OK
     given.form = "xml"
-    found = choice.of(xmlform.parts(state, software=said))
+    found = xmlform.chosen(state, choice, said)
     given.answer(*(etree.tostring(each, pretty_print=True, encoding="unicode") for each in found))
     return exits.OK
 
@@ -167,9 +166,7 @@ def _shown(state: ClusterState, given: Given, view: View, cluster: Cluster, form
     if form != "html":
         clear = _CLEAR_SCREEN if again_s and not given.has("output-to") else ""
         return clear + "\n".join(lines) + "\n"
-    title, stylesheet = given.get("html-title") or "Cluster Status", given.text("html-stylesheet")
-    text = html.page(lines, title=title, stylesheet=stylesheet, refresh_s=again_s)
-    return f"Content-Type: text/html\n\n{text}" if given.has("html-cgi", "web-cgi") else text
+    return as_page(lines, given, "Cluster Status", again_s)
 
 
 def _write(path: str, text: str) -> None:
@@ -249,7 +246,8 @@ def _level(text: str) -> int:
 
 
 def view_of(given: Given, sections: frozenset[str], state: ClusterState) -> View:
-    nodes = _named(given.get("node"), state)
+    node = given.get("node")
+    nodes = _named(node and spelled(node, (each.name for each in state.nodes)), state)
     detail = Detail(
         inactive=given.has("inactive"), instances=given.has("show-detail"), brief=given.has("brief"), nodes=nodes
     )
@@ -271,8 +269,8 @@ def view_of(given: Given, sections: frozenset[str], state: ClusterState) -> View
 
 
 def _named(name: str | None, state: ClusterState) -> frozenset[str] | None:
-    """Return the name itself and everything that a tag of this name contains. None without a name."""
-    if name is None:
+    """Return the name itself and everything that a tag of this name contains. None for all."""
+    if name is None or name == "*":
         return None
     tagged = state.tags.get(name, [])
     return frozenset([name, *tagged, *(node.name for node in state.nodes if node.id in tagged)])
@@ -285,9 +283,20 @@ def simple(state: ClusterState) -> tuple[int, str]:
     offline = [f"offline node: {node.name}" for node in state.nodes if not node.online]
     if offline:
         return exits.ERROR, f"CLUSTER WARN: {' '.join(offline)}"
-    online = sum(1 for node in state.nodes if node.online)
+    standby = sum(node.standby for node in state.nodes)
+    maintenance = sum(node.maintenance and not node.standby for node in state.nodes)
     instances = sum(1 for rsc in state.all_resources if isinstance(rsc, Primitive) and not rsc.removed)
-    return exits.OK, f"CLUSTER OK: {online} nodes online, {instances} resource instances configured"
+    counts = [
+        f"{_counted(len(state.nodes) - standby - maintenance, 'node')} online",
+        *([_counted(standby, "standby node")] if standby else []),
+        *([_counted(maintenance, "maintenance node")] if maintenance else []),
+        f"{_counted(instances, 'resource instance')} configured",
+    ]
+    return exits.OK, f"CLUSTER OK: {', '.join(counts)}"
+
+
+def _counted(number: int, noun: str) -> str:
+    return f"{number} {noun}{'' if number == 1 else 's'}"
 
 
 def main(argv: list[str] | None = None) -> int:

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from crm.policy.dates import parse_date
-from crm.tools import exits
+from crm.tools import exits, versions
 from crm.tools.cluster import connect
 from crm.tools.command import Failure, Given, run, usage
 from crm.verbs import report
@@ -35,7 +35,8 @@ TABLE: Final[Table] = (
     ("p", "mask", "PATT", 'additional regular expression for names of parameters to be masked (default "passw.*")'),
     ("d", "as-directory", "", "leave result as a directory tree instead of archiving"),
     ("", "dest", "DEST", "custom destination directory or file name"),
-    ("v", "features", "", ""),
+    ("", "features", "", "display software features"),
+    ("v", "version", "", ""),
     ("S", "single-node", "", "do not collect the files of the other nodes"),
     ("n", "nodes", "NODES", "Accepted"),
     ("u", "user", "USER", "Accepted"),
@@ -54,6 +55,9 @@ _RECENT_S: Final = 12 * 3600
 
 
 def work(given: Given) -> int:
+    if given.has("features"):
+        print(f"{versions.LIKE}-vigil: {' '.join(versions.FEATURES)}")
+        return exits.OK
     now = time.time()
     begin = _moment(given.get("from"), now) if given.has("from") else now - _RECENT_S
     end = _moment(given.get("to"), now) if given.has("to") else now

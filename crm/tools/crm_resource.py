@@ -61,7 +61,7 @@ TABLE: Final[Table] = (
     ("M", "move", "", "Move the resource to --node, else away from where it is"),
     ("B", "ban", "", "Keep the resource off --node, else off where it is"),
     ("U", "clear", "", "Remove the constraints of --move and --ban; optionally of --node, --promoted, --expired"),
-    ("e", "expired", "", "With --clear: only constraints whose lifetime has expired"),
+    ("e", "expired", "", "With --clear: only constraints whose lifetime has expired; without -r, of all resources"),
     ("u", "lifetime", "TIMESPEC", "Lifespan (ISO 8601 duration) of created constraints (with -B, -M)"),
     ("", "promoted", "", "Limit scope of command to promoted role (with -B, -M, -U)"),
     ("", "master", "", ""),
@@ -84,9 +84,9 @@ TABLE: Final[Table] = (
     ("m", "meta", "", "Use meta-attributes instead of parameters (with -p, -g, -d)"),
     ("z", "utilization", "", "Use utilization attributes instead of parameters (with -p, -g, -d)"),
     ("", "element", "", "Use attributes of the resource's element (with -p, -g, -d)"),
-    ("", "class", "CLASS", "The class of the agent (with --validate)"),
-    ("", "provider", "PROVIDER", "The provider of the agent (with --validate)"),
-    ("", "agent", "AGENT", "The agent's type (with --validate)"),
+    ("", "class", "CLASS", "The class of the agent (with --validate, --force-*)"),
+    ("", "provider", "PROVIDER", "The provider of the agent (with --validate, --force-*)"),
+    ("", "agent", "AGENT", "The agent's type (with --validate, --force-*)"),
     ("", "option", "NAME=VALUE", "A parameter (with --validate and --class; may be given several times)"),
     ("s", "set-name", "ID", "(Advanced) XML ID of attributes element to use (with -p, -d)"),
     ("i", "nvpair", "ID", "(Advanced) XML ID of nvpair element to use (with -p, -d)"),
@@ -95,9 +95,9 @@ TABLE: Final[Table] = (
     ("Q", "quiet", "", "Print only what is essential"),
     ("n", "operation", "OPERATION", "Clear only if this operation has failed (with -C -r)"),
     ("I", "interval", "N", "Interval of --operation to clear (default 0; with -C -r -n)"),
+    ("", "recursive", "", "Follow chains of colocations (with -a, or with -p and --meta)"),
     ("P", "reprobe", "", ""),
     ("c", "list-cts", "", ""),
-    ("", "recursive", "", ""),
     ("", "host-uname", "NAME", ""),
     ("", "locate-all", "", ""),
     ("", "un-move", "", ""),
@@ -170,8 +170,14 @@ def work(given: Given) -> int:
     if given.rest and command not in _WITH_PARAMETERS:
         usage(f"unexpected word '{given.rest[0]}'")
     module, function = COMMANDS[command]
-    if command == "validate" and given.has("class", "provider", "agent"):
-        function = "validate_agent"
+    if given.has("expired") and command != "clear":
+        usage("--expired requires --clear or -U")
+    if given.has("class", "provider", "agent"):
+        if given.has("resource"):
+            usage("--resource cannot be used with --class, --agent, and --provider")
+        if module != "by_hand":
+            usage("--class, --agent, and --provider can only be used with --validate and --force-*")
+        function = "run_agent"
     elif command not in _WITHOUT_RESOURCE and not given.text("resource"):
         usage("Must supply a resource id with -r")
     cluster = connect(None if command in ("wait", "restart") else 60.0)

@@ -10,8 +10,10 @@ import sys
 import time
 from typing import TYPE_CHECKING, Final
 
+from lxml import etree
+
 from crm.cib import xml
-from crm.policy.dates import add_duration, matches_spec, parse_date
+from crm.policy.dates import SPEC_UNITS, add_duration, matches_spec, parse_date
 from crm.tools import exits
 from crm.tools.cluster import connect, standard_input
 from crm.tools.command import Failure, Given, run, usage
@@ -93,10 +95,16 @@ def _by_spec(identity: str, spec: _Element | None, now: int) -> tuple[int, str]:
         return exits.UNIMPLEMENTED, _UNKNOWN.format(identity, text)
     if matches_spec(spec, now):
         return exits.OK, f"Rule {identity} satisfies conditions"
-    last = spec.get("years", "").rpartition("-")[2]
-    if last.isdigit() and time.gmtime(now).tm_year > int(last):
+    # The largest unit that does not match decides.
+    ranges = ((unit, spec.get(unit, "")) for unit in SPEC_UNITS if unit in spec.attrib)
+    unit, text = next(each for each in ranges if not _within(*each, now))
+    if _within(unit, f"{text.partition('-')[0] or 0}-", now):
         return EXPIRED, f"Rule {identity} is expired"
     return NOT_YET, f"Rule {identity} has not yet taken effect"
+
+
+def _within(unit: str, text: str, now: int) -> bool:
+    return matches_spec(etree.Element("date_spec", {unit: text}), now)
 
 
 def _by_range(identity: str, expression: _Element, now: int) -> tuple[int, str]:

@@ -12,10 +12,11 @@ import sys
 from typing import TYPE_CHECKING, Final
 
 from crm.api import errors
-from crm.api.client import Client
+from crm.api.client import Client, acting_user
 from crm.api.shadows import ENV_SHADOW, chosen
 from crm.cib import difference, patchset, xml
 from crm.tools import exits
+from crm.tools.cluster import schema_named
 from crm.tools.command import Failure, Given, only_command, run
 from crm.verbs import shadows
 from crm.verbs.documents import FileTarget
@@ -47,20 +48,20 @@ TABLE: Final[Table] = (
     ("e", "create-empty", "NAME", "Create the named shadow copy with an empty cluster configuration"),
     ("C", "commit", "NAME", "Upload the contents of the named shadow copy to the cluster. Requires -f"),
     ("D", "delete", "NAME", "Delete the contents of the named shadow copy. Requires -f"),
-    ("r", "reset", "NAME", "Recreate named shadow copy from the active cluster configuration. Requires -f"),
+    ("r", "reset", "NAME", "Recreate named shadow copy from the active cluster configuration"),
     ("s", "switch", "NAME", "(Advanced) Switch to the named shadow copy"),
     "Additional Options:",
     ("f", "force", "", "(Advanced) Force the action to be performed"),
     ("b", "batch", "", "(Advanced) Don't spawn a new shell"),
     ("a", "all", "", ""),
-    ("v", "validate-with", "SCHEMA", ""),
+    ("v", "validate-with", "SCHEMA", "(Advanced) The schema of an empty shadow copy"),
 )
-_DANGEROUS: Final = ("commit", "delete", "reset")
+_DANGEROUS: Final = ("commit", "delete")
 
 
 def work(given: Given) -> int:
     if path := os.environ.get(ENV_FILE):  # the file replaces the cluster
-        return _work(given, FileTarget(path))
+        return _work(given, FileTarget(path, user=acting_user()))
     with Client() as live:  # the cluster itself, even if a shadow is in use
         return _work(given, live)
 
@@ -71,13 +72,18 @@ def _work(given: Given, live: Target) -> int:
         return _query(command, given, live)
     name = given.text(command)
     if command in ("create", "create-empty"):
+        declared = schema_named(given.text("validate-with"))
         try:
-            shadows.create(name, None if command == "create-empty" else live, force=given.has("force"))
+            shadows.create(
+                name, None if command == "create-empty" else live, force=given.has("force"), declared=declared
+            )
         except VerbError as error:
             if error.code != errors.EXISTS:
                 raise
             raise Failure(error.message, exits.CANTCREAT) from None
         return _enter(name, given)
+    if command == "delete" and given.has("force") and not shadows.path_of(name).exists():
+        return exits.OK
     shadows.opened(name)
     if command in _DANGEROUS and not given.has("force"):
         text = "The supplied command is considered dangerous.  To prevent accidental destruction of the cluster, "

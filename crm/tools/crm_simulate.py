@@ -8,17 +8,28 @@ execution. Slow imports wait until the options are checked.
 from __future__ import annotations
 
 import argparse
+import contextlib
 import gc
+import io
 import os
 import sys
 import time
 from pathlib import Path
 from typing import TYPE_CHECKING, NoReturn
 
+from crm.api import errors, shadows
+from crm.api.errors import ApiError
+from crm.tools import exits, versions
+from crm.tools.cluster import connect, standard_input
+from crm.tools.command import Failure
+
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from lxml.etree import _Element
 
     from crm.policy.inject import OperationSpec
+    from crm.policy.schedule import Transition
 
 EX_OK, EX_USAGE, EX_DATAERR, EX_NOINPUT, EX_UNAVAILABLE, EX_SOFTWARE = 0, 64, 65, 66, 69, 70
 
@@ -44,20 +55,12 @@ class _Parser(argparse.ArgumentParser):
         self.exit(EX_USAGE, f"{self.prog}: {message} (see {self.prog} --help)\n")
 
 
-class Failure(Exception):
-    """Raised to end the command with a message and an exit status."""
-
-    def __init__(self, message: str, status: int) -> None:
-        super().__init__(message)
-        self.status = status
-
-
 def main(argv: list[str] | None = None) -> int:
     parser = _parser()
     options = parser.parse_args(argv)
     if options.repeat < 1:
         parser.error(f"argument -N/--repeat: expected a number of at least 1, got {options.repeat}")
-    if options.in_place and (options.xml_pipe or options.live_check or options.xml_file in (None, "-")):
+    if options.in_place and (options.xml_pipe or (not options.live_check and options.xml_file in (None, "-"))):
         parser.error("argument -X/--in-place: which file? It needs -x/--xml-file FILE")
     try:
         if options.profile is not None:
@@ -66,18 +69,29 @@ def main(argv: list[str] | None = None) -> int:
         # all objects live until the end, so the garbage collector would search a large cluster's objects in vain
         gc.disable()
         try:
-            if options.output_as == "xml":
-                return _run_for_programs(options, sys.argv[1:] if argv is None else argv)
-            return _run(options)
+            with _printing_to(options.output_to):
+                if options.output_as == "xml":
+                    return _run_for_programs(options, sys.argv[1:] if argv is None else argv)
+                return _run(options)
         finally:
             if collects:
                 gc.enable()
     except Failure as failure:
         print(f"crm_simulate: {failure}", file=sys.stderr)
-        return failure.status
+        return failure.code
+    except ApiError as error:
+        print(f"crm_simulate: {error}", file=sys.stderr)
+        return exits.of_error(error.code)
     except BrokenPipeError:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return EX_OK
+
+
+@contextlib.contextmanager
+def _printing_to(path: str) -> Iterator[None]:
+    with contextlib.redirect_stdout(io.StringIO()) as text:
+        yield
+    _save(path, text.getvalue().encode(errors="backslashreplace"))
 
 
 def _parser() -> argparse.ArgumentParser:
@@ -95,7 +109,12 @@ def _parser() -> argparse.ArgumentParser:
         action="store_true",
         help="like --run, but also take them in simulation; show the new status",
     )
-    add("-X", "--in-place", action="store_true", help="like --simulate, but also store the results in the input file")
+    add(
+        "-X",
+        "--in-place",
+        action="store_true",
+        help="like --simulate, but also store the results in the file or shadow",
+    )
     add("-s", "--show-scores", action="store_true", help="show allocation scores")
     add("-U", "--show-utilization", action="store_true", help="show utilization information")
     add("-P", "--profile", metavar="DIR", help="time the scheduling of every XML file in a directory")
@@ -139,9 +158,13 @@ def _parser() -> argparse.ArgumentParser:
     add("-V", "--verbose", action="count", default=0, help="show more; may be given several times")
     add("-Q", "--quiet", action="store_true", help="show only what is essential")
     add("--output-as", choices=["text", "xml"], default="text", help="text (the default) or xml")
+    add("--output-to", metavar="DEST", default="-", help="the file for the output ('-': standard output)")
+    add("-$", "--version", action="version", version=versions.text("crm_simulate"))
+    add("--help-all", action="help", help=argparse.SUPPRESS)
+    add("--text-fancy", action="store_true", help="accepted: there is one form of text")
     add("-j", "--pending", action="store_true", help=argparse.SUPPRESS)
-    add("-A", "--show-attrs", action="store_true", help=argparse.SUPPRESS)
-    add("-c", "--show-failcounts", action="store_true", help=argparse.SUPPRESS)
+    add("-A", "--show-attrs", action="store_true", help="show node attributes")
+    add("-c", "--show-failcounts", action="store_true", help="show fail counts")
     parser.add_argument("more", nargs="*", help=argparse.SUPPRESS)
     return parser
 
@@ -151,10 +174,8 @@ def _parser() -> argparse.ArgumentParser:
 
 def _read_cib(options: argparse.Namespace) -> _Element:
     from crm.cib import xml
-    from crm.tools.cluster import cib_file, standard_input
 
-    # A file or a shadow that the environment names replaces the running cluster's CIB.
-    source = options.xml_file if options.xml_file and not options.live_check else cib_file()
+    source = None if options.live_check else options.xml_file
     try:
         if options.xml_pipe or source == "-":
             return xml.parse(standard_input(), comments=False)
@@ -170,13 +191,13 @@ def _read_cib(options: argparse.Namespace) -> _Element:
 
 
 def _live_cib() -> bytes:
-    from crm.api.client import Client
-    from crm.api.errors import ApiError
-
+    """Return the running cluster's CIB, or the file or shadow that the environment names."""
     try:
-        with Client() as client:
-            answer = client.call("cib.query")
-    except (ApiError, OSError) as error:
+        with contextlib.closing(connect()) as cluster:
+            answer = cluster.call("cib.query")
+    except ApiError as error:
+        if error.code not in (errors.UNAVAILABLE, errors.TIMEOUT):
+            raise
         raise Failure(f"Could not connect to the cluster: {error}", EX_UNAVAILABLE) from None
     return str(answer["xml"]).encode()
 
@@ -271,15 +292,14 @@ def _run(options: argparse.Namespace) -> int:
     date = simulation.date_line(cib, options.set_datetime)
     out = [] if options.quiet or date is None else [date]
     if not options.quiet:
-        out += simulation.current_status(cib, now)
+        out += [*simulation.current_status(cib, now), *_more_status(options, cib, now)]
     events = _inject(cib, options, now)
     if events and not options.quiet:
         out += ["Performing Requested Modifications:", *(f"  * {line}" for line in events)]
         out += ["" if date is None else f"{date}\n"]
     if options.save_input is not None:
         _save(options.save_input, _document(cib))
-    wanted = options.run or options.simulate or options.in_place
-    if not (wanted or options.save_graph or options.save_dotfile or options.show_scores or options.show_utilization):
+    if not _needs_decision(options):
         progress.say("")
         print("\n".join(out).rstrip("\n"), end="\n" if out else "")
         return EX_OK
@@ -296,9 +316,11 @@ def _run_for_programs(options: argparse.Namespace, request: list[str]) -> int:
 
     now, _ = effective_now(cib, options.set_datetime, int(time.time()))
     answer = Answer(request)
-    answer.add_status(unpack(cib, now))
+    answer.add_status(unpack(cib, now), more=_more_sections(options))
     answer.add_modifications(_inject(cib, options, now), quorum=options.quorum, watchdog=options.watchdog)
-    if options.run or options.simulate or options.in_place or options.show_scores or options.show_utilization:
+    if options.save_input is not None:
+        _save(options.save_input, _document(cib))
+    if _needs_decision(options):
         transition = schedule(
             cib,
             now,
@@ -312,12 +334,11 @@ def _run_for_programs(options: argparse.Namespace, request: list[str]) -> int:
             found.utilization_lines if options.show_utilization else None,
         )
         answer.add_summary(transition)
+        _save_transition(options, transition)
         if options.simulate or options.in_place:
             answer.add_executed(execute(cib, transition, int(time.time()), failures))
-            answer.add_status(unpack(cib, now), "revised_cluster_status")
-    for path, data in ((options.save_output, cib), (options.xml_file if options.in_place else None, cib)):
-        if path:
-            _save(path, _document(data))
+            answer.add_status(unpack(cib, now), "revised_cluster_status", _more_sections(options))
+    _save_result(options, cib)
     answer.print(EX_OK)
     return EX_OK
 
@@ -346,12 +367,7 @@ def _schedule(
     out += _scores(options, transition.assignment.score_lines, transition.assignment.utilization_lines)
     if not options.quiet and (options.run or options.simulate or options.in_place):
         out += simulation.transition_summary(transition)
-    if options.save_graph is not None:
-        _save(options.save_graph, transition.to_xml().encode())
-    if options.save_dotfile is not None:
-        from crm.policy.render.dot import dot_text
-
-        _save(options.save_dotfile, dot_text(transition, options.all_actions, options.verbose > 0).encode())
+    _save_transition(options, transition)
     status = EX_OK
     if options.simulate or options.in_place:
         from crm.policy.simulate import execute
@@ -362,19 +378,60 @@ def _schedule(
             out += simulation.executed(execution)
             if date is not None:
                 out.append(date)
-            out += ["", *simulation.revised_status(cib, now)]
+            out += ["", *simulation.revised_status(cib, now), "", *_more_status(options, cib, now)]
         if not execution.complete and not execution.failed:
             print("Transition failed: terminated\nAn invalid transition was produced", file=sys.stderr)
             status = EX_SOFTWARE
-        if options.in_place and options.xml_file:
-            _save(options.xml_file, _document(cib))
-        if options.save_output is not None:
-            _save(options.save_output, _document(cib))
+        _save_result(options, cib)
     progress.say("")
     text = "\n".join(out).rstrip("\n")
     if text:
         print(text)
     return status
+
+
+def _needs_decision(options: argparse.Namespace) -> bool:
+    wanted = options.run or options.simulate or options.in_place
+    return bool(wanted or options.save_graph or options.save_dotfile or options.show_scores or options.show_utilization)
+
+
+def _more_sections(options: argparse.Namespace) -> frozenset[str]:
+    asked = {"attributes": options.show_attrs, "failcounts": options.show_failcounts}
+    return frozenset(name for name, wanted in asked.items() if wanted)
+
+
+def _more_status(options: argparse.Namespace, cib: _Element, now: int) -> list[str]:
+    """Return the sections of `crm_mon` that options add to the status."""
+    if not (sections := _more_sections(options)):
+        return []
+    from crm.policy.state import unpack
+    from crm.verbs.overview.text import View, report
+
+    lines = report(unpack(cib, now), View(sections))
+    return [*(f"  * {line}" if line[:1].isalpha() else f"  {line}".rstrip() for line in lines), ""]
+
+
+def _save_transition(options: argparse.Namespace, transition: Transition) -> None:
+    if options.save_graph is not None:
+        _save(options.save_graph, transition.to_xml().encode())
+    if options.save_dotfile is not None:
+        from crm.policy.render.dot import dot_text
+
+        _save(options.save_dotfile, dot_text(transition, options.all_actions, options.verbose > 0).encode())
+
+
+def _save_result(options: argparse.Namespace, cib: _Element) -> None:
+    """Store the simulated CIB. A running cluster never gets it, and neither does the file that stands for one."""
+    if options.save_output is not None:
+        _save(options.save_output, _document(cib))
+    if not options.in_place:
+        return
+    if not options.live_check:
+        _save(options.xml_file, _document(cib))
+    elif shadows.chosen():
+        connect().call("cib.apply", operation="replace", xml=_document(cib).decode())
+    else:
+        print("crm_simulate: the result is not stored: that needs --xml-file or CIB_shadow", file=sys.stderr)
 
 
 def _scores(options: argparse.Namespace, scores: list[str], utilization: list[str]) -> list[str]:

@@ -62,7 +62,6 @@ def _show(cluster: Cluster, places: list[Place], given: Given) -> int:
     for place in places:
         if attributes.get(cluster, place) is not None:
             return crm_attribute.show(cluster, place, None, given)
-    attributes.node_id(cluster, places[0].node)
     return crm_attribute.show(cluster, places[-1], "off", given)
 
 

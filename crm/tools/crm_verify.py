@@ -1,6 +1,7 @@
 """`crm_verify`: checks a configuration and shows all its problems at once.
 
-Errors make the exit code 78 (invalid configuration). Warnings and notices are shown with -V.
+Errors make the exit code 78 (invalid configuration). Warnings are shown with -V. Notices need -VVV, because crmsh calls
+this command with -VV, and prints them as errors.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from crm.api.client import acting_user
 from crm.tools import exits
 from crm.tools.cluster import cib_file, connect, standard_input
 from crm.tools.command import Failure, Given, run, usage
@@ -31,6 +33,8 @@ TABLE: Final[Table] = (
     ("S", "save-xml", "FILE", "Save the verified XML to the named file (most useful with -L)"),
     ("q", "quiet", "", "Print nothing"),
 )
+_SHOWN_FROM: Final = {"error": 0, "warning": 1}
+_EVERYTHING: Final = 3
 
 
 def work(given: Given) -> int:
@@ -56,7 +60,7 @@ def work(given: Given) -> int:
         findings += _cluster_problems(document)
     wrong = any(severity == "error" for severity, _ in findings)
     for severity, line in findings if not given.has("quiet") else ():
-        if severity == "error" or verbose:
+        if verbose >= _SHOWN_FROM.get(severity, _EVERYTHING):
             print(f"{severity}: {line}", file=sys.stderr)
     if not wrong:
         return exits.OK
@@ -71,10 +75,12 @@ def _text(given: Given) -> tuple[str | bytes, str]:
     if given.has("xml-pipe"):
         return standard_input(), "standard input"
     path = given.get("xml-file") or cib_file()
-    if path is None:
-        if not given.has("live-check"):
-            usage("No configuration source specified: use -L, -x, -p or -X")
+    if path is None and not given.has("live-check"):
+        usage("No configuration source specified: use -L, -x, -p or -X")
+    if path is None or (acting_user() and not given.has("xml-file")):
         return str(connect().call("cib.query")["xml"]), "live CIB"
+    if path == "-":
+        return standard_input(), "standard input"
     try:
         return xml.read(path), path
     except OSError as error:

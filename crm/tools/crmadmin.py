@@ -7,10 +7,12 @@ import time
 
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.api.node_names import spelled
 from crm.tools import exits
-from crm.tools.cluster import connect, milliseconds, query
+from crm.tools.cluster import connect, milliseconds
 from crm.tools.command import Failure, Given, only_command, run, usage
-from crm.verbs.xmltext import element, elements
+from crm.verbs.target import read
+from crm.verbs.xmltext import element
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -69,18 +71,32 @@ def _nodes(cluster: Cluster, given: Given) -> int:
     if unknown:
         usage(f"'{unknown[0]}' is no type of nodes ({', '.join(_TYPES)})")
     answers = []
-    for node in sorted(elements(query(cluster, scope="nodes"), "node"), key=lambda each: each.get("uname", "")):
-        kind = "remote" if node.get("type") == "remote" else "cluster"
+    for kind, name, identity in _known(cluster):
         if "all" in wanted or kind in wanted:
-            name, identity = node.get("uname", ""), node.get("id", "")
             shown = name if given.has("quiet") else f"{kind} node: {name} ({identity})"
             print(f"export {name}={identity}" if given.has("bash-export") else shown)
-            fields = {"type": "remote" if kind == "remote" else "member", "name": name, "id": identity}
+            fields = {"type": "member" if kind == "cluster" else "remote", "name": name, "id": identity}
             answers.append("\n  " + element("node", fields))
     if not answers:
         print("No nodes configured")
     given.answer(element("nodes", {}, *answers, "\n") if answers else element("nodes", {}))
     return exits.OK
+
+
+def _known(cluster: Cluster) -> list[tuple[str, str, str]]:
+    """Return type, name and id of all nodes. As in Pacemaker, the containers of bundles do not count."""
+    from crm.cib import connections
+
+    cib = read(cluster)
+    members = (each for each in cib.iterfind("configuration/nodes/node") if each.get("type") != "remote")
+    agents = list(connections.agents(cib))
+    guests = filter(None, (connections.guest_in(each) for each, _ in agents))
+    machines = (each.get("id", "") for each, agent in agents if agent == connections.REMOTE_AGENT)
+    return [
+        *sorted(("cluster", each.get("uname", ""), each.get("id", "")) for each in members),
+        *(("guest", name, name) for name in guests),
+        *(("remote", name, name) for name in machines),
+    ]
 
 
 def _status(cluster: Cluster, given: Given, timeout_s: float) -> int:
@@ -89,8 +105,9 @@ def _status(cluster: Cluster, given: Given, timeout_s: float) -> int:
     The node itself has to answer. DRBD's fence-peer handler takes "ok" as a proof of life, and then lets the primary
     write without waiting for fencing.
     """
-    name = given.text("status")
-    node = next((each for each in cluster.call("membership")["nodes"] if name in (each["name"], each["id"])), None)
+    nodes = cluster.call("membership")["nodes"]
+    name = spelled(given.text("status"), (each["name"] for each in nodes))
+    node = next((each for each in nodes if name in (each["name"], each["id"])), None)
     if node is None:
         raise Failure(f"there is no node {name}", exits.NOSUCH)
     try:

@@ -53,14 +53,15 @@ def work(given: Given) -> int:
     if given.has("duration"):
         print(f"Duration: {duration(given.text('duration'))}")
         if start is not None:
-            result = shown(after(start, given.text("duration"), offset_s), given, offset_s, local=True)
-            print(f"Duration ends at: {result}")
+            end = after(start, given.text("duration"), offset_s)
+            result = shown(end, given, offset_s)
+            print(f"Duration ends at: {shown(end, given, offset_s, local=True)}")
     if given.has("period"):
         start_text, end_text = (shown(*each) for each in period(given, now))
         print(f"Period: {start_text} to {end_text}")
     if not given.has("now", "date", "duration", "period"):
         usage("nothing to do; --help shows the commands")
-    return exits.OK if given.get("expected") in (None, result) else exits.ERROR
+    return exits.OK if start is None or given.get("expected") in (None, result) else exits.ERROR
 
 
 def _date(text: str, now: int) -> tuple[int, int]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from crm.cib import options, values
@@ -26,7 +27,7 @@ _TYPES: Final = {
     values.SCORE: "score",
     values.COUNT: "nonnegative_integer",
     values.INTEGER: "integer",
-    values.NUMBER: "integer",
+    values.NUMBER: "score",
     values.PERCENT: "percentage",
 }
 
@@ -36,11 +37,13 @@ def show(given: Given, lists: dict[str, tuple[str, str, dict[str, Option]]]) -> 
     if kind not in lists:
         usage(f"Invalid --list-options value '{kind}'. Allowed values: {', '.join(lists)}")
     name, title, table = lists[kind]
+    # pcs and crmsh refuse each name that this list lacks.
+    listed = [replace(each, name=word) for each in table.values() for word in options.spellings(each.name)]
     print(f"{title}\n")
-    for option in table.values():
+    for option in listed:
         print(f"  * {option.name}: {option.effect}\n    * Possible values: {_possible(option)}")
     shown = [element("version", {}, "1.1"), element("shortdesc", {"lang": "en"}, title)]
-    shown.append(around("parameters", {}, map(_parameter, table.values())))
+    shown.append(around("parameters", {}, map(_parameter, listed)))
     given.answer(around("resource-agent", {"name": name, "version": "2.1.8"}, shown))
     return exits.OK
 

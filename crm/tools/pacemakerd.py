@@ -10,6 +10,7 @@ import sys
 from crm.tools import asking, exits
 from crm.tools.cluster import connect, local_node
 from crm.tools.command import Failure, Given, run
+from crm.tools.versions import FEATURE_SET, FEATURES, LIKE, text
 from crm.verbs.xmltext import element
 
 TYPE_CHECKING = False
@@ -20,11 +21,6 @@ if TYPE_CHECKING:
 
 NAME: Final = "pacemakerd"
 PURPOSE: Final = "tell the version of the cluster manager, or shut it down on this machine"
-LIKE: Final = "2.1.5"
-"""Version of Pacemaker with the same commands and output."""
-FEATURE_SET: Final = "3.16.1"
-"""Feature set of that version."""
-FEATURES: Final = ("acls", "cibsecrets", "systemd")
 TABLE: Final[Table] = (
     ("F", "features", "", "Display full version and list of features"),
     ("S", "shutdown", "", "Have this node leave the cluster, and its daemons end. Optional: --force (do not ask)"),
@@ -37,7 +33,7 @@ TABLE: Final[Table] = (
 
 def work(given: Given) -> int:
     if given.has("features"):
-        print(f"{_first_line()}\n Supporting v{FEATURE_SET}: {' '.join(FEATURES)}")
+        print(f"{text(NAME)}\n Supporting v{FEATURE_SET}: {' '.join(FEATURES)}")
         features = "".join(f"\n    <feature>{each}</feature>" for each in FEATURES)
         fields = {"version": LIKE, "build": "vigil", "feature_set": FEATURE_SET}
         given.answer(element("pacemakerd", fields, f"\n  <features>{features}\n  </features>\n"))
@@ -58,18 +54,8 @@ def work(given: Given) -> int:
     raise Failure("the daemon of this cluster is vigild (systemctl start vigild)", exits.UNIMPLEMENTED)
 
 
-def _first_line() -> str:
-    from importlib.metadata import version
-
-    return f"Pacemaker {LIKE} (Vigil {version('vigil')})"
-
-
 def main(argv: list[str] | None = None) -> int:
-    words = sys.argv[1:] if argv is None else argv
-    if words and words[0] in ("-$", "--version"):
-        print(_first_line())
-        return exits.OK
-    return run(NAME, PURPOSE, TABLE, work, words)
+    return run(NAME, PURPOSE, TABLE, work, argv)
 
 
 if __name__ == "__main__":

@@ -51,9 +51,9 @@ class Answer:
         self._root = etree.Element("pacemaker-result", {"api-version": xmlform.API_VERSION})
         self._root.set("request", " ".join(("crm_simulate", *request)))
 
-    def add_status(self, state: ClusterState, tag: str = "cluster_status") -> None:
+    def add_status(self, state: ClusterState, tag: str = "cluster_status", more: frozenset[str] = frozenset()) -> None:
         part = etree.SubElement(self._root, tag)
-        part.extend(xmlform.parts(state, frozenset({"nodes", "resources"})))
+        part.extend(xmlform.parts(state, more | {"nodes", "resources"}))
 
     def add_modifications(self, lines: Iterable[str], **said: str | None) -> None:
         """Add the synthetic events.
@@ -130,7 +130,9 @@ def _change(change: Change) -> dict[str, str]:
         if all(nodes):
             fields |= {"source": nodes[0], "dest": nodes[1]}
     node = next(filter(None, nodes), "")
-    if "source" not in fields and node:
+    if fields.get("role") == "Stopped" and node:
+        fields["dest"] = node
+    elif "source" not in fields and node:
         fields["node" if fields["action"] in _COMES_OR_GOES else "source"] = node
     if change.reason:
         fields["reason"] = change.reason.removeprefix("due to ").removesuffix(" (blocked)")

@@ -11,10 +11,11 @@ import os
 import sys
 import time
 
+from crm.api.node_names import spelled
 from crm.policy.dates import parse_interval_ms
 from crm.tools import asking, exits
 from crm.tools.cluster import connect
-from crm.tools.command import Failure, run, usage
+from crm.tools.command import HTML, Failure, run, usage
 from crm.verbs.xmltext import element, escape
 
 TYPE_CHECKING = False
@@ -74,6 +75,7 @@ TABLE: Final[Table] = (
     ("n", "as-node-id", "", "With --last: NODE is the node's id"),
     ("", "tolerance", "TIME", "Do nothing if the same succeeded less than this ago (default 0)"),
     ("q", "quiet", "", "Be less descriptive"),
+    *HTML,
     asking.FORCE,
 )
 COMMANDS: Final = (
@@ -192,9 +194,10 @@ def _on_agents(command: str, given: Given) -> int:
         _list(given, agents.names("stonith"), "device", "fence device", "installed ")
         return exits.OK
     name = given.text("agent")
-    agent = agents.parse(f"stonith:{name}")
     if command == "metadata":
-        text = agents.metadata(agent)
+        from crm.tools.resources.installed import described
+
+        text = described(f"stonith:{name}")
         print(text)
         given.answer(element("metadata", {}, escape(text, inside=True)))
         return exits.OK
@@ -203,14 +206,11 @@ def _on_agents(command: str, given: Given) -> int:
 
 def _validate(name: str, parameters: dict[str, str], given: Given) -> int:
     """Check parameters with the agent's own `validate-all`."""
-    import asyncio
+    from agents.types import ExecStatus
+    from crm.verbs.agents import parse
+    from crm.verbs.byhand import validate_device
 
-    from agents.runner import Runner
-    from agents.types import AgentId, ExecStatus, Operation
-    from crm.verbs.agents import node_paths
-
-    operation = Operation(AgentId("stonith", "", name), "validate-all", name, parameters)
-    result = asyncio.run(Runner(node_paths()).run(operation))
+    result = validate_device(parse(f"stonith:{name}"), parameters)
     if result.status is ExecStatus.NOT_INSTALLED:
         raise Failure(f"Agent {name} not found", exits.NOSUCH)
     said = result.stderr.strip() or result.exit_reason
@@ -246,12 +246,15 @@ def _records_of(cluster: Cluster, node: str, given: Given) -> list[dict[str, Any
 
     That is no error, because a script may ask about a node that it removed.
     """
-    found = [record for record in _records(cluster) if record["target"] == node]
+    records = _records(cluster)
+    node = spelled(node, (record["target"] for record in records))
+    found = [record for record in records if record["target"] == node]
     if not found and not given.has("quiet"):
-        from crm.verbs.nodes import why_unknown
+        from crm.verbs.nodes import spelled_in, why_unknown
         from crm.verbs.target import read
 
-        if unknown := why_unknown(read(cluster), node):
+        cib = read(cluster)
+        if unknown := why_unknown(cib, spelled_in(cib, node)):
             print(f"{NAME}: warning: {unknown}", file=sys.stderr)
     return found
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.api.node_names import spelled
 from crm.verbs.pairs import Pairs, plain_set
 from crm.verbs.problems import VerbError
 from crm.verbs.target import query
@@ -50,6 +51,12 @@ class Place:
             self.set_tag = "instance_attributes"
         self.set_id = set_id
         self.pair_id = pair_id
+
+    def on(self, node: str) -> Place:
+        """Return the same place with another name for its node."""
+        other = Place(self.scope, self.name, node, set_id=self.set_id, pair_id=self.pair_id)
+        other.set_tag = self.set_tag
+        return other
 
     def holder(self) -> str:
         """Return the XPath of the element that contains the sets of name-value pairs."""
@@ -99,11 +106,28 @@ def every(target: Target, place: Place) -> list[tuple[str, str]]:
     if place.scope == "status":
         answer = target.call("attribute.query", node=place.node, name=place.name or None, lifetime="reboot")
         return [pair for found in answer["values"].values() for pair in found.items()]
-    return place.selection().values(target)
+    return _found(target, place).selection().values(target)
+
+
+def _found(target: Target, place: Place) -> Place:
+    """Return the place with the node's name as the CIB spells it."""
+    return place.on(_spelled(target, place.node)) if place.node else place
+
+
+def _spelled(target: Target, node: str) -> str:
+    names = [each.get("uname", "") for each in elements(query(target, scope="nodes"), "node")]
+    return node if node in names else spelled(node, [*names, *_remote_names(target)])
+
+
+def need_node(target: Target, node: str) -> None:
+    """Raise VerbError if neither the configuration nor the status has a node with this name or id."""
+    if not target.call("attribute.query", node=node, lifetime="reboot")["values"]:
+        node_id(target, node)
 
 
 def node_id(target: Target, node: str) -> str:
     """Return the id of a node. Raise VerbError if there is no node with that name."""
+    node = _spelled(target, node)
     found = elements(query(target, xpath=f"//nodes/node[@uname={quoted(node)} or @id={quoted(node)}]"), "node")
     if not found and is_remote(target, node):
         return node
@@ -120,9 +144,13 @@ def is_remote(target: Target, node: str) -> bool:
 
     Such a node has no entry among the nodes until it has an attribute.
     """
-    connection = f"//primitive[@id={quoted(node)} and @provider='pacemaker' and @type='remote']"
-    guest = f"//primitive/meta_attributes/nvpair[@name='remote-node' and @value={quoted(node)}]"
-    return query(target, xpath=connection) is not None or query(target, xpath=guest) is not None
+    return node in _remote_names(target)
+
+
+def _remote_names(target: Target) -> list[str]:
+    machines = elements(query(target, xpath="//primitive[@provider='pacemaker' and @type='remote']"), "primitive")
+    guests = elements(query(target, xpath="//primitive/meta_attributes/nvpair[@name='remote-node']"), "nvpair")
+    return [*(each.get("id", "") for each in machines), *(each.get("value", "") for each in guests)]
 
 
 def put(target: Target, place: Place, value: str) -> None:
@@ -139,6 +167,7 @@ def put(target: Target, place: Place, value: str) -> None:
 
         command = f"crm --force configure property {place.name}={value}"
         refuse_harm(target, lambda copy: put(copy, place, value), command)
+    place = _found(target, place)
     if found := place.selection().to_change(target, place.name):
         text = element("nvpair", {**found[0], "value": counted(value)})
         scope = "status" if place.scope == "tickets" else place.scope
@@ -182,6 +211,7 @@ def delete(target: Target, place: Place) -> list[dict[str, str]]:
         there = every(target, place)
         target.call("attribute.update", node=place.node, name=place.name, lifetime="reboot")
         return [{"name": name} for name, _ in there]
+    place = _found(target, place)
     found = place.selection().stored(target)
     for pair in found:
         try:

@@ -12,6 +12,7 @@ cluster leaves alone, and only on the node where they run. It applies unless the
 from __future__ import annotations
 
 import asyncio
+import os
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
@@ -63,7 +64,7 @@ def run(
     operation = operation_for(state, primitive, action, here)
     operation = replace(
         operation,
-        parameters={**operation.parameters, **(parameters or {})},
+        parameters={**_inherited(), **operation.parameters, **(parameters or {})},
         timeout_ms=operation.timeout_ms if timeout_ms is None else timeout_ms,
         environment=_level(level),
     )
@@ -88,21 +89,47 @@ def run_unmanaged(target: Target, resource: str, action: str) -> tuple[Operation
 
 
 def validate_agent(
-    agent: AgentId, parameters: Mapping[str, str], *, timeout_ms: int = VALIDATE_TIMEOUT_MS, level: str = ""
+    agent: AgentId,
+    parameters: Mapping[str, str],
+    *,
+    timeout_ms: int = VALIDATE_TIMEOUT_MS,
+    level: str = "",
+    action: str = "validate-all",
 ) -> tuple[Operation, OperationResult]:
-    """Let an agent check parameters that do not belong to a resource. Raise VerbError if there is no such agent."""
+    """Run an agent with parameters that do not belong to a resource. Raise VerbError if there is no such agent."""
     known = names(agent.standard, agent.provider) if agent.standard in frozenset(Standard) else []
     if agent.type not in known or (agent.standard == Standard.OCF and not agent.provider):
         raise bad_request(f"{agent.standard}:{agent.provider}:{agent.type} is not a known resource")
     operation = Operation(
         agent=agent,
-        action="validate-all",
+        action=action,
         resource="test",
-        parameters=dict(parameters),
+        parameters={**_inherited(), **parameters},
         timeout_ms=timeout_ms,
         environment=_level(level),
     )
     return operation, execute(operation)
+
+
+def validate_device(agent: AgentId, parameters: Mapping[str, str]) -> OperationResult:
+    """Let a fence agent check its parameters. It demands a target, which the cluster adds only when it fences."""
+    from fencing import abilities
+
+    able = abilities.from_metadata(execute(Operation(agent, "metadata", agent.type)).stdout)
+    if able is not None and able.host_argument and able.plug_names.isdisjoint(parameters):
+        named = parameters.get("pcmk_host_argument", "")
+        parameters = {able.host_argument if named.lower() in ("", "none") else named: "node1", **parameters}
+    return execute(Operation(agent, "validate-all", agent.type, parameters))
+
+
+def _inherited() -> dict[str, str]:
+    """Return the parameters in the caller's environment. As in Pacemaker, they count where no other value is set.
+
+    If the caller is itself an agent, they are its own, and not meant for another resource.
+    """
+    given: Mapping[str, str] = {} if "OCF_RESOURCE_INSTANCE" in os.environ else os.environ
+    named = {name.removeprefix("OCF_RESKEY_"): value for name, value in given.items() if name.startswith("OCF_RESKEY_")}
+    return {name: value for name, value in named.items() if not name.startswith("CRM_meta_")}
 
 
 def execute(operation: Operation) -> OperationResult:

@@ -11,15 +11,18 @@ changes nothing.
 from __future__ import annotations
 
 import os
+import sys
 from copy import deepcopy
 from dataclasses import replace
+from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from crm.api import errors
 from crm.api.errors import ApiError, ErrorItem
+from crm.api.node_names import spelled
 from crm.api.users import groups_of
-from crm.cib import acl, compressed, operations, verify, xml
+from crm.cib import acl, compressed, operations, schema, verify, xml
 from crm.cib.editor import IdIndex
 from crm.cib.settling import settled
 from crm.cib.upgrade_for_clients import resolved
@@ -47,6 +50,8 @@ class DocumentTarget:
 
     what = "a document"
     """Description for messages."""
+    user = ""
+    """User whose permissions apply to calls that name no user. Empty: everything is permitted."""
 
     def load(self) -> _Element:
         return self._document
@@ -65,7 +70,9 @@ class DocumentTarget:
             case "cib.apply":
                 return self._apply(**given)
             case "cib.check":
-                DocumentTarget(deepcopy(self.load())).call("cib.apply", operation="transaction", **given)
+                DocumentTarget(deepcopy(self.load())).call(
+                    "cib.apply", operation="transaction", user=self.user, **given
+                )
                 return {}
             case "attribute.query":
                 return self._attributes(**given)
@@ -78,10 +85,15 @@ class DocumentTarget:
                 )
         raise ApiError(errors.UNAVAILABLE, f"this needs a running cluster, and {self.what}")
 
-    def _query(self, scope: str = "", xpath: str = "", user: str = "") -> dict[str, str]:
-        document = acl.readable(whole := self.load(), user, groups_of(user))
+    def _readable(self, whole: _Element, user: str = "") -> _Element:
+        user = user or self.user
+        document = acl.readable(whole, user, groups_of(user))
         if document is None:
             raise ApiError(errors.PERMISSION_DENIED, f"the access control lists let {user} read nothing")
+        return document
+
+    def _query(self, scope: str = "", xpath: str = "", user: str = "") -> dict[str, str]:
+        document = self._readable(whole := self.load(), user)
         found = operations.query_text(document, scope, xpath)
         if isinstance(found, operations.Refusal):
             raise _error(found)
@@ -90,8 +102,10 @@ class DocumentTarget:
     def _apply(
         self, operation: str, steps: Any = (), client: str = "", user: str = "", **fields: Any
     ) -> dict[str, str]:
-        document = self.load()
+        document, user = self.load(), user or self.user
         asked, _ = resolved(document, _operation(operation, steps, fields))
+        if items := schema.unknown_in(document, asked):
+            raise _error(operations.Refusal(operations.Code.INVALID, items[0].message, tuple(items)))
         ids = IdIndex(document)
         change = settled(document, ids, asked)
         wanted = replace(change.operation, user=user, groups=groups_of(user))
@@ -108,16 +122,18 @@ class DocumentTarget:
 
     def _node(self, name: str) -> tuple[str, str]:
         """Return the id and the name of a node that is given by either."""
-        known = []
-        for node in self.load().iter("node", "node_state"):
-            if name in (node.get("uname"), node.get("id")):
-                return node.get("id", ""), node.get("uname", "")
-            known.append(node.get("uname", ""))
-        raise no_node(name, dict.fromkeys(known))
+        nodes = [(each.get("id", ""), each.get("uname", "")) for each in self.load().iter("node", "node_state")]
+        known = dict.fromkeys(uname for _, uname in nodes)
+        name = spelled(name, known)
+        for node in nodes:
+            if name in node:
+                return node
+        raise no_node(name, known)
 
     def _attributes(self, node: str = "", name: str = "", lifetime: str = "", held: bool = False) -> dict[str, Any]:
-        document = self.load()
+        document = self._readable(self.load())
         names = {each.get("id", ""): each.get("uname", "") for each in document.iter("node", "node_state")}
+        node = spelled(node, names.values())
         found: dict[str, dict[str, str]] = {}
         for identity, uname in names.items():
             values: dict[str, str] = {}
@@ -148,7 +164,8 @@ class DocumentTarget:
 class FileTarget(DocumentTarget):
     """Target for the CIB in a file. Each call reads the file again."""
 
-    def __init__(self, path: str, *, check: bool = True) -> None:
+    def __init__(self, path: str, *, check: bool = True, user: str = "") -> None:
+        self.user = user
         self.path = Path(path)
         self._check = verify.check_changes if check else None
         self.what = f"{path} is only a file (CIB_file)"
@@ -169,6 +186,23 @@ class FileTarget(DocumentTarget):
     def store(self, document: _Element) -> None:
         before = self.path.read_bytes()[: compressed.MAGIC_BYTES] if self.path.exists() else b""
         write_in_place(self.path, compressed.compress_like(before, xml.to_text(document).encode()))
+
+
+class InputTarget(FileTarget):
+    """Target for the CIB on standard input. It cannot be changed."""
+
+    @cached_property
+    def _given(self) -> _Element:
+        try:
+            return xml.parse(compressed.expand(sys.stdin.buffer.read(xml.MAX_BYTES + 1), xml.MAX_BYTES))
+        except ValueError as error:
+            raise VerbError(NO_CIB, f"standard input is not a CIB: {error}") from None
+
+    def load(self) -> _Element:
+        return self._given
+
+    def store(self, document: _Element) -> None:
+        raise VerbError(UNWRITABLE, "a CIB from standard input cannot be changed; name a file in CIB_file")
 
 
 def write_in_place(path: Path, text: bytes) -> None:

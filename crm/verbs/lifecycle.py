@@ -26,6 +26,7 @@ from crm.cib import nvpairs, xml
 from crm.policy.dates import show_utc
 from crm.policy.reasons.facts import BAN
 from crm.verbs import hands_off, resources, values
+from crm.verbs.nodes import spelled_in
 from crm.verbs.problems import NOT_SO, UNSAFE, VerbError, bad_request, no_resource
 from crm.verbs.target import edit, read
 from crm.verbs.xmltext import element, quoted
@@ -283,6 +284,7 @@ def restart(
     again. `force`: stop it all the same.
     """
     owner = _restarted(target, resource)
+    node = node and spelled_in(read(target), node)
     check_stops_for_restart(target, resource, node)
     if not force and (reason := hands_off.starts_nothing(read(target))):
         raise VerbError(UNSAFE, f"{owner.id} would stop and not start again: {reason}", subject="resource")

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from lxml import etree
 
 from crm.api import errors
+from crm.api.node_names import spelled
 from crm.cib import xml
 from crm.cib.states import State, state_of
 from crm.policy.dates import parse_date, show_utc
@@ -138,16 +139,18 @@ def clear(
 
     The options restrict this to a node, to the promoted role, or to constraints that have ended.
     `force`: also remove a move that leads to another node than the named one.
+    With `expired`, an empty `resource` means all resources.
     """
 
     def plan(cib: _Element) -> list[str]:
         state = state_in(cib)
-        wanted = find(state, resource).id
+        # Pacemaker's constraint names the resource in a clone, and ours names the clone.
+        wanted = (resource, find(state, resource).id) if resource or not expired else None
         gone = []
         for each in _locations(cib):
-            identity = each.get("id", "")
-            ours = identity == f"{PREFER}{wanted}" or identity.startswith(f"{BAN}{wanted}-on-")
-            if not ours or each.get("rsc") != wanted:
+            identity, rsc = each.get("id", ""), each.get("rsc")
+            ours = identity == f"{PREFER}{rsc}" or identity.startswith(f"{BAN}{rsc}-on-")
+            if not ours or (wanted is not None and rsc not in wanted):
                 continue
             if node is not None and not _names(each, node) and not (force and identity.startswith(PREFER)):
                 continue
@@ -278,7 +281,8 @@ def _remove(cib: _Element, *identities: str) -> None:
 
 
 def _names(constraint: _Element, node: str) -> bool:
-    return constraint.get("node") == node or any(each.get("value") == node for each in constraint.iter("expression"))
+    named = [constraint.get("node", ""), *(each.get("value", "") for each in constraint.iter("expression"))]
+    return spelled(node, named) in named
 
 
 def _expired(constraint: _Element, now: int) -> bool:

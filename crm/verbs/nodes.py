@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.api.node_names import spelled
 from crm.cib import xml
 from crm.cib.connections import remote_nodes
 from crm.policy.values import truthy
@@ -38,8 +39,19 @@ def name_of(target: Target, node: str | None) -> str:
     if node is None:
         return local_node(target)
     cib = read(target)
+    node = spelled_in(cib, node)
     # A remote node has no entry among the nodes until it has an attribute.
     return node if node in remote_nodes(cib) else node_in(cib, node).get("uname", node)
+
+
+def spelled_in(cib: _Element, name: str) -> str:
+    """Return the name of a member, remote node or guest as the CIB spells it. Other words stay as they are."""
+    return spelled(name, _names(cib))
+
+
+def _names(cib: _Element) -> set[str]:
+    listed = (*cib.iterfind("configuration/nodes/node[@uname]"), *cib.iterfind("status/node_state[@uname]"))
+    return {*(str(each.get("uname")) for each in listed), *remote_nodes(cib)}
 
 
 def why_unknown(cib: _Element, name: str) -> str:
@@ -47,15 +59,14 @@ def why_unknown(cib: _Element, name: str) -> str:
 
     The text is also empty if access control lists hide the members from the user.
     """
-    members = {str(each.get("uname")) for each in cib.iterfind("configuration/nodes/node[@uname]")}
-    with_state = {str(each.get("uname")) for each in cib.iterfind("status/node_state[@uname]")}
-    known = sorted({*members, *with_state, *remote_nodes(cib)})
-    return f"there is no node {name}; there are {', '.join(known)}" if members and name not in known else ""
+    known, visible = sorted(_names(cib)), cib.find("configuration/nodes/node[@uname]") is not None
+    return f"there is no node {name}; there are {', '.join(known)}" if visible and name not in known else ""
 
 
 def node_in(cib: _Element, name: str) -> _Element:
     """Return the element of a node by its name or id. Raise VerbError if there is none."""
     nodes = list(xml.elements(xml.section(cib, "nodes"), "node"))
+    name = spelled(name, (each.get("uname", "") for each in nodes))
     for each in nodes:
         if name in (each.get("uname"), each.get("id")):
             return each
@@ -179,6 +190,7 @@ def check_left_nothing(cib: _Element, name: str) -> None:
 
 def check_removable(target: Target, name: str) -> None:
     """Raise VerbError (unsafe) if a node is a member, was lost and is not confirmed to be off, or may run services."""
+    name = spelled_in(read(target), name)
     try:
         members: list[dict[str, Any]] = target.call("membership")["members"]
     except ApiError as error:
@@ -212,6 +224,7 @@ def remove(
     `constraints`: also remove the location constraints that name it. Raise VerbError for a remote node in use, and in
     the cases of `check_removable`, unless the caller has already `checked` those.
     """
+    name = spelled_in(read(target), name)
     if not checked:
         check_removable(target, name)
     _check_not_connected(target, name)

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 
 from crm.policy.constraints.model import Colocation, Location
 from crm.policy.constraints.read import read_constraints
-from crm.policy.model import Clone, ClusterState, Group, Resource, Role
+from crm.policy.model import ClusterState, Group, Resource, Role
 from crm.policy.values import ROLE_NAMES, show_score
 from crm.verbs.resources import find
 
@@ -35,19 +35,19 @@ class Relation:
     attributes: Mapping[str, str]
 
 
-def lines(state: ClusterState, identity: str, *, deep: bool) -> Iterator[str]:
+def lines(state: ClusterState, identity: str, *, deep: bool, alone: bool = False) -> Iterator[str]:
     """Yield the constraints of a resource as indented text. Raise VerbError if there is no resource with this id."""
-    for each in relations(state, identity, deep=deep):
+    for each in relations(state, identity, deep=deep, alone=alone):
         yield f"{'  ' * each.level}{'* ' if each.level else ''}{each.text}"
 
 
-def relations(state: ClusterState, identity: str, *, deep: bool) -> Iterator[Relation]:
+def relations(state: ClusterState, identity: str, *, deep: bool, alone: bool = False) -> Iterator[Relation]:
     """Yield the constraints of a resource, with titles. Raise VerbError if there is no resource with this id.
 
     A member of a group or clone has the constraints of the whole, as in `crm_resource --constraints`. Those of its own
-    follow for a member of a group.
+    follow for a member of a group. `alone`: only its own.
     """
-    whole = _whole(state, identity)
+    whole = find(state, identity) if alone else find(state, identity).top
     read = read_constraints(state)
     tree = _Tree(read.locations.records, [each for each in read.colocations if each.explicit], deep)
     yield from tree.all_of(whole)
@@ -55,13 +55,15 @@ def relations(state: ClusterState, identity: str, *, deep: bool) -> Iterator[Rel
         yield from tree.all_of(find(state, identity))
 
 
-def _whole(state: ClusterState, identity: str) -> Resource:
-    """Return the group or clone that a resource belongs to, or the resource itself. Its constraints place all members.
-
-    A cloned group has its configured id only in its clone: the instances have numbers.
-    """
-    clones = (each for each in state.all_resources if isinstance(each, Clone) and each.child_name == identity)
-    return next(clones, None) or find(state, identity).top
+def followers(state: ClusterState, identity: str) -> list[str]:
+    """Return the ids of the resources that colocations draw to this one, directly or through others."""
+    pairs = [each for each in read_constraints(state).colocations if each.explicit and each.score > 0]
+    found = [find(state, identity)]
+    for rsc in found:
+        for each in pairs:
+            if each.primary is rsc and each.dependent not in found:
+                found.append(each.dependent)
+    return [rsc.id for rsc in found[1:]]
 
 
 def _title(level: int, text: str) -> Relation:

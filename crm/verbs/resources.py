@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from agents.types import ExecStatus
+from crm.api.node_names import spelled
 from crm.cib import xml
 from crm.cib.history import read_entry
 from crm.policy.model import Clone, ClusterState, Node, Primitive, Resource, Role
@@ -78,11 +79,15 @@ def find(state: ClusterState, identity: str) -> Resource:
     for rsc in state.all_resources:
         if isinstance(rsc, Primitive) and identity in (rsc.config_id, rsc.history_name):
             return rsc.top if isinstance(rsc.top, Clone) else rsc
+    for rsc in state.resources:
+        if isinstance(rsc, Clone) and rsc.child_name == identity:  # The instances of a cloned group have numbers.
+            return rsc
     raise no_resource(identity, sorted(rsc.id for rsc in state.all_resources))
 
 
 def find_node(state: ClusterState, name: str) -> Node:
     """Return a node by its name or id. Raise VerbError if there is none."""
+    name = spelled(name, (node.name for node in state.nodes))
     for node in state.nodes:
         if name in (node.name, node.id):
             return node
@@ -111,6 +116,7 @@ def configured(state: ClusterState, identity: str) -> _Element:
 def history(state: ClusterState, resource: str = "", node: str = "") -> Iterator[Record]:
     """Yield the recorded operations by node. `resource` and `node` limit them."""
     wanted = base_name(resource) if resource else ""
+    node = spelled(node, (each.name for each in state.nodes))
     for each in state.cib.iterfind("status/node_state/lrm/lrm_resources/lrm_resource"):
         holder = next(each.iterancestors("node_state"))
         if node not in ("", holder.get("uname"), holder.get("id")):
@@ -147,7 +153,7 @@ def effective(target: Target, resource: str, name: str, kind: str = "param") -> 
 def effective_values(target: Target, resource: str, kind: str = "param") -> dict[str, str]:
     """Return all current values of a resource, from its rules, its template, its group or clone, and the defaults."""
     state = state_of(target)
-    rsc = _named(state, resource)
+    rsc = itself(state, resource)
     if kind == "meta":
         return dict(rsc.meta)
     if kind == "utilization":
@@ -156,7 +162,7 @@ def effective_values(target: Target, resource: str, kind: str = "param") -> dict
     return dict(state.operations.parameters(rsc, None)) if isinstance(rsc, Primitive) else {}
 
 
-def _named(state: ClusterState, identity: str) -> Resource:
+def itself(state: ClusterState, identity: str) -> Resource:
     """Return a resource by its id. Unlike `find`, return a cloned resource itself instead of its clone."""
     for rsc in state.all_resources:
         if rsc.id == identity or (isinstance(rsc, Primitive) and rsc.config_id == identity):

@@ -55,10 +55,10 @@ def opened(name: str) -> FileTarget:
     return FileTarget(str(path))
 
 
-def create(name: str, live: Target | None, *, force: bool = False) -> Path:
+def create(name: str, live: Target | None, *, force: bool = False, declared: str = "") -> Path:
     """Create a shadow as a copy of `live`, or an empty one if that is None. Return its path.
 
-    Raise VerbError (exists) if the name is in use, unless `force`.
+    Raise VerbError (exists) if the name is in use, unless `force`. `declared`: the schema of an empty shadow.
     """
     path = path_of(name)
     if path.exists() and not force:
@@ -66,7 +66,7 @@ def create(name: str, live: Target | None, *, force: bool = False) -> Path:
         raise VerbError(errors.EXISTS, text, subject="shadow")
     base = Path(shadows.base_of(name))
     if live is None:
-        _write(path, xml.to_text(xml.empty(schema=schema.for_clients())))
+        _write(path, xml.to_text(xml.empty(schema=declared or schema.for_clients())))
         base.unlink(missing_ok=True)
     else:
         text = str(live.call("cib.query")["xml"])

@@ -3,8 +3,9 @@
 All targets have the methods of the local API.
 
 Theory of operation. `open_target` chooses like Pacemaker's commands: the shadow in `CIB_shadow`, else the file in
-`CIB_file`, else the daemon of this node. `call` always has the methods and parameters of docs/reference/api.md. A file
-refuses those that need a running cluster.
+`CIB_file` (`-`: standard input), else the daemon of this node. The permissions of `CIB_user` apply to each of them.
+`call` always has the methods and parameters of docs/reference/api.md. A file refuses those that need a running
+cluster.
 
 Changes that depend on the current configuration go through `edit`. It reads the CIB, lets the caller change a copy, and
 applies the differences as one transaction. If others have changed the configuration in the meantime, it starts again.
@@ -15,7 +16,7 @@ from __future__ import annotations
 import os
 
 from crm.api import errors, shadows
-from crm.api.client import Client
+from crm.api.client import Client, acting_user
 from crm.api.errors import ApiError
 from crm.verbs.problems import VerbError, bad_request, print_warning
 
@@ -102,9 +103,9 @@ def open_target(timeout_s: float | None = WAIT_S) -> Target:
     path = cib_file()
     if path is None:
         return Cluster(timeout_s=timeout_s)
-    from crm.verbs.documents import FileTarget
+    from crm.verbs.documents import FileTarget, InputTarget
 
-    return FileTarget(path)
+    return (InputTarget if path == "-" else FileTarget)(path, user=acting_user())
 
 
 def local_node(target: Target) -> str:

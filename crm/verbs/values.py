@@ -5,7 +5,8 @@ If there is none, it is created with the ids that Pacemaker's commands would giv
 caller must say which value is meant.
 
 A clone and its resource share their meta-attributes: a value changes wherever one of them has it, and a new one goes to
-the clone. The `SWITCHES` also change in the members of a group that have their own. `exactly` turns both off.
+the clone. The `SWITCHES` also change in the members of a group that have their own. With `in_members`, all
+meta-attributes do, as with Pacemaker's `crm_resource`. `exactly` turns all this off.
 
 Agents read and set their own utilization in monitors, so this module does not load lxml.
 """
@@ -122,7 +123,13 @@ def put(
 
 
 def put_all(
-    target: Target, wanted: Value, kind: str, *, exactly: bool = False, everywhere: bool = False
+    target: Target,
+    wanted: Value,
+    kind: str,
+    *,
+    exactly: bool = False,
+    everywhere: bool = False,
+    in_members: bool = False,
 ) -> list[Value]:
     """Set a value, and return what was set, members first. `exactly`: on this resource alone.
 
@@ -130,7 +137,7 @@ def put_all(
     raise VerbError (several).
     """
     own, name = find(target, wanted.owner), wanted.name
-    sharing, members = _concerned(target, own, name) if kind == "meta" and not exactly else ([own], [])
+    sharing, members = _concerned(target, own, name, in_members) if kind == "meta" and not exactly else ([own], [])
     found = {
         owner: Pairs(owner.path(), SETS[kind], name, wanted.set_id, wanted.id).to_change(
             target, f"{name} of {owner.id}", everywhere=everywhere
@@ -189,10 +196,11 @@ def delete(
     set_id: str = "",
     pair_id: str = "",
     exactly: bool = False,
+    in_members: bool = False,
 ) -> list[Value]:
     """Delete a value of a resource, and return the deleted values. Missing ones are no error."""
     own = find(target, resource)
-    sharing, members = _concerned(target, own, name) if kind == "meta" and not exactly else ([own], [])
+    sharing, members = _concerned(target, own, name, in_members) if kind == "meta" and not exactly else ([own], [])
     gone = []
     for owner in (*members, *sharing):
         instead_of = "" if owner.id == own.id else own.id
@@ -205,14 +213,14 @@ def delete(
     return gone
 
 
-def _concerned(target: Target, own: Owner, name: str) -> tuple[list[Owner], list[Owner]]:
+def _concerned(target: Target, own: Owner, name: str, in_members: bool) -> tuple[list[Owner], list[Owner]]:
     """Return the resources that share a meta-attribute, the outermost last, and the members that must follow them."""
     top = own.clone or own
     text = query(target, xpath=top.path())
     inside = [Owner(tag, each.get("id", "")) for tag in ("group", "primitive") for each in elements(text, tag)]
     inside = [each for each in inside if each.id != top.id]
     cloned = inside[:1] if top.tag in CLONES else []
-    return [*cloned, top], inside[len(cloned) :][::-1] if name in SWITCHES else []
+    return [*cloned, top], inside[len(cloned) :][::-1] if in_members or name in SWITCHES else []
 
 
 # --- attributes of the element itself --------------------------------------------------------------------------------

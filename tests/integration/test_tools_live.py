@@ -74,6 +74,37 @@ def test_nodes_know_themselves_and_each_other(cluster: Cluster) -> None:
     assert say(cluster, "n1", f"crmadmin -S {dc}") == f"Controller on {dc} in state S_IDLE: ok\n"
 
 
+def test_a_node_is_found_without_regard_to_case(cluster: Cluster) -> None:
+    for lifetime in ("reboot", "forever"):
+        say(cluster, "n1", f"crm_attribute -N N2 -t {lifetime} -n case -v 1")
+        assert cluster.call("n1", "attribute.query", node="N2", name="case")["values"] == {"n2": {"case": "1"}}
+        say(cluster, "n1", f"crm_attribute -N N2 -t {lifetime} -n case -D")
+        assert cluster.call("n1", "attribute.query", node="n2", name="case")["values"] == {"n2": {}}
+    assert say(cluster, "n1", "crmadmin -S N2").startswith("Controller on n2 ")
+    say(cluster, "n1", "crm_failcount -D -r web -N N2")
+    assert "n2 is a member" in run(cluster, "n1", "stonith_admin -C N2").stderr
+    assert "n2 is a member" in run(cluster, "n1", "crm_node -f -R N2").stderr
+
+
+def test_the_user_in_the_environment_has_only_its_permissions(cluster: Cluster) -> None:
+    role = '<acl_role id="reader"><acl_permission id="all" kind="read" xpath="/cib"/></acl_role>'
+    cluster.apply("n1", f'<acls>{role}<acl_target id="ann"><role id="reader"/></acl_target></acls>', scope="acls")
+    say(cluster, "n1", "crm_attribute -n enable-acl -v true")
+    try:
+        assert say(cluster, "n1", "crm_attribute -n enable-acl -q", CIB_user="ann") == "true\n"
+        assert run(cluster, "n1", "cibadmin -Q", CIB_user="eve").returncode == 4
+        for line in ("crm_attribute -n enable-acl -D", "attrd_updater -n a -U 1", "stonith_admin -H n2 --cleanup"):
+            assert run(cluster, "n1", line, CIB_user="ann").returncode == 4, line
+        assert "permission" in run(cluster, "n1", "crm resource stop web", CIB_user="ann").stderr
+    finally:
+        say(cluster, "n1", "crm_attribute -n enable-acl -D", CIB_user="hacluster")
+
+
+def test_a_schema_that_does_not_exist_is_refused(cluster: Cluster, tmp_path: Path) -> None:
+    (tmp_path / "new.xml").write_text('<cib validate-with="pacemaker-9999.0"/>')
+    assert run(cluster, "n1", f"cibadmin -M -x {tmp_path}/new.xml").returncode == 78
+
+
 def test_quorum_is_reported_in_corosyncs_format(cluster: Cluster) -> None:
     told = say(cluster, "n2", "corosync-quorumtool -p")
     assert "Quorate:          Yes\n" in told

@@ -11,6 +11,7 @@ from lxml import etree
 
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.api.node_names import spelled
 from crm.api.server import Call
 from crm.attributes.values import for_cib
 from crm.cib import xml
@@ -147,6 +148,7 @@ class AttributeMethods(NodeMethods):
         document = visitor.readable()
         found: dict[str, dict[str, str]] = {}
         names = {element.get("id", ""): element.get("uname", "") for element in document.iter("node", "node_state")}
+        wanted_node = wanted_node and spelled(wanted_node, names.values())
         for identity, uname in names.items():
             if wanted_node is not None and wanted_node not in (uname, identity):
                 continue

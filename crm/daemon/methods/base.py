@@ -10,6 +10,7 @@ from typing import Any, Final
 
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.api.node_names import spelled
 from crm.api.server import Call
 from crm.cib import xml
 from crm.controller import remote, status
@@ -60,11 +61,10 @@ class NodeMethods:
         if name in known:
             return known[name]
         remotes = remote.known(document)  # They have no status before their first connection.
-        if name in remotes:
-            return name
-        raise ApiError(
-            errors.NOT_FOUND, f"no node {name}; known are {', '.join(sorted(remotes.union(known.values())))}"
-        )
+        names = remotes.union(known.values())
+        if (found := spelled(name, names)) in names:
+            return found
+        raise ApiError(errors.NOT_FOUND, f"no node {name}; known are {', '.join(sorted(names))}")
 
     def node_id(self, name: str) -> str:
         document = self.node.cib.document

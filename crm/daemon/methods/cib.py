@@ -11,7 +11,7 @@ from lxml import etree
 from crm.api import errors
 from crm.api.errors import ApiError, ErrorItem
 from crm.api.server import Call
-from crm.cib import member_names, operations, prepared, unsupported, without_fencing, xml
+from crm.cib import member_names, operations, prepared, schema, unsupported, without_fencing, xml
 from crm.cib.acl import too_costly
 from crm.cib.editor import IdIndex
 from crm.cib.operation_types import MAX_STEPS
@@ -149,7 +149,11 @@ def _admit(
     if settings.needs_fencing and without_fencing.would_be_disabled(document, operation):
         raise ApiError(errors.REFUSED, without_fencing.danger(settings.needs_fencing))
     members = {str(number): name for number, name in settings.nodes}
-    if items := unsupported.brought_by(document, operation) or member_names.brought_by(document, operation, members):
+    if items := (
+        schema.unknown_in(document, operation)
+        or unsupported.brought_by(document, operation)
+        or member_names.brought_by(document, operation, members)
+    ):
         raise ApiError(errors.INVALID, f"{items[0].element}: {items[0].message}", [_told(item) for item in items])
     return settled(document, ids or IdIndex(document), operation), notes
 

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.api.node_names import spelled
 from crm.api.server import Call
 from crm.controller import properties
 from crm.daemon.access import name_of
@@ -133,13 +134,17 @@ class FencingMethods(NodeMethods):
         All members know the same history.
         """
         call.only("target")
-        target = call.text("target")
+        target = self._in_history(call)
         return {"history": [entry for entry in self.node.fencing.history() if target in (None, entry["target"])]}
 
     async def forget(self, call: Call) -> dict[str, Any]:
         call.only("target")
-        await self.node.fencing.forget(call.text("target"))
+        await self.node.fencing.forget(self._in_history(call))
         return {}
+
+    def _in_history(self, call: Call) -> str | None:
+        target = call.text("target")
+        return target and spelled(target, (entry["target"] for entry in self.node.fencing.history()))
 
     async def release(self, call: Call) -> dict[str, Any]:
         """Permit the fencing of nodes that are alive, although the budget is spent. An operator confirms this."""

@@ -9,6 +9,7 @@ from lxml import etree
 
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.api.node_names import spelled
 from crm.api.server import Call
 from crm.cib import xml
 from crm.cib.history import NOT_RUNNING, is_pending, rc_of, result_attributes
@@ -46,6 +47,7 @@ class ResourceMethods(NodeMethods):
             None if resource is None else primitives_of(self.node.cib.document, resource, alone=call.boolean("alone"))
         )
         document, visitor = self.node.cib.document, self.visitor(call)
+        node_name = _spelled(document, node_name)
         if node_name is not None and not _is_node(document, node_name):
             raise ApiError(errors.NOT_FOUND, f"Node '{node_name}' not found")
         updates: list[Update] = []
@@ -71,6 +73,7 @@ class ResourceMethods(NodeMethods):
         resource, node_name = call.need_text("resource"), call.text("node")
         await self.synchronised()
         document = self.node.cib.document
+        node_name = _spelled(document, node_name)
         found = [
             (state, history)
             for state in xml.elements(xml.section(document, xml.STATUS), "node_state")
@@ -107,11 +110,17 @@ class ResourceMethods(NodeMethods):
         return {"resource": resource, "node": name}
 
 
+def _nodes(document: etree._Element) -> list[etree._Element]:
+    return [*document.iterfind("configuration/nodes/node"), *document.iterfind("status/node_state")]
+
+
+def _spelled(document: etree._Element, name: str | None) -> str | None:
+    return name and spelled(name, (each.get("uname", "") for each in _nodes(document)))
+
+
 def _is_node(document: etree._Element, name: str) -> bool:
     """Return whether the configuration or the status section has a node with this name or id."""
-    known = [*xml.elements(xml.section(document, "nodes"), "node")]
-    known += xml.elements(xml.section(document, xml.STATUS), "node_state")
-    return any(name in (each.get("uname"), each.get("id")) for each in known)
+    return any(name in (each.get("uname"), each.get("id")) for each in _nodes(document))
 
 
 def _pairs(state: etree._Element, names: Mapping[str, str | None]) -> list[etree._Element]:

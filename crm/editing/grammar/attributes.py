@@ -63,7 +63,9 @@ def read_set(cursor: Cursor, tag: str, stop: Collection[str]) -> etree._Element:
 
 def _read_item(cursor: Cursor, word: Word, element: etree._Element) -> bool:
     if cursor.take_if("rule"):
-        element.append(rules.read(cursor))
+        rule = rules.read(cursor)
+        rule.attrib.pop("role", "")  # crmsh takes it, but a role only counts in a location constraint.
+        element.append(rule)
         return True
     cursor.advance()
     if word.equals > 0:

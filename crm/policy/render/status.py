@@ -223,7 +223,7 @@ class Detail:
     """The level of detail of a listing.
 
     `pending`: actions that are under way. `inactive`: also stopped resources. `instances`: every instance of a clone on
-    its own line. `brief`: numbers instead of primitives. `nodes`: the lines of clones name only these.
+    its own line. `brief`: numbers instead of primitives. `nodes` and `resources`: only what concerns these.
     """
 
     pending: bool = True
@@ -231,9 +231,42 @@ class Detail:
     instances: bool = False
     brief: bool = False
     nodes: frozenset[str] | None = None
+    resources: frozenset[str] | None = None
 
     def names(self, node: Node) -> bool:
         return self.nodes is None or node.name in self.nodes
+
+    def wants(self, rsc: Resource) -> bool:
+        """Return whether a resource is named, or a part of it, or what contains it. An instance counts as a whole."""
+        if isinstance(rsc.parent, Group) and isinstance(rsc.parent.parent, Clone):
+            rsc = rsc.parent
+        return self.wants_all_of(rsc) or self._names_part(rsc)
+
+    def wants_all_of(self, rsc: Resource) -> bool:
+        return self._is_named(rsc) or (rsc.parent is not None and self.wants_all_of(rsc.parent))
+
+    def wants_history(self, rsc: Resource | None) -> bool:
+        """Return whether to show a history. Instances share their names there, so a clone or bundle is not divided."""
+        if rsc is None:
+            return self.resources is None
+        return self.wants(rsc if isinstance(rsc.outermost, Group) else rsc.outermost)
+
+    def shows(self, rsc: Resource) -> bool:
+        """Return whether a resource is wanted, and does not only run on other nodes."""
+        return self.wants(rsc) and self._is_here(rsc)
+
+    def parts_of(self, replica: Replica) -> list[Primitive]:
+        parts = (replica.ip, replica.inner, replica.container, replica.connection)
+        return [part for part in parts if part is not None and self.wants(part) and self._is_here(replica.container)]
+
+    def _is_here(self, rsc: Resource) -> bool:
+        return self.nodes is None or not is_active(rsc) or any(map(self.names, rsc.active_nodes))
+
+    def _is_named(self, rsc: Resource) -> bool:
+        return self.resources is None or not self.resources.isdisjoint((rsc.id, rsc.id.rpartition(":")[0]))
+
+    def _names_part(self, rsc: Resource) -> bool:
+        return any(self._is_named(child) or self._names_part(child) for child in rsc.children)
 
 
 class Listing:
@@ -254,8 +287,10 @@ class Listing:
         self.lines.append(f"{'  ' * level}* {text}")
 
     def add(self, rsc: Resource, level: int) -> None:
+        if not self.detail.shows(rsc):
+            return
         if isinstance(rsc, Primitive):
-            if not rsc.is_internal:
+            if not rsc.is_internal or self.detail.instances:
                 self.item(level, self.primitive(rsc))
         elif isinstance(rsc, Group):
             self._group(rsc, level)
@@ -272,7 +307,7 @@ class Listing:
         more = [f"{hidden} member{'' if hidden == 1 else 's'} inactive"] if hidden else []
         self.item(level, f"Resource Group: {group.id}{self._collective_flags(group, *more)}:")
         if self.detail.brief:
-            self.add_brief(group.children, level + 1, totals=True)
+            self.add_brief(list(filter(self.detail.wants, group.children)), level + 1, totals=True)
             return
         for member in members:
             self.add(member, level + 1)
@@ -382,7 +417,7 @@ class Listing:
         promoted: list[str] = []
         started: list[str] = []
         in_full: list[Resource] = []
-        for instance in clone.children:
+        for instance in filter(self.detail.wants, clone.children):
             if clone.unique or self.detail.instances:
                 if is_active(instance) or not clone.removed:
                     in_full.append(instance)
@@ -462,15 +497,16 @@ class Listing:
             flags += " (maintenance)"
         elif not bundle.managed:
             flags += " (unmanaged)"
-        self.item(level, f"{word}: {bundle.id} [{bundle.image}]{flags}:")
-        for replica in bundle.replicas:
-            if self.detail.instances:
+        replicas = list(filter(self.detail.parts_of, bundle.replicas))
+        if replicas or not bundle.replicas:
+            self.item(level, f"{word}: {bundle.id} [{bundle.image}]{flags}:")
+        for replica in replicas:
+            if self.detail.instances or not self.detail.wants_all_of(bundle):
                 several = bundle.replicas_configured > 1
                 if several:
                     self.item(level + 1, f"Replica[{replica.number}]")
-                for part in (replica.ip, replica.inner, replica.container, replica.connection):
-                    if part is not None:
-                        self.item(level + 1 + several, self.primitive(part))
+                for part in self.detail.parts_of(replica):
+                    self.item(level + 1 + several, self.primitive(part))
             else:
                 self.item(level + 1, self._replica(replica))
 

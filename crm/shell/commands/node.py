@@ -12,6 +12,7 @@ from lxml import etree
 from agents import secrecy
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.api.node_names import spelled
 from crm.cib import connections, xml
 from crm.commands import nodes as commands
 from crm.commands.apply import apply
@@ -175,6 +176,7 @@ def show(context: typer.Context, node: Annotated[str | None, typer.Argument(meta
     current = status.get(shell.session)
     cib = shell.session.query_cib()
     names = [each.name for each in current.nodes]
+    node = node and spelled(node, names)
     if node is not None and node not in names:
         raise ShellError(f"there is no node {node!r}; there are {', '.join(names) or 'none'}")
     if not sys.stdout.isatty():
@@ -227,7 +229,7 @@ def server(
     cib = shell.session.query_cib()
     known = [each.get("uname", "") for each in cib.iterfind("configuration/nodes/node")]
     known += [name for name in connections.remote_nodes(cib) if name not in known]
-    for name in nodes or known:
+    for name in (spelled(each, known) for each in nodes or known):
         if name not in known:
             raise ShellError(f"there is no node {name!r}; there are {', '.join(known) or 'none'}")
         shell.say(connections.address(cib, name))

@@ -12,6 +12,7 @@ import typer
 
 from agents.durations import milliseconds
 from crm.api import errors
+from crm.api.node_names import spelled
 from crm.cib.connections import remote_nodes
 from crm.commands import resources as commands
 from crm.commands.command import Edit
@@ -247,7 +248,8 @@ def _node_and_lifetime(shell: Shell, words: list[str]) -> tuple[str, str, bool]:
     configuration = Configuration(shell.session.query_cib())
     names = [item.element.get("uname", "") for item in configuration.objects() if item.keyword == "node"]
     names += [name for name in remote_nodes(configuration.root) if name not in names]
-    node = words[0] if words and words[0] in names else ""
+    first = spelled(words[0], names) if words else ""
+    node = first if first in names else ""
     rest = " ".join(words[1:] if node else words)
     if node or rest in ("", commands.FOREVER):
         return node, rest, forced
@@ -398,6 +400,7 @@ def operations(
     state = resources_now.state_of(shell.session.target)
     if resource is not None:
         resources_now.find(state, resource)
+    node = node and spelled(node, (each.name for each in state.nodes))
     if node is not None and not any(node in (each.name, each.id) for each in state.nodes):
         raise ShellError(f"there is no node {node!r}; there are {', '.join(each.name for each in state.nodes)}")
     lines = [str(record) for record in resources_now.history(state, resource or "", node or "")]
@@ -502,6 +505,7 @@ def failcount(
     current = show.get(shell.session)
     lookup.find_in(current.resources, resource)
     counts = {count.node: count.count for count in current.fail_counts if count.resource == resource}
+    node = node and spelled(node, (each.name for each in current.nodes))
     if node is not None and node not in [each.name for each in current.nodes]:
         raise ShellError(f"there is no node {node!r}; there are {', '.join(each.name for each in current.nodes)}")
     if node is not None and not sys.stdout.isatty():

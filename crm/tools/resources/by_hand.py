@@ -33,8 +33,6 @@ ACTIONS: Final = {
 def run(cluster: Cluster, given: Given) -> int:
     """Run one of `ACTIONS` for a resource of the configuration."""
     command = given.chosen(tuple(ACTIONS)) or ""
-    if given.has("class", "agent", "provider"):
-        usage("--resource cannot be used with --class, --agent, and --provider")
     identity = given.text("resource")
     parameters = overrides(given, identity)
     try:
@@ -71,16 +69,17 @@ def _refusal(error: VerbError, command: str, identity: str) -> Exception:
     return error
 
 
-def validate_agent(cluster: Cluster, given: Given) -> int:
-    """Run `--validate` with parameters for an agent, without a resource."""
-    if given.has("resource"):
-        usage("--resource cannot be used with --class, --agent, and --provider")
+def run_agent(cluster: Cluster, given: Given) -> int:
+    """Run one of `ACTIONS` with parameters for an agent, without a resource."""
+    command = given.chosen(tuple(ACTIONS)) or ""
     agent = AgentId(given.text("class"), given.text("provider"), given.text("agent"))
     parameters = dict(_pair(text, "--option") for text in given.values.get("option", ())) | overrides(given, "")
     timeout_ms = _timeout_ms(given) or byhand.VALIDATE_TIMEOUT_MS
-    level = _level(given, "validate")
-    operation, result = byhand.validate_agent(agent, parameters, timeout_ms=timeout_ms, level=level)
-    return _tell(operation, result, "validate", "validate", given, parameters, "")
+    level = _level(given, command)
+    operation, result = byhand.validate_agent(
+        agent, parameters, timeout_ms=timeout_ms, level=level, action=ACTIONS[command]
+    )
+    return _tell(operation, result, command, command, given, parameters, "")
 
 
 def overrides(given: Given, identity: str) -> dict[str, str]:

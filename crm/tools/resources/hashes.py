@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from crm.cib.digest import digested_parameters, only, operation_digest, without
+from crm.cib.digest import TIMEOUT, digested_parameters, only, operation_digest, without
 from crm.policy.model import Primitive
 from crm.tools import exits
+from crm.tools.cluster import milliseconds
 from crm.tools.command import Failure, usage
 from crm.tools.resources.by_hand import overrides
 from crm.verbs.resources import find, find_node, state_of
@@ -30,10 +31,12 @@ def show(cluster: Cluster, given: Given) -> int:
     if not isinstance(rsc, Primitive):
         raise Failure("", exits.UNIMPLEMENTED)
     node = find_node(state, given.text("node"))
-    parameters = digested_parameters({**state.operations.parameters(rsc, node), **overrides(given, "")})
+    changed = overrides(given, "")
+    interval_ms = milliseconds(f"{changed.get('CRM_meta_interval', '0')}ms", "CRM_meta_interval")
+    parameters = digested_parameters({**state.operations.parameters(rsc, node), **changed}, interval_ms)
     entry = _entry(state, rsc, node)
     private = (entry.xml.get("op-secure-params") or "").split() if entry is not None else []
-    found = [("all", "all", parameters), ("nonprivate", "non-private", without(parameters, private))]
+    found = [("all", "all", parameters), ("nonprivate", "non-private", without(parameters, (*private, TIMEOUT)))]
     if entry is not None and entry.xml.get("op-restart-digest") is not None:
         restart = (entry.xml.get("op-force-restart") or "").split()
         found.append(("nonreloadable", "non-reloadable", only(parameters, restart)))
@@ -42,7 +45,7 @@ def show(cluster: Cluster, given: Given) -> int:
         digest = operation_digest(which)
         print(f"{digest} ({words} parameters)")
         answers.append(around("digest", {"type": kind, "hash": digest}, [element("parameters", dict(which))]))
-    head = {"resource": rsc.id, "node": node.name, "task": "start", "interval": "0ms"}
+    head = {"resource": rsc.id, "node": node.name, "task": "start", "interval": f"{interval_ms}ms"}
     given.answer(around("digests", head, answers))
     return exits.OK
 

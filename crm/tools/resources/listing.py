@@ -7,19 +7,18 @@ from typing import TYPE_CHECKING, Final
 from lxml import etree
 
 from crm.cib import xml
-from crm.policy.model import Primitive, Role
+from crm.policy.model import Bundle, Clone, Primitive, Role
 from crm.policy.render.status import status_lines
 from crm.tools import exits
 from crm.tools.command import Failure
 from crm.verbs import relations, resources
 from crm.verbs.overview import xmlform
-from crm.verbs.problems import no_node
 from crm.verbs.times import moment
 from crm.verbs.values import base_name
 from crm.verbs.xmltext import around, element, escape
 
 if TYPE_CHECKING:
-    from crm.policy.model import Resource
+    from crm.policy.model import ClusterState, Resource
     from crm.tools.cluster import Cluster
     from crm.tools.command import Given
 
@@ -40,7 +39,7 @@ def show_list(cluster: Cluster, given: Given) -> int:
 
 def show_ids(cluster: Cluster, given: Given) -> int:
     found = resources.state_of(cluster).all_resources
-    names = [rsc.id for rsc in found if isinstance(rsc, Primitive) and not rsc.is_internal]
+    names = [rsc.id for rsc in found if isinstance(rsc, Primitive)]
     for name in names:
         print(name)
     items = [element("item", {"name": "resource"}, escape(name, inside=True)) for name in names]
@@ -96,12 +95,12 @@ def locate(cluster: Cluster, given: Given) -> int:
 def show_xml(cluster: Cluster, given: Given) -> int:
     """Show the configuration of a resource; with `-q`, after expanding its template."""
     state = resources.state_of(cluster)
-    rsc = resources.find(state, given.text("resource"))
+    rsc = resources.itself(state, given.text("resource"))
     found = rsc.xml if given.has("query-xml") else resources.configured(state, base_name(rsc.id))
     text = xml.to_text(found)
     if not given.has("quiet"):
-        if isinstance(rsc, Primitive):
-            print(_line(rsc))
+        for leaf in () if isinstance(rsc, Clone | Bundle) else rsc.leaves():
+            print(_line(leaf))
         print("Resource XML:")
     print(text, end="")
     shown = as_text(xmlform.resource(rsc)).rstrip("\n").replace("\n", "\n    ")
@@ -118,7 +117,8 @@ def _line(rsc: Primitive) -> str:
 
 def show_operations(cluster: Cluster, given: Given) -> int:
     """Show the recorded operations of all resources and nodes, or only those of the given resource or node."""
-    found = list(resources.history(resources.state_of(cluster), given.text("resource"), given.text("node")))
+    state = resources.state_of(cluster)
+    found = list(resources.history(state, given.text("resource"), _node(state, given) or ""))
     answers = []
     for each in found:
         print(each)
@@ -134,30 +134,32 @@ def show_operations(cluster: Cluster, given: Given) -> int:
 
 def show_relations(cluster: Cluster, given: Given) -> int:
     """Show the constraints of a resource (`--constraints`), or of all that it is colocated with (`--stack`)."""
-    state, wanted, deep = resources.state_of(cluster), given.text("resource"), given.has("stack")
-    for line in relations.lines(state, wanted, deep=deep):
+    state, wanted = resources.state_of(cluster), given.text("resource")
+    how = {"deep": given.has("stack", "recursive"), "alone": given.has("force")}
+    for line in relations.lines(state, wanted, **how):
         print(line)
-    found = relations.relations(state, wanted, deep=deep)
+    found = relations.relations(state, wanted, **how)
     given.answer(around("constraints", {}, [element(each.tag, dict(each.attributes)) for each in found if each.tag]))
     return exits.OK
 
 
 def why(cluster: Cluster, given: Given) -> int:
     """Explain why a resource does not run. If none is named, explain this for all resources that do not run."""
-    if given.has("node"):
-        state, name = resources.state_of(cluster), given.text("node")
-        if name.lower() not in state.nodes_by_name:
-            raise no_node(name, [node.name for node in state.nodes])
+    state = resources.state_of(cluster)
+    node = _node(state, given)
     if given.form == "xml":
-        return _why_as_xml(cluster, given)
-    for text in resources.why(cluster, given.get("resource"), given.get("node")):
+        return _why_as_xml(state, node, given)
+    for text in resources.why(cluster, given.get("resource"), node):
         print(text)
     return exits.OK
 
 
-def _why_as_xml(cluster: Cluster, given: Given) -> int:
+def _node(state: ClusterState, given: Given) -> str | None:
+    return resources.find_node(state, given.text("node")).name if given.has("node") else None
+
+
+def _why_as_xml(state: ClusterState, node: str | None, given: Given) -> int:
     """Show what Pacemaker's XML can express: whether a resource runs, and which setting prevents it."""
-    state, node = resources.state_of(cluster), given.get("node")
 
     def runs(rsc: Resource) -> str:
         return "true" if any(node in (None, place.node) for place in resources.places(rsc)) else "false"
@@ -168,8 +170,8 @@ def _why_as_xml(cluster: Cluster, given: Given) -> int:
         given.answer(around("reason", where, [_check(rsc)]))
         return exits.OK
     host = {} if node is None else {"host": node}
-    found = [rsc for rsc in state.resources if node is None or runs(rsc) == "true"]
-    each = [around("resource", {"id": rsc.id, "running": runs(rsc), **host}, [_check(rsc)]) for rsc in found]
+    found = state.resources if node is None else resources.find_node(state, node).running
+    each = [around("resource", {"id": rsc.id, "running": runs(rsc), **host}, [_check(rsc.top)]) for rsc in found]
     given.answer(around("reason", {}, [around("resources", {}, each)]))
     return exits.OK
 

@@ -11,6 +11,7 @@ from crm.policy.reasons.facts import BAN
 from crm.tools import asking, exits
 from crm.tools.command import Failure, usage
 from crm.verbs.problems import NOT_SO, SEVERAL, VerbError
+from crm.verbs.resources import find_node, state_of
 
 if TYPE_CHECKING:
     from crm.tools.cluster import Cluster
@@ -46,13 +47,15 @@ def clear(cluster: Cluster, given: Given) -> int:
     Options limit this to those of a node, of the promoted role, or with an expired lifetime.
     """
     command = Clear(
-        _resource(given),
+        given.text("resource") if given.has("expired") else _resource(given),
         given.get("node"),
         promoted=given.has("promoted"),
         expired=given.has("expired"),
         force=given.has("force"),
     )
     gone = asking.carry_out(given, cluster, command)
+    if not gone and given.has("node") and not given.has("expired"):  # A constraint may outlast its node.
+        find_node(state_of(cluster), given.text("node"))
     for identity in gone if not given.has("quiet") else ():
         print(f"Removing constraint: {identity}")
     return exits.OK

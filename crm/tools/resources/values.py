@@ -51,14 +51,26 @@ def change(cluster: Cluster, given: Given) -> int:
     if given.has("element"):
         return _change_element(cluster, given, name, value)
     wanted = values.Value(resource, given.text("nvpair"), given.text("set-name"), name, value, "")
-    done = asking.change(
-        given, cluster, lambda target: values.put_all(target, wanted, kind(given), exactly=given.has("force"))
-    )
+    everything = [wanted, *(values.Value(each, "", "", name, value, "") for each in _followers(cluster, given))]
+
+    def put(target: Cluster) -> list[Value]:
+        how = {"exactly": given.has("force"), "in_members": True}
+        return [made for each in everything for made in values.put_all(target, each, kind(given), **how)]
+
+    done = asking.change(given, cluster, put)
     for made in done if not given.has("quiet") else ():
         _say_relative(cluster, made, "update")
         where = f" set={made.set_id}" if made.set_id else ""
         print(f"Set '{made.owner}' option: id={made.id}{where} name={name} value={value}")
     return exits.OK
+
+
+def _followers(cluster: Cluster, given: Given) -> list[str]:
+    if not (given.has("recursive") and given.has("meta")):
+        return []
+    from crm.verbs import relations, resources
+
+    return relations.followers(resources.state_of(cluster), given.text("resource"))
 
 
 def remove(cluster: Cluster, given: Given) -> int:
@@ -77,6 +89,7 @@ def remove(cluster: Cluster, given: Given) -> int:
             set_id=given.text("set-name"),
             pair_id=given.text("nvpair"),
             exactly=given.has("force"),
+            in_members=True,
         ),
     )
     for each in gone if not given.has("quiet") else ():

@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any, Final
 
 from agents.types import ExecStatus
@@ -31,9 +31,11 @@ from crm.verbs.overview.words import (
     bans,
     by_word,
     connectivity,
+    container_of,
     duration,
     fencing_sentence,
     last_failure_s,
+    mixed_versions,
     nodes_with_history,
     option,
     rc_text,
@@ -113,6 +115,7 @@ class _Report:
     def __init__(self, state: ClusterState, view: View, fencing: list[Mapping[str, Any]]) -> None:
         self.state = state.before_tickets or state
         self.view = view
+        self.detail = replace(view.detail, nodes=view.nodes, resources=view.resources)
         self.fenced = fencing
         self.nodes = [node for node in state.nodes if view.nodes is None or node.name in view.nodes]
 
@@ -168,10 +171,7 @@ class _Report:
         node = self.state.dc_node
         if node is None:
             return "NONE"
-        versions = {
-            each.attributes.get("#feature-set") for each in self.state.nodes if each.online and not each.is_remote
-        }
-        mixed = "MIXED-VERSION " if len(versions) > 1 else ""
+        mixed = "MIXED-VERSION " if mixed_versions(self.state) else ""
         quorum = "with" if self.state.quorate else "WITHOUT"
         version = option(self.state, "dc-version") or self.view.software[1]
         return f"{self.named(node)} (version {version}) - {mixed}partition {quorum} quorum"
@@ -193,34 +193,35 @@ class _Report:
 
     def named(self, node: Node) -> str:
         """Return a node's name, with its id if that is different."""
-        if not self.view.detail.instances:
+        if not self.detail.instances:
             return node.name
         if node.is_guest:
-            hosts = node.connection.active_nodes if node.connection is not None else []
+            container = container_of(node)
+            hosts = container.active_nodes if container is not None else []
             return f"{node.name}@{hosts[0].name if hosts else ''}"
         return f"{node.name} ({node.id})" if node.id != node.name else node.name
 
     def node_list(self) -> Iterator[str]:
         if not self.has("nodes"):
             return
-        if not self.view.by_node and not self.view.detail.instances:
+        if not self.view.by_node and not self.detail.instances:
             yield from (f"  * {line}" for line in node_lines(self.state, self.nodes))
             return
         for node in self.nodes:
             text = f"  * {NODE_WORD[node.kind]} {self.named(node)}: {node_status(node)}{node_health(self.state, node)}"
-            if self.view.detail.instances and node.online and not node.is_remote:
+            if self.detail.instances and node.online and not node.is_remote:
                 text += f", feature set {node.attributes.get('#feature-set') or '<3.15.1'}"
             if not self.view.by_node:
                 yield text
                 continue
             running = list(self.running_on(node)) if self.has("resources") else []
-            if running or not self.view.detail.brief:
+            if running or not self.detail.brief:
                 yield from (f"{text}:", *(["    * Resources:"] if self.has("resources") else []), *running)
 
     def running_on(self, node: Node) -> Iterator[str]:
-        listing = Listing(self.state, self.view.detail)
-        running = [rsc for rsc in node.running if isinstance(rsc, Primitive) and self.wants(rsc)]
-        if self.view.detail.brief:
+        listing = Listing(self.state, self.detail)
+        running = [rsc for rsc in node.running if isinstance(rsc, Primitive) and self.detail.wants(rsc)]
+        if self.detail.brief:
             counted: dict[str, int] = {}
             for rsc in running:
                 counted[rsc.agent] = counted.get(rsc.agent, 0) + 1
@@ -228,30 +229,21 @@ class _Report:
                 yield f"      * {count}\t({agent}):\tActive "
             return
         for rsc in running:
-            if rsc.is_connection and rsc.is_internal and not self.view.detail.instances:
+            if rsc.is_connection and rsc.is_internal and not self.detail.instances:
                 continue
             name = rsc.id if rsc.unique else rsc.config_id
             yield f"      * {listing.primitive_line(rsc, name, None)}"
 
-    def wants(self, rsc: Resource) -> bool:
-        """Return whether the view selects the resource, a part of it, or a group, clone or bundle that contains it."""
-        wanted = self.view.resources
-        return wanted is None or any(
-            name in wanted
-            for each in (*_line(rsc), *rsc.leaves())
-            for name in (each.id, getattr(each, "config_id", ""))
-        )
-
     def resource_list(self) -> tuple[str, list[str]]:
         """Return the title and the lines of the resource list."""
-        inactive = self.view.detail.inactive
+        inactive = self.detail.inactive
         if not self.has("resources") or (self.view.by_node and not inactive):
             return "", []
         kind = "inactive " if self.view.by_node else "" if inactive else "active "
         title = f"{kind.capitalize()}Resources" if kind else "Full List of Resources"
-        listing = Listing(self.state, self.view.detail)
+        listing = Listing(self.state, self.detail)
         chosen = [rsc for rsc in self.state.resources if self.is_listed(rsc)]
-        if self.view.detail.brief and not self.view.by_node:
+        if self.detail.brief and not self.view.by_node:
             plain = [rsc for rsc in chosen if isinstance(rsc, Primitive)]
             listing.add_brief(plain, 1, totals=inactive)
             chosen = [rsc for rsc in chosen if not isinstance(rsc, Primitive)]
@@ -260,14 +252,11 @@ class _Report:
         return title, listing.lines or [f"  * No {kind}resources"]
 
     def is_listed(self, rsc: Resource) -> bool:
-        if not self.wants(rsc):
-            return False
-        active = is_active(rsc)
-        if active and self.view.nodes is not None and not any(node in self.nodes for node in rsc.active_nodes):
+        if not self.detail.shows(rsc):
             return False
         if self.view.by_node:
             return not rsc.removed and not all(is_active(leaf) for leaf in rsc.leaves())
-        return active or (self.view.detail.inactive and not rsc.removed)
+        return is_active(rsc) or (self.detail.inactive and not rsc.removed)
 
     # --- attributes and histories of nodes
 
@@ -299,7 +288,7 @@ class _Report:
 
     def history(self, history: LrmResource, node: Node) -> list[str]:
         rsc = history.resource
-        if self.view.resources is not None and (rsc is None or not self.wants(rsc)):
+        if not self.detail.wants_history(rsc):
             return []
         count = rsc.fail_counts.get(node, 0) if rsc is not None else 0
         operations = self.has("operations")
@@ -331,8 +320,8 @@ class _Report:
 
     def failures(self) -> Iterator[str]:
         for failed in failed_actions(self.state) if self.has("failures") else ():
-            if failed.node in self.nodes and self.wants(failed.resource):
-                say = _failure_in_full if self.view.detail.instances else _failure
+            if failed.node in self.nodes and self.detail.wants(failed.resource):
+                say = _failure_in_full if self.detail.instances else _failure
                 yield f"  * {say(failed.entry, failed.node)}"
 
     # --- other sections
@@ -363,14 +352,6 @@ class _Report:
             if each["outcome"] == "done":
                 ending = " (a person said later that it is off)" if by_word(each) else " (a later attempt succeeded)"
                 later.setdefault(kind, ending)
-
-
-def _line(rsc: Resource) -> Iterator[Resource]:
-    """Yield a resource, and the groups, clones and bundles that contain it."""
-    each: Resource | None = rsc
-    while each is not None:
-        yield each
-        each = each.parent
 
 
 def _degraded(value: str, expected: int) -> str:

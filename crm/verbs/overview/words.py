@@ -10,7 +10,7 @@ from typing import Any, Final
 from agents.types import OcfCode
 from crm.cib import xml
 from crm.policy.constraints.read import read_constraints
-from crm.policy.model import ClusterState, HistoryEntry, LrmResource, Node, Primitive, Role
+from crm.policy.model import ClusterState, HistoryEntry, LrmResource, Node, Primitive, Resource, Role
 from crm.policy.settings import Settings
 
 _NOT_SHOWN: Final = ("#", "fail-count-", "last-failure-", "shutdown", "terminate", "standby")
@@ -50,6 +50,15 @@ def duration(milliseconds: int) -> str:
 def option(state: ClusterState, name: str) -> str:
     """Return a cluster option, such as `dc-version`; "" if it is not set."""
     return Settings(state.cib, state.now).option(name) or ""
+
+
+def mixed_versions(state: ClusterState) -> bool:
+    return len({each.attributes.get("#feature-set") for each in state.nodes if each.online and not each.is_remote}) > 1
+
+
+def container_of(node: Node) -> Resource | None:
+    """Return the resource in which a guest runs. Another node may hold the connection to it."""
+    return node.connection.launcher if node.is_guest and isinstance(node.connection, Primitive) else None
 
 
 def shown_entries(history: LrmResource) -> list[HistoryEntry]:

@@ -27,13 +27,16 @@ from crm.policy.model import (
     Resource,
     Role,
 )
-from crm.policy.render.status import PENDING_WORD
+from crm.policy.render.status import PENDING_WORD, Detail, is_active
 from crm.policy.resources.meta import is_promotable
 from crm.policy.values import ROLE_NAMES, parse_role
+from crm.verbs.overview.text import SECTIONS, SUMMARY
 from crm.verbs.overview.words import (
     bans,
     connectivity,
+    container_of,
     last_failure_s,
+    mixed_versions,
     nodes_with_history,
     option,
     rc_text,
@@ -46,6 +49,17 @@ from crm.verbs.times import moment
 API_VERSION: Final = "2.25"
 """Version of Pacemaker's documented format that this module follows."""
 UNKNOWN: Final = ("unknown", "")
+_ALL: Final = Choice(frozenset(SECTIONS))
+_SUMMARY: Final = {
+    "stack": "stack",
+    "current_dc": "dc",
+    "last_update": "times",
+    "last_change": "times",
+    "nodes_configured": "counts",
+    "resources_configured": "counts",
+    "cluster_options": "options",
+}
+"""The section to which each element of the summary belongs."""
 _KINDS: Final = {
     NodeKind.CLUSTER: "member",
     NodeKind.REMOTE: "remote",
@@ -65,8 +79,7 @@ def document(state: ClusterState, request: str, software: tuple[str, str] = UNKN
 def older_document(state: ClusterState, software: tuple[str, str] = UNKNOWN, choice: Choice | None = None) -> str:
     """Return the status in the older XML format (`crm_mon --as-xml`)."""
     root = etree.Element("crm_mon", version="2.1.5")
-    found = parts(state, software=software)
-    root.extend(found if choice is None else choice.of(found))
+    root.extend(chosen(state, choice or _ALL, software))
     return _text(root)
 
 
@@ -77,45 +90,50 @@ def parts(
 
     `sections`: names from the text format, None for all. `software` is the same as in `text.View`.
     """
-    root = etree.Element("parts")
+    return chosen(state, _ALL if sections is None else Choice(sections), software)
 
-    def wanted(*names: str) -> bool:
-        return sections is None or any(name in sections for name in names)
 
-    if wanted("stack", "dc", "times", "counts", "options"):
+def chosen(state: ClusterState, choice: Choice, software: tuple[str, str] = UNKNOWN) -> list[etree._Element]:
+    """Return the sections of a selection, with only its nodes and resources."""
+    root, sections, detail = etree.Element("parts"), choice.sections, choice.detail
+    if not sections.isdisjoint(SUMMARY):
         _summary(root, state, software)
-    if wanted("nodes"):
+        etree.strip_elements(root, *(tag for tag, section in _SUMMARY.items() if section not in sections))
+    if "nodes" in sections:
         nodes = etree.SubElement(root, "nodes")
-        for node in state.nodes:
-            _node(nodes, node)
-    if wanted("resources"):
-        root.append(resource_list(state))
-    if wanted("attributes"):
-        _attributes(root, state)
-    if wanted("failcounts", "operations"):
-        _histories(root, state)
-    if wanted("failures"):
-        _failures(root, state)
-    if wanted("tickets"):
+        for node in filter(detail.names, state.nodes):
+            element = _node(nodes, node)
+            for rsc in node.running if choice.by_node else ():
+                _resource(element, rsc, detail)
+    if "resources" in sections:
+        root.append(resource_list(state, choice))
+    if "attributes" in sections:
+        _attributes(root, state, detail)
+    if not sections.isdisjoint(("failcounts", "operations")):
+        _histories(root, state, detail, operations="operations" in sections)
+    if "failures" in sections:
+        _failures(root, state, detail)
+    if "tickets" in sections:
         _tickets(root, state)
-    if wanted("bans"):
-        _bans(root, state)
+    if "bans" in sections:
+        _bans(root, state, detail)
     return list(root)
 
 
-def resource_list(state: ClusterState) -> etree._Element:
+def resource_list(state: ClusterState, choice: Choice = _ALL) -> etree._Element:
     """Return an element with all resources, and with removed resources that still run."""
     found = etree.Element("resources")
     for rsc in state.resources:
-        if not rsc.removed or any(leaf.active_nodes for leaf in rsc.leaves()):
-            _resource(found, rsc)
+        in_its_node = choice.by_node and all(map(is_active, rsc.leaves()))
+        if not in_its_node and (not rsc.removed or any(leaf.active_nodes for leaf in rsc.leaves())):
+            _resource(found, rsc, choice.detail)
     return found
 
 
 def resource(rsc: Resource) -> etree._Element:
     """Return the element of one resource, with its parts."""
     found = etree.Element("resources")
-    _resource(found, rsc)
+    _resource(found, rsc, Detail())
     return found[0]
 
 
@@ -139,7 +157,7 @@ def _summary(root: etree._Element, state: ClusterState, software: tuple[str, str
             "id": dc.id,
             "with_quorum": _word(state.quorate),
         }
-        present["mixed_version"] = "false"
+        present["mixed_version"] = _word(mixed_versions(state))
     etree.SubElement(summary, "current_dc", present)
     etree.SubElement(summary, "last_update", time=time.strftime("%a %b %e %H:%M:%S %Y"))
     changed = {"time": "cib-last-written", "user": "update-user", "client": "update-client", "origin": "update-origin"}
@@ -169,7 +187,7 @@ def _summary(root: etree._Element, state: ClusterState, software: tuple[str, str
     )
 
 
-def _node(parent: etree._Element, node: Node) -> None:
+def _node(parent: etree._Element, node: Node) -> etree._Element:
     fields = {
         "name": node.name,
         "id": node.id,
@@ -190,7 +208,9 @@ def _node(parent: etree._Element, node: Node) -> None:
         "resources_running": str(len(node.running)),
         "type": _KINDS[node.kind],
     }
-    etree.SubElement(parent, "node", fields)
+    if (container := container_of(node)) is not None:
+        fields["id_as_resource"] = container.id
+    return etree.SubElement(parent, "node", fields)
 
 
 def _health(node: Node) -> str:
@@ -201,10 +221,11 @@ def _health(node: Node) -> str:
 # --- resources --------------------------------------------------------------------------------------------------------
 
 
-def _resource(parent: etree._Element, rsc: Resource) -> None:
+def _resource(parent: etree._Element, rsc: Resource, detail: Detail) -> None:
+    if not detail.shows(rsc):
+        return
     if isinstance(rsc, Primitive):
-        if not rsc.is_internal:
-            _primitive(parent, rsc)
+        _primitive(parent, rsc)
         return
     disabled = _word(parse_role(rsc.meta.get("target-role")) is Role.STOPPED)
     fields = {"id": rsc.id}
@@ -222,14 +243,13 @@ def _resource(parent: etree._Element, rsc: Resource) -> None:
         tag = "bundle"
     element = etree.SubElement(parent, tag, fields)
     if isinstance(rsc, Bundle):
-        for replica in rsc.replicas:
+        for replica in filter(detail.parts_of, rsc.replicas):
             one = etree.SubElement(element, "replica", id=str(replica.number))
-            for part in (replica.ip, replica.inner, replica.container, replica.connection):
-                if part is not None:
-                    _primitive(one, part)
+            for part in detail.parts_of(replica):
+                _primitive(one, part)
         return
     for child in rsc.children:
-        _resource(element, child)
+        _resource(element, child, detail)
 
 
 def _primitive(parent: etree._Element, rsc: Primitive) -> None:
@@ -265,8 +285,9 @@ def _role(rsc: Primitive) -> str:
 # --- node attributes and histories -----------------------------------------------------------------------------------
 
 
-def _attributes(root: etree._Element, state: ClusterState) -> None:
-    found = [(node, shown) for node in state.nodes if node.online and (shown := shown_attributes(node))]
+def _attributes(root: etree._Element, state: ClusterState, detail: Detail) -> None:
+    nodes = filter(detail.names, state.nodes)
+    found = [(node, shown) for node in nodes if node.online and (shown := shown_attributes(node))]
     section = etree.SubElement(root, "node_attributes") if found else None
     for node, shown in found:
         if section is not None:
@@ -278,10 +299,16 @@ def _attributes(root: etree._Element, state: ClusterState) -> None:
                     attribute.set("expected", str(expected[name]))
 
 
-def _histories(root: etree._Element, state: ClusterState) -> None:
+def _histories(root: etree._Element, state: ClusterState, detail: Detail, *, operations: bool) -> None:
+    nodes = list(filter(detail.names, nodes_with_history(state)))
+    if not nodes and detail.nodes is not None:
+        return
     section = etree.SubElement(root, "node_history")
-    for node in nodes_with_history(state):
-        known = [history for history in state.lrm if history.node is node and node.online and shown_entries(history)]
+    for node in nodes:
+        known = [each for each in state.lrm if each.node is node and node.online and shown_entries(each)]
+        known = [each for each in known if detail.wants_history(each.resource)]
+        if not operations:
+            known = [each for each in known if each.resource is not None and each.resource.fail_counts.get(node)]
         element = etree.SubElement(section, "node", name=node.name) if known else None
         for history in known if element is not None else ():
             rsc = history.resource
@@ -294,7 +321,7 @@ def _histories(root: etree._Element, state: ClusterState) -> None:
                 fields |= {"last-failure": moment(since)} if since else {}
             assert element is not None
             shown = etree.SubElement(element, "resource_history", fields)
-            for entry in shown_entries(history):
+            for entry in shown_entries(history) if operations else ():
                 task = "probe" if entry.is_probe else entry.operation
                 one = {"call": str(entry.call_id), "task": task, "rc": str(entry.rc)}
                 one["rc_text"] = rc_text(entry.rc)
@@ -308,8 +335,8 @@ def _histories(root: etree._Element, state: ClusterState) -> None:
                 etree.SubElement(shown, "operation_history", one)
 
 
-def _failures(root: etree._Element, state: ClusterState) -> None:
-    found = failed_actions(state)
+def _failures(root: etree._Element, state: ClusterState, detail: Detail) -> None:
+    found = [each for each in failed_actions(state) if detail.names(each.node) and detail.wants(each.resource)]
     if not found:
         return
     section = etree.SubElement(root, "failures")
@@ -350,8 +377,8 @@ def _tickets(root: etree._Element, state: ClusterState) -> None:
         etree.SubElement(section, "ticket", fields)
 
 
-def _bans(root: etree._Element, state: ClusterState) -> None:
-    found = list(bans(state))
+def _bans(root: etree._Element, state: ClusterState, detail: Detail) -> None:
+    found = [ban for ban in bans(state) if detail.resources is None or ban.resource in detail.resources]
     if not found:
         return
     section = etree.SubElement(root, "bans")

@@ -191,3 +191,5 @@ def test_only_root_may_ask_in_the_name_of_another_user() -> None:
     with pytest.raises(ApiError, match="only root and hacluster"):
         Visitor(_call("cib.query", user="root"), document)
     assert not Visitor(_call("status", 0, user=OTHER.pw_name), document).restricted
+    assert Visitor(_call("status", 0, as_user=OTHER.pw_name), document).restricted
+    assert Visitor(_call("cib.query", as_user="root"), document).user == OTHER.pw_name, "nobody gains permissions"

@@ -92,7 +92,9 @@ def test_each_command_asks_the_daemon(daemon: Daemon, words: str, method: str, p
 
 
 @pytest.mark.parametrize("words", ["-H {}", "-H {} --cleanup", "-h {}", "-H {} -q"])
-@pytest.mark.parametrize(("name", "unknown"), [("n1", False), ("r1", False), ("n3", False), ("N2", True)])
+@pytest.mark.parametrize(
+    ("name", "unknown"), [("n1", False), ("r1", False), ("n3", False), ("N2", False), ("n9", True)]
+)
 def test_the_history_warns_about_a_name_that_nobody_knows(
     daemon: Daemon, capsys: pytest.CaptureFixture[str], words: str, name: str, unknown: bool
 ) -> None:

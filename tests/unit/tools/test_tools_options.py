@@ -97,7 +97,7 @@ def test_every_command_shows_its_options(bench: Bench, command: str) -> None:
     ran = bench.run(command, "--help")
     assert ran.code == exits.OK
     assert ran.out.startswith(f"Usage: {command} ")
-    assert bench.run(command, "--version").out.startswith(f"{command} (Vigil ")
+    assert bench.run(command, "--version").out.startswith(f"Pacemaker 2.1.5\n{command} (Vigil ")
 
 
 @pytest.mark.parametrize("command", COMMANDS)
