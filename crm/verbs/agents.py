@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 import json
 import os
+import re
 import socket
 from dataclasses import replace
 from functools import cache
@@ -16,7 +17,7 @@ from typing import TYPE_CHECKING, Final
 
 from agents import catalog
 from agents.advice import missing
-from agents.metadata import AgentMetadata, MetadataError, built_in
+from agents.metadata import SUPPLIED, AgentMetadata, MetadataError, built_in
 from agents.metadata import load as load_metadata
 from agents.paths import AgentPaths, first_existing
 from agents.runner import Runner
@@ -30,6 +31,10 @@ if TYPE_CHECKING:
     from lxml.etree import _Element
 
 METADATA_TIMEOUT_MS: Final = 30_000
+_REQUIRED_OF_THE_FENCER: Final = re.compile(
+    rf"""(<parameter(?=[^>]*\sname="(?:{"|".join(SUPPLIED)})")[^>]*\srequired=")1"""
+)
+"""The fencer supplies these parameters. Pacemaker shows them as optional, and crmsh 5 would demand them otherwise."""
 
 
 def node_paths(run_dir: str | None = None) -> AgentPaths:
@@ -134,7 +139,8 @@ def metadata(agent: AgentId) -> str:
         result = asyncio.run(Runner(paths).run(operation))
         if not result.ok:
             raise _silent(agent, result.exit_reason or f"it gave {result.rc}")
-        return result.stdout.rstrip("\n")
+        text = result.stdout.rstrip("\n")
+        return _REQUIRED_OF_THE_FENCER.sub(r"\g<1>0", text) if agent.standard == Standard.STONITH else text
     try:
         described = built_in(agent) or load_metadata(agent, paths)
     except MetadataError as error:
