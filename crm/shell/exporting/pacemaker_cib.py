@@ -11,7 +11,7 @@ from typing import Final
 
 from lxml import etree
 
-from crm.cib import options, schema, xml
+from crm.cib import options, schema, values, xml
 from crm.cib.report import Severity
 from crm.cib.upgrades import Conversion
 from crm.policy.model import Clone
@@ -174,6 +174,8 @@ def _too_small(pair: etree._Element) -> bool:
 
 def _meta(cib: etree._Element) -> Iterator[str]:
     for pair in list(cib.iterfind("configuration//meta_attributes/nvpair")):
+        if pair.get("name") in ("timeout", "start-delay", "remote-connect-timeout") and (text := pair.get("value")):
+            pair.set("value", spelling(values.INTERVAL, text))
         if pair.get("name") not in META_ONLY_HERE and not _too_small(pair):
             continue
         holder = pair.getparent()

@@ -12,6 +12,7 @@ from typing import Final
 
 from lxml import etree
 
+from agents.durations import milliseconds
 from crm.cib import upgrades, values, xml
 from crm.cib.model import KINDS
 from crm.cib.report import Severity
@@ -60,6 +61,8 @@ def spelling(kind: values.Type, text: str) -> str:
     """Return a value as Pacemaker's documentation spells it."""
     if kind is values.BOOLEAN and kind.accepts(text):
         return "true" if text.lower() in values.TRUE else "false"
+    if kind in (values.INTERVAL, values.SIGNED_INTERVAL) and text.startswith("P") and kind.accepts(text):
+        return f"{milliseconds(text)}ms"  # Pacemaker reads ISO 8601 in intervals, but not in timeouts.
     if kind is values.PERCENT:
         return f"{text.removesuffix('%')}%"
     return next((choice for choice in kind.choices if choice.lower() == text.lower()), text)

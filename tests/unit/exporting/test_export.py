@@ -134,6 +134,8 @@ def test_pacemaker_accepts_remote_nodes_guests_and_bundles() -> None:
         ("property transition-delay=2s", {"transition-delay": "2s"}),
         ("property crmd-integration-timeout=9", {"join-integration-timeout": "9"}),
         ("property fencing-action=poweroff", {"stonith-action": "off"}),
+        ("property fencing-timeout=PT2M", {"stonith-timeout": "120000ms"}),
+        ("op_defaults timeout=PT1M", {"timeout": "60000ms"}),
         ("property load-threshold=70", {"load-threshold": "70%"}),
         ("clone c d meta clone-node-max=2", {"clone-node-max": "2", "globally-unique": "true"}),
         ("clone c d meta clone-node-max=2 globally-unique=no", {"clone-node-max": "1", "globally-unique": "no"}),
