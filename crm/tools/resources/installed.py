@@ -4,7 +4,6 @@
 
 from __future__ import annotations
 
-import re
 from typing import TYPE_CHECKING
 
 from crm.tools import exits
@@ -67,12 +66,11 @@ def metadata(cluster: Cluster, given: Given) -> int:
 def described(agent: str) -> str:
     """Return an agent's metadata. That of a fence agent describes it as a resource, because clients validate by it.
 
-    The cluster starts and stops such a resource itself, and supplies the parameter `action`.
+    The cluster starts and stops such a resource itself.
     """
     text = catalogue.metadata(catalogue.parse(agent))
     if not agent.startswith("stonith:"):
         return text
     missing = (name for name in ("stop", "start") if f'<action name="{name}"' not in text)
     added = "".join(f'\t<action name="{name}" timeout="20s"/>\n' for name in missing)
-    text = re.sub(r'(<parameter name="action"[^>]* required=)"1"', r'\1"0"', text)
     return text.replace("</actions>", f"{added}</actions>")
