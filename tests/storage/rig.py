@@ -41,7 +41,7 @@ DISK_BYTES = 256 * 2**20
 # Fixed addresses let the emulator reuse its translations of the code. The rest saves checks that take long in it.
 KERNEL_OPTIONS = (
     "console=ttyS0 quiet net.ifnames=0 norandmaps nokaslr mitigations=off no_timer_check cryptomgr.notests nowatchdog"
-    " audit=0 apparmor=0 init_on_alloc=0"
+    " audit=0 apparmor=0 init_on_alloc=0 tsc=reliable"
 )
 SSH_OPTIONS = (
     *("IdentitiesOnly=yes", "BatchMode=yes", "StrictHostKeyChecking=no", "UserKnownHostsFile=/dev/null"),
