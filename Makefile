@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: setup demo quick test test-all test-rest test-storage test-debian-13 test-oldest power-cut basic units computed machines undisturbed data-faults beside-keepalived database-gaps soak check format proto deb clean
+.PHONY: setup demo quick test test-all test-rest test-storage test-debian-13 test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps soak check format proto deb clean
 
 setup: $(STAMP)
 
@@ -39,7 +39,7 @@ SIDE_BY_SIDE := --no-print-directory --keep-going --jobs 2 --output-sync PART=--
 test-rest: setup
 	@export VIGIL_TEST_FAILURES=$$(mktemp); failed=0; \
 	$(MAKE) $(SIDE_BY_SIDE) machines units || failed=1; \
-	$(MAKE) $(SIDE_BY_SIDE) undisturbed computed || failed=1; \
+	$(MAKE) $(SIDE_BY_SIDE) sensitive computed || failed=1; \
 	cat "$$VIGIL_TEST_FAILURES"; rm "$$VIGIL_TEST_FAILURES"; exit $$failed
 
 units: setup
@@ -51,6 +51,9 @@ computed: setup
 machines: setup
 	$(PYTEST) -q $(PART) -n 4 --dist loadfile --no-loadscope-reorder -m "not undisturbed" tests/integration tests/contracts
 
+sensitive: setup
+	@$(MAKE) --no-print-directory --keep-going --jobs 1 undisturbed power-cut
+
 undisturbed: setup
 	$(PYTEST) -q -m undisturbed tests/integration
 
@@ -58,7 +61,7 @@ undisturbed: setup
 test-storage: setup
 	$(PYTEST) -v --durations 0 tests/storage
 
-# The most important scenario of test-storage. It keeps two cores busy.
+# The most important scenario of test-storage. It is part of test-rest.
 power-cut: setup
 	$(PYTEST) -q --tb=short tests/storage/test_drbd.py::test_a_power_cut_loses_nothing
 
