@@ -4,31 +4,38 @@ from __future__ import annotations
 
 import contextlib
 import re
-import subprocess
 from collections.abc import Iterator
 
-import pytest
 from quorum_disk import disk_master, with_quorum_disk
-from rig import CLUSTER, NODES, REPLICATION, SWITCH, Rig, until
+from rig import CLUSTER, NODES, REPLICATION, Rig, until
 from rig_faults import assert_clean, other
-from rig_image import call
 from rig_stages import MARKS, booted, clustered, configure, joined, machines, settle
 from rig_writers import FILE, Writers
 
 pytestmark = MARKS
 
-TARGET = "iqn.2026-01.example.rig:data"
+PORTAL = "10.77.0.3:3260"
+SERVE = f"""set -e
+modprobe -a target_core_iblock iscsi_target_mod
+disk=/sys/kernel/config/target/core/iblock_0/data group=/sys/kernel/config/target/iscsi/iqn.2026-01.example.rig:data/tpgt_1
+mkdir -p $disk $group/lun/lun_0 $group/np/{PORTAL}
+echo udev_path=/dev/vdb > $disk/control
+echo 1 > $disk/enable
+ln -s $disk $group/lun/lun_0/data
+echo 0 | tee $group/attrib/{{authentication,demo_mode_write_protect}}
+echo 1 | tee $group/attrib/generate_node_acls $group/enable
+"""
 LOGIN = f"""set -e
 echo InitiatorName=iqn.2026-01.example.rig:$HOSTNAME > /etc/iscsi/initiatorname.iscsi
 sed -i '/noop_out/s/=.*/= 0/' /etc/iscsi/iscsid.conf  # a slow machine would miss these pings
 modprobe -a iscsi_tcp sd_mod
 systemctl start iscsid
-iscsiadm -m discovery -t sendtargets -p {SWITCH[0]} --login
+iscsiadm -m discovery -t sendtargets -p {PORTAL} --login
 until [ -b /dev/sda ]; do sleep 1; done
 """
 SCSI = """
 primitive scsi stonith:fence_scsi meta provides=unfencing \\
-    params devices=/dev/sda pcmk_host_list="n1 n2" pcmk_delay_base="n1:300s;n2:0s"
+    params devices=/dev/sda pcmk_host_list="n1 n2" pcmk_delay_base="n1:900s;n2:0s"
 """
 PILL = """
 primitive pill stonith:fence_vigil_sbd params pcmk_host_list="n1 n2"
@@ -49,19 +56,17 @@ def file_system(rig: Rig, device: str, node: str) -> str:
     )
 
 
-@contextlib.contextmanager
-def iscsi_target(rig: Rig) -> Iterator[None]:
-    inside = (*rig.inside, "env", f"TGT_IPC_SOCKET={rig.folder}/tgt")
-    admin = (*inside, "tgtadm", "--lld=iscsi", "--tid=1")
-    with subprocess.Popen([*inside, "tgtd", "--foreground", "--iscsi", f"portal={SWITCH[0]}:3260"]) as daemon:
-        try:
-            create = [*admin, "--mode=target", "--op=new", f"--targetname={TARGET}"]
-            until(lambda: subprocess.run(create, check=False).returncode == 0, "tgtd answers", limit_s=60)
-            call(*admin, "--mode=logicalunit", "--op=new", "--lun=1", f"--backing-store={rig.folder}/shared1.disk")
-            call(*admin, "--mode=target", "--op=bind", "--initiator-address=ALL")
-            yield
-        finally:
-            daemon.kill()
+def with_iscsi(rig: Rig) -> None:
+    """Let n3 serve a disk with the kernel's target. tgtd lacks "preempt and abort", which fence_scsi needs."""
+    rig.boot("n3")
+    rig.run("n3", SERVE)
+    rig.each(LOGIN)
+
+
+def reserved(rig: Rig) -> None:
+    rig.run("n2", "systemctl disable --no-reload vigild && sync")  # After its boot it needs the disk first.
+    rig.run("n1", "cibadmin --delete --xml-text '<primitive id=\"power\"/>'")
+    configure(rig, SCSI + file_system(rig, "/dev/sda", "n2"))
 
 
 def keys(rig: Rig) -> set[str]:
@@ -71,13 +76,8 @@ def keys(rig: Rig) -> set[str]:
     )
 
 
-@pytest.mark.needs("tgtd")
 def test_a_disk_refuses_a_fenced_node_until_that_is_unfenced() -> None:
-    with machines(booted, clustered) as rig, iscsi_target(rig), Writers(rig) as writers:
-        rig.each(LOGIN)
-        rig.run("n2", "systemctl disable --no-reload vigild && sync")  # After its boot it needs the disk first.
-        rig.run("n1", "cibadmin --delete --xml-text '<primitive id=\"power\"/>'")
-        configure(rig, SCSI + file_system(rig, "/dev/sda", "n2"))
+    with machines(booted, clustered, with_iscsi, reserved) as rig, Writers(rig) as writers:
         both = keys(rig)
         assert len(both) == 2
         for node in NODES:
