@@ -57,7 +57,8 @@ class _Translator:
     def __init__(self, conf: Conf) -> None:
         self.conf = conf
         self.deadtime_ms = self._deadtime()
-        self.tracking = Tracking(conf, self.deadtime_ms)
+        self.units = self._units()
+        self.tracking = Tracking(conf, self.units, self.deadtime_ms)
         self.owners: list[Owner] = []
         self.nics: dict[str, str] = {}  # by address
 
@@ -73,7 +74,7 @@ class _Translator:
             raise NotUnderstoodError(str(first))
         if len(self.conf.files) == 1:
             self._others()
-        for unit in self._units():
+        for unit in self.units:
             self._place(unit)
         report_dependent_scripts(self.conf, includes)
         self.conf.note(
@@ -240,11 +241,17 @@ class _Translator:
         add_notices(self.conf, unit, tracks, whole, sign)
         for instance in unit.instances:
             self._preemption(instance)
-            if instance.block.one("unicast_peer") and (nic := instance.block.first("interface")):
+            self._recovery(instance, unit.title, whole)
+
+    def _recovery(self, instance: Instance, title: str, whole: str) -> None:
+        """Report the settings with which keepalived does not recover from the loss of its interface."""
+        for keyword in ("unicast_peer", "nopreempt"):
+            block = next((each for each in instance.blocks.values() if each.one(keyword)), None)
+            if block is not None and (nic := block.first("interface")):
                 self.conf.note(
-                    instance.block.place_of("unicast_peer"),
-                    f"unicast_peer of {unit.title}: after {nic} was removed and created again, keepalived 2.2.7 stays "
-                    f"BACKUP. Here the node takes part again; to prevent that: crm resource ban {whole} NODE",
+                    block.place_of(keyword),
+                    f"{keyword} of {title}: after {nic} was removed and created again, keepalived 2.2.7 never becomes "
+                    f"MASTER. Here the node takes part again; to prevent that: crm resource ban {whole} NODE",
                 )
 
     def _resources(self, unit: Unit, members: dict[str, str], stickiness: int) -> str:

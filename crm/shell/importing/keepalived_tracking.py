@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 import re
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
@@ -66,8 +66,9 @@ Tracks = Mapping[str, tuple[Track, ...]]
 class Tracking:
     """Adds the checks for tracked objects. All instances share them."""
 
-    def __init__(self, conf: Conf, deadtime_ms: int) -> None:
+    def __init__(self, conf: Conf, units: Sequence[Unit], deadtime_ms: int) -> None:
         self.conf = conf
+        self.units = units
         self.deadtime_ms = deadtime_ms
         self.checks: dict[tuple[str, str], Check] = {}  # by the kind and the name of the object
 
@@ -101,7 +102,7 @@ class Tracking:
             for line in lines.inside:
                 kind = DEFINITIONS.get(lines.name, "")
                 definition = self._defined(kind, line.name).get(node) if kind else None
-                weight, reverse = _weight(line, definition, default=int(lines.name == "track_process"))
+                weight, reverse = _weight(line, definition)
                 if kind and definition is None:
                     problem = f"there is no {kind} {line.name}"
                 elif not kind and not INTERFACE.fullmatch(line.name):
@@ -134,7 +135,7 @@ class Tracking:
         blocks = {
             node: block
             for node, block in self._defined(DEFINITIONS[keyword], name).items()
-            if _is_tracked(self.conf.root(node), keyword, name)
+            if self._counts(node, keyword, block)
         }
         first = next(iter(blocks.values()))
         interval = first.first("interval") or "1"
@@ -145,6 +146,18 @@ class Tracking:
         commands = {node: each.pop("command") for node, each in values.items()}
         commands |= {file.node: "true" for file in self.conf.files if file.node not in commands}
         return self.check((keyword, name), per_node(commands), interval, first.place, values)
+
+    def _counts(self, node: str, keyword: str, definition: Block) -> bool:
+        """Return whether the node tracks an object with a line that keepalived does not ignore."""
+        return any(
+            not (_weight(line, definition)[0] and _why_no_weights(node, unit, block))
+            for unit in self.units
+            if unit.on(node)
+            for block in (*(each.blocks[node] for each in unit.on(node)), *filter(None, [unit.groups.get(node)]))
+            for lines in block.all(keyword)
+            for line in lines.inside
+            if line.name == definition.text
+        )
 
     def _script(self, node: str, block: Block, interval: str) -> dict[str, str]:
         """Return the parameters for a `vrrp_script`."""
@@ -210,11 +223,6 @@ def _own_interface(instance: Block) -> str:
     return instance.first("interface").partition(":")[0]
 
 
-def _is_tracked(root: Block, keyword: str, name: str) -> bool:
-    lists = (lines for block in root.inside for lines in block.inside if lines.name == keyword)
-    return any(line.name == name for lines in lists for line in lines.inside)
-
-
 def _search(process: Block) -> str:
     """Return the command for a `vrrp_track_process`. The kernel stores only the first 15 bytes of a process name."""
     words = shlex.split(process.value("process", default=process.text)) or [process.text]
@@ -228,10 +236,10 @@ def _search(process: Block) -> str:
     return command
 
 
-def _weight(line: Block, definition: Block | None, *, default: int) -> tuple[int, bool]:
+def _weight(line: Block, definition: Block | None) -> tuple[int, bool]:
     """Return the weight, and whether `reverse` follows it. The line of the list overrides the definition."""
     own = line.words[line.words.index("weight") + 1 :] if "weight" in line.words else ()
     for words in (own, definition.value("weight").split() if definition else ()):
         if words and re.fullmatch(r"[+-]?\d+", words[0]):
             return int(words[0]), "reverse" in words[1:]
-    return default, False
+    return int(definition is not None and definition.name == "vrrp_track_process"), False

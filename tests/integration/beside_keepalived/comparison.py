@@ -107,11 +107,18 @@ class _Play:
         self.scenario, self.old, self.new, self.notes, self.limit_s = scenario, old, new, notes, limit_s
         self.found = Result()
         self.parted: set[str] = set()  # routers whose master differs as announced, so that their courses differ
+        self.created: set[tuple[str, ...]] = set()  # nodes with the interfaces that they have got back since their boot
+        self.before: Seen = {}  # what keepalived showed before this step
         self.excused: list[tuple[tuple[str, ...], int]] = []  # announced calls, with their positions
 
     def result(self) -> Result:
         for number, step in enumerate(self.scenario.steps, start=1):
             action, *arguments = step.text.split()
+            self.before = self._look(self.old)
+            if action == "create":
+                self.created.add(tuple(arguments))
+            elif action == "cut":
+                self.created = {each for each in self.created if each[0] != arguments[0]}
             for room in (self.old, self.new):
                 getattr(room, action)(*arguments)
             self.found.unannounced = [f"step {number}, {step.text}: {each}" for each in self._settle(step)]
@@ -165,11 +172,16 @@ class _Play:
     def _excuse(self, step: Step, key: tuple[str, ...], old: Seen, new: Seen) -> bool:
         """Accept a difference if the import has announced it, with a setting. Return whether it has."""
         theirs, ours = old.get(key, []), new.get(key, [])
-        action, node, *what = step.text.split()
+        action, node, *_ = step.text.split()
         wanted = []
         if len(key) == 2:
-            if action == "create" and ours == [node] and node not in theirs:
-                wanted.append(f"unicast_peer of {key[0]}: after {what[0]} was removed and created.*resource ban.*")
+            # With nopreempt, the node may take only addresses that have lost their master.
+            keywords = "unicast_peer" if theirs and theirs == self.before[key] else "unicast_peer|nopreempt"
+            wanted += [
+                f"({keywords}) of {key[0]}: after {interface} was removed and created.*resource ban.*"
+                for owner, interface in self.created
+                if ours == [owner] and owner not in theirs
+            ]
             if len(theirs) == len(ours) == 1:
                 wanted.append(f"nopreempt of {key[0]}: {ours[0]} takes the addresses from {theirs[0]} .*stickiness=.*")
         elif (action, node) == ("boot", key[-1]) and ours and ours[:-1] == theirs and "FAULT" in ours[-1].upper():

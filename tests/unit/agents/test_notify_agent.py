@@ -54,6 +54,13 @@ def test_a_restart_on_the_master_tells_nothing(tmp_path: Path) -> None:
     assert node.told("stop", master=True) == node.told("start", master=True) == []
 
 
+def test_the_first_priority_has_only_the_weights_of_links(tmp_path: Path) -> None:
+    for name in ("web", "link-eth1"):
+        (tmp_path / f"Check-{name}").write_text("1 0\n")
+    assert Node(tmp_path).run("start", checks="web:1:5 link-eth1:1:-20").ok
+    assert (tmp_path / "told").read_text() == "INSTANCE V BACKUP 80\n"
+
+
 def test_a_command_of_a_missing_user_does_not_run(tmp_path: Path) -> None:
     result = Node(tmp_path).run("start", checks="", notify_user="no-such-user")
     assert result.ok and "there is no user no-such-user" in result.stderr

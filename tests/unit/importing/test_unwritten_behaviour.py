@@ -64,6 +64,14 @@ def test_a_node_whose_cable_is_back_listens_before_it_takes_part(tmp_path: Path,
     assert f"attribute=link-eth0 rise={rise} " in site and site.count("rise=") == 1
 
 
+def test_a_check_does_not_run_where_keepalived_ignores_it(tmp_path: Path) -> None:
+    text = "vrrp_script s {\n script /bin/s\n weight 2\n}\n"
+    site, _ = of(
+        tmp_path, *(text + instance("A", 1, "192.0.2.1", f"priority {n}\n track_script {{ s }}") for n in (255, 9))
+    )
+    assert "n2) /bin/s ;; n1) true ;;" in site
+
+
 def test_a_script_has_its_own_user_or_the_general_one(tmp_path: Path) -> None:
     scripts = "notify_master /m\n notify_backup /b root\n notify_fault /f mail adm"
     site, _ = of(tmp_path, "global_defs {\n script_user www\n}\n" + instance("A", 1, "192.0.2.1", scripts))
