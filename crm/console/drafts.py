@@ -153,7 +153,7 @@ def _apply(target: Target, configuration: Configuration, draft: Draft) -> plans.
     elif draft.resource:
         _set_parameters(configuration, draft)
     elif draft.whole and draft.seen is not None:
-        both = edited_text.merged(draft.seen, draft.text, configuration.text(hide_secrets=True))
+        both = edited_text.merged(draft.seen, draft.text, configuration.text(hide_secrets=True), configuration.text())
         configuration.apply(both, Mode.REPLACE, keep=(ownership.Kind.CERTIFICATE,))
     else:
         mode = Mode.REPLACE if draft.whole else Mode.CREATE if draft.new else Mode.UPDATE

@@ -8,6 +8,7 @@ is gone. All other fields are not written, so the changes of others stay.
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import TYPE_CHECKING, Final
@@ -20,7 +21,7 @@ from crm.cib.settling import settle_edit
 from crm.console.forms import cluster, constraints, resources, wizards
 from crm.console.forms.model import Changes, Control, Field, FieldError, Form, Source
 from crm.editing.configuration import Configuration
-from crm.editing.edited_text import Conflict, EditConflictError
+from crm.editing.edited_text import Conflict, EditConflictError, secret_fingerprint
 from crm.editing.grammar.secrets import restore
 from crm.verbs.secrecy import Secrets
 from crm.wizards import plans
@@ -40,6 +41,8 @@ class Entries:
     title: str = ""
     shown: Changes = field(default_factory=dict)
     typed: Changes = field(default_factory=dict)
+    secrets: Mapping[str, str] = field(default_factory=dict)
+    """`Form.secrets` at first."""
 
     def with_values(self, values: Mapping[str, str]) -> Entries:
         """Return the entries with the values that a browser has sent."""
@@ -53,7 +56,13 @@ class Entries:
         typed = {name: value for name, value in self.typed.items() if name in form.fields}
         shown = {name: each.value for name, each in form.fields.items()}
         was = {name: self.shown[name] for name in typed}
-        return replace(self, title=form.title, shown=shown | was, typed=typed)
+        secrets = {**form.secrets, **{name: each for name, each in self.secrets.items() if name in typed}}
+        return replace(self, title=form.title, shown=shown | was, typed=typed, secrets=secrets)
+
+    def after(self, error: EditConflictError) -> Entries:
+        """Return the entries of a user who has seen these conflicts, and so may overwrite the other side."""
+        names = {each.name for each in error.conflicts}
+        return replace(self, shown=error.seen, secrets={x: each for x, each in self.secrets.items() if x not in names})
 
     def setting(self, name: str) -> str:
         """Return the name of the setting that a field is for. It decides whether the value is secret."""
@@ -87,7 +96,11 @@ def form_for(target: Target, cib: _Element, entries: Entries) -> Form:
         raise ApiError(errors.NOT_FOUND, f"there is no form {entries.kind}")
     visible = Secrets(cib).hidden(cib)
     ownership.take(visible, (ownership.Kind.CERTIFICATE, ownership.Kind.RECORD))
-    return KINDS[entries.kind](Source(target, visible, entries.subject))
+    form = KINDS[entries.kind](Source(target, visible, entries.subject))
+    if hidden := [name for name, each in form.fields.items() if HIDDEN in each.value]:
+        plain = KINDS[entries.kind](Source(target, deepcopy(cib), entries.subject)).fields
+        return replace(form, secrets={name: secret_fingerprint(plain[name].value) for name in hidden})
+    return form
 
 
 def apply(target: Target, configuration: Configuration, entries: Entries) -> plans.Plan | None:
@@ -95,14 +108,14 @@ def apply(target: Target, configuration: Configuration, entries: Entries) -> pla
     try:
         form = form_for(target, configuration.base, entries)
     except ApiError as error:
-        _need_no_conflict(entries, {})
+        _need_no_conflict(entries, {}, {})
         raise ValueError(error.message) from None
     fields = form.fields
     if form.new:
         changes = {name: entries.typed.get(name, each.value) for name, each in fields.items()}
     else:
         present = {name: each.value for name, each in fields.items()}
-        _need_no_conflict(entries, present)
+        _need_no_conflict(entries, present, form.secrets)
         changes = {name: value for name, value in entries.typed.items() if value != present.get(name, "")}
     if problems := {name: text for name, value in changes.items() if (text := _problem(fields[name], value))}:
         raise FieldError(problems)
@@ -125,11 +138,16 @@ def _problem(found: Field, value: str) -> str:
     return found.problem(value)
 
 
-def _need_no_conflict(entries: Entries, present: Mapping[str, str]) -> None:
+def _need_no_conflict(entries: Entries, present: Mapping[str, str], secrets: Mapping[str, str]) -> None:
+    def overwrites_secret(name: str, value: str) -> bool:
+        replaced = name in secrets and name in entries.secrets and HIDDEN not in value
+        return replaced and secrets[name] not in (entries.secrets[name], secret_fingerprint(value))
+
     conflicts = [
         Conflict(name, value, present.get(name, ""))
         for name, value in entries.typed.items()
-        if present.get(name, "") != value and present.get(name) != entries.shown[name]
+        if (present.get(name, "") != value and present.get(name) != entries.shown[name])
+        or overwrites_secret(name, value)
     ]
     if conflicts:
         raise EditConflictError(conflicts, {**entries.shown, **{each.name: each.theirs for each in conflicts}})

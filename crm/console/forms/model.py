@@ -97,6 +97,8 @@ class Form:
     write: Callable[[Configuration, Changes], Plan | None]
     new: bool = False
     deletes: str = ""
+    secrets: Mapping[str, str] = field(default_factory=dict)
+    """A fingerprint of the true value of each field that hides a secret."""
 
     @property
     def fields(self) -> dict[str, Field]:

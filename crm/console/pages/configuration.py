@@ -51,7 +51,9 @@ async def show(console: Console, request: web.Request, visitor: Visitor) -> web.
         rules = xml.elements(xml.section(cib, "constraints"))
         return {
             "text": cover.text(text),
-            "sealed": sealed(Draft(whole=True, seen=seen_in(text)), cover, visitor.session),
+            "sealed": sealed(
+                Draft(whole=True, seen=seen_in(text, Configuration(whole).text())), cover, visitor.session
+            ),
             "resources": list(_resources(cib)),
             "constraints": [(each.get("id"), constraint_sentences.describe(each)) for each in rules],
             "nodes": {x: PARAMETERS.of(nodes.get(x)) | UTILIZATION.of(nodes.get(x)) for x in cluster.node_names(cib)},

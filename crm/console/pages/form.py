@@ -45,7 +45,7 @@ async def page(
     secret = tuple(entries.setting(name) for name, each in form.fields.items() if each.control is Control.SECRET)
     cover, labels = Cover(secret), dict(_labels(form))
     conflict = found.conflict if found else None
-    kept = (replace(entries, shown=conflict.seen) if conflict else entries).in_form(form)
+    kept = (entries.after(conflict) if conflict else entries).in_form(form)
     typed = {name: cover.value(entries.setting(name), value) for name, value in entries.typed.items()}
     body = console.html.render(
         "form.html",

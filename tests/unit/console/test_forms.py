@@ -5,7 +5,6 @@ from __future__ import annotations
 import random
 import re
 import shlex
-from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -183,7 +182,24 @@ def test_a_conflict_stays_until_the_user_has_seen_it() -> None:
     shown_again = mine.in_form(form_for(DocumentTarget(cluster(theirs)), cluster(theirs), mine))
     conflict = examined(shown_again, theirs).conflict
     assert conflict is not None and [(each.mine, each.theirs) for each in conflict.conflicts] == [("/x", "/y")]
-    assert 'state="/x"' in text(result(replace(mine, shown=conflict.seen), theirs))
+    assert 'state="/x"' in text(result(mine.after(conflict), theirs))
+
+
+@pytest.mark.parametrize("values", [{"p.password": "mine"}, {"p.password": ""}, {"p.url": "https://ann:mine@old/"}])
+def test_two_changes_of_one_secret_are_a_conflict(values: dict[str, str]) -> None:
+    mine, theirs = entered("edit app", values), START.replace("SECRET", "ROTATED")
+    assert examined(mine).conflict is None
+    form = form_for(DocumentTarget(cluster(theirs)), cluster(theirs), mine)
+    conflict = examined(mine.in_form(form), theirs).conflict
+    assert conflict is not None and "ROTATED" not in repr(vars(conflict))
+    decided = mine.after(conflict).in_form(form)
+    assert text(result(decided, theirs)) == text(result(mine)).replace("SECRET", "ROTATED")
+    assert examined(decided, START.replace("SECRET", "AGAIN")).conflict is not None
+
+
+def test_a_new_host_in_a_url_keeps_the_password_that_a_colleague_has_set() -> None:
+    mine = entered("edit app", {"p.url": "https://ann:******@new/"})
+    assert "ann:ROTATED@new" in text(result(mine, START.replace("SECRET2", "ROTATED")))
 
 
 def test_the_entries_for_a_deleted_object_are_a_conflict() -> None:

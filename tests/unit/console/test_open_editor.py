@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from pathlib import Path
 
@@ -27,9 +28,9 @@ def cluster(text: str) -> _Element:
     return configuration.root
 
 
-def edited() -> Draft:
+def edited(old: str = "size=1", new: str = "size=2") -> Draft:
     shown = Configuration(cluster(START)).text(hide_secrets=True)
-    return Draft(shown.replace("size=1", "size=2"), whole=True, seen=seen_in(shown))
+    return Draft(re.sub(old, new, shown), whole=True, seen=seen_in(shown, Configuration(cluster(START)).text()))
 
 
 def result(present: str, draft: Draft) -> str:
@@ -59,6 +60,17 @@ def test_a_conflict_shows_both_sides_and_can_then_be_decided() -> None:
     (conflict,) = raised.value.conflicts
     assert "size=2" in conflict.mine and "size=3" in conflict.theirs
     assert "size=2" in result(theirs, replace(edited(), seen=raised.value.seen))
+
+
+@pytest.mark.parametrize("typed", ["password=mine", ""])
+def test_two_changes_of_one_secret_are_a_conflict(typed: str) -> None:
+    draft, wanted = edited(r"password=\S+", typed), START.replace("password=old", typed)
+    assert result(START, draft) == result(wanted, draft) == Configuration(cluster(wanted)).text()
+    theirs = START.replace("=old", "=rotated")
+    with pytest.raises(EditConflictError) as raised:
+        result(theirs, draft)
+    assert "rotated" not in repr(vars(raised.value))
+    assert result(theirs, replace(draft, seen=raised.value.seen)) == result(START, draft)
 
 
 def test_a_new_resource_replaces_none() -> None:
