@@ -4,11 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass
+from itertools import pairwise
 from typing import TYPE_CHECKING, Final
 
 from crm.cib import xml
 from crm.policy.model import INFINITY
-from crm.policy.values import parse_score
+from crm.policy.values import parse_score, truthy
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -25,6 +26,8 @@ COMPARED: Final = {
     "not_defined": "is not set",
 }
 """Words for the comparison operations in rules."""
+_DAYS: Final = ("Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday", "Sunday")
+WEEKDAYS: Final = {str(number): name for number, name in enumerate(_DAYS, 1)}
 _ROLES: Final = {
     "Promoted": "the promoted ",
     "Master": "the promoted ",
@@ -78,30 +81,44 @@ def _location(constraint: _Element) -> str:
         return f"{who} {_wish(constraint.get('score'), str(constraint.get('node')))}"
     parts = []
     for rule in rules:
-        condition, nodes = _condition(rule), _named(rule)
-        ends = [each.get("end", "") for each in rule.iter("date_expression") if each.get("end")]
-        where = _and(nodes) if nodes else f"nodes where {condition}" if condition else "nodes"
-        until = f" until {ends[0]}" if ends else ""
-        parts.append(f"{_wish(rule.get('score') or rule.get('score-attribute'), where)}{until}")
+        # A time that is an alternative to other conditions does not limit them.
+        dates = rule.findall("date_expression") if _joint(rule) == "and" else []
+        terms = [each for each in rule.iterchildren("*") if each not in dates]
+        condition, nodes = _condition(terms, _joint(rule)), _named(terms, _joint(rule))
+        where = _and(nodes) if nodes else f"nodes where {condition}" if condition else "any node"
+        role = _ROLES.get(rule.get("role", ""), "") if not constraint.get("role") else ""
+        wish = _wish(rule.get("score") or rule.get("score-attribute"), where)
+        parts.append(" ".join(filter(None, (role and f"as {role}instance", wish, *map(_time, dates)))))
     return f"{who} {'; '.join(parts)}"
 
 
-def _named(rule: _Element) -> list[str]:
-    """Return the nodes of a rule that only lists names. Empty if it has other conditions."""
-    found = list(rule.iter("expression"))
-    plain = all(each.get("attribute") == "#uname" and each.get("operation") == "eq" for each in found)
-    return [each.get("value", "") for each in found] if plain and (len(found) == 1 or _joint(rule) == "or") else []
+def _named(terms: list[_Element], joint: str) -> list[str]:
+    """Return the nodes of conditions that only list names. Empty if there are other conditions."""
+    plain = all(each.get("attribute") == "#uname" and each.get("operation") == "eq" for each in terms)
+    return [each.get("value", "") for each in terms] if plain and (len(terms) == 1 or joint == "or") else []
 
 
-def _condition(rule: _Element) -> str:
-    """Return the conditions of a rule about nodes, without those about dates."""
+def _condition(terms: list[_Element], joint: str) -> str:
     parts = []
-    for each in rule:
+    for each in terms:
         if each.tag == "expression":
             parts.append(_expression(each))
-        elif each.tag == "rule" and (inner := _condition(each)):
+        elif each.tag == "date_expression":
+            parts.append(f"the time is {_time(each)}")
+        elif each.tag == "rule" and (inner := _condition(each.findall("*"), _joint(each))):
             parts.append(f"({inner})" if f" {_joint(each)} " in inner else inner)
-    return f" {_joint(rule)} ".join(parts)
+    return f" {joint} ".join(parts)
+
+
+def _time(term: _Element) -> str:
+    parts = [f"{word} {term.get(name)}" for word, name in (("from", "start"), ("until", "end")) if term.get(name)]
+    for inner in term.iterchildren("*"):
+        for unit, value in inner.items():
+            if unit == "weekdays" and set(days := value.split("-")) <= WEEKDAYS.keys():
+                parts.append(f"on {' to '.join(WEEKDAYS[day] for day in days)}")
+            elif unit != "id":
+                parts.append(f"for {value} {unit}" if inner.tag == "duration" else f"in the {unit} {value}")
+    return " ".join(parts)
 
 
 def _joint(rule: _Element) -> str:
@@ -126,9 +143,8 @@ def _wish(text: str | None, where: str) -> str:
 
 def _colocation(constraint: _Element) -> str:
     score = parse_score(constraint.get("score") or "INFINITY") or 0
-    names = resources(constraint)
-    if constraint.find("resource_set") is not None:
-        return f"{_and(names)} {'run together' if score > 0 else 'run apart'}{_strength(score)}"
+    if sets := constraint.findall("resource_set"):
+        return _colocated_sets(sets, score) + _strength(score)
     dependent, primary = constraint.get("rsc", ""), constraint.get("with-rsc", "")
     dependent = f"{_ROLES.get(constraint.get('rsc-role', ''), '')}{dependent}"
     primary = f"{_ROLES.get(constraint.get('with-rsc-role', ''), '')}{primary}"
@@ -140,22 +156,53 @@ def _colocation(constraint: _Element) -> str:
     return f"{dependent} {'runs' if score >= INFINITY else 'prefers to run'} on the node of {primary}{_strength(score)}"
 
 
+def _members(found: _Element) -> list[str]:
+    role = _ROLES.get(found.get("role", ""), "")
+    return [role + name for name in resources(found)] or [f"the set {found.get('id-ref')}"]
+
+
+def _is_chain(found: _Element) -> bool:
+    return truthy(found.get("sequential", "true")) or len(resources(found)) == 1
+
+
+def _colocated_sets(sets: list[_Element], score: int) -> str:
+    within, between = ("together", "with") if score > 0 else ("apart", "apart from")
+    if all(map(_is_chain, sets)) and (score > 0 or len(sets) == 1):
+        return f"{_and([name for each in sets for name in _members(each)])} run {within}"
+    parts = [f"{_and(_members(each))} run {within}" for each in sets if _is_chain(each) and len(resources(each)) > 1]
+    for first, second in pairwise(sets):
+        dependents = _members(first)[:1] if _is_chain(first) else _members(first)
+        primaries = _members(second)[-1:] if _is_chain(second) else _members(second)
+        parts.append(f"{_and(dependents)} {'each run' if dependents[1:] else 'runs'} {between} {_and(primaries)}")
+    return "; ".join(parts) or f"{_and(_members(sets[0]))} do not depend on each other"
+
+
+def _ordered_set(found: _Element) -> str:
+    action = found.get("action", "start")
+    names = [name if action == "start" else f"{name} {ACTIONS.get(action, action)}" for name in _members(found)]
+    if _is_chain(found):
+        return ", then ".join(names)
+    return _and(names) if truthy(found.get("require-all", "true")) else " or ".join(names)
+
+
 def _strength(score: int) -> str:
     return "" if abs(score) >= INFINITY else f" (score {score})"
 
 
 def _order(constraint: _Element) -> str:
     kind = constraint.get("kind", "").lower()
-    if constraint.find("resource_set") is not None:
-        return f"{', then '.join(resources(constraint))}: in this order"
+    if kind == "serialize":
+        return f"{_and(resources(constraint))} never start or stop at the same time"
     first, then = constraint.get("first", ""), constraint.get("then", "")
     action = constraint.get("first-action", "start")
     following = constraint.get("then-action", action)
     said = f"{first} {ACTIONS.get(action, action)} before {then} {ACTIONS.get(following, following)}"
-    if kind == "serialize":
-        return f"{first} and {then} never start or stop at the same time"
+    if sets := constraint.findall("resource_set"):
+        said = (
+            f"{', then '.join(map(_ordered_set, sets))}: in {'this' if sets[1:] or _is_chain(sets[0]) else 'any'} order"
+        )
     optional = kind == "optional" or (not kind and parse_score(constraint.get("score")) == 0)
-    return f"{said}, when both are about to" if optional else said
+    return f"{said}, when {'they' if sets else 'both'} are about to" if optional else said
 
 
 def _verb(constraint: _Element, verb: str) -> str:

@@ -140,13 +140,15 @@ def test_constraints_place_and_order_resources(site: Site, page: Page) -> None:
     goal = site.lab.other(site.lab.place("spool"))
     open_form(page, f"Edit {goal}")
     submit(page, {"New attribute/called": "disk", "New attribute/value": "fast"}, "node")
-    open_form(page, "On nodes with an attribute")
-    submit(page, {"Resource": "spool", "Node attribute": "disk", "Value": "fast"})
+    open_form(page, "By attribute or time")
+    conditions = {"Condition 1/Node attribute": "disk", "Condition 1/Value": "fast", "Period/From": "2020-01-01 08:00"}
+    submit(page, {"Resource": "spool", **conditions}, "rule")
     open_form(page, "Together or apart")
     submit(page, {"Resource": "mail", "Other resource": "spool"}, "colocation")
     assert site.lab.place("mail") == site.lab.place("spool") == goal
-    open_form(page, "One after the other")
-    submit(page, {"Resource": "spool", "Other resource": "mail"})
+    page.goto("/resource/mail")
+    press(page, "Run after …")
+    submit(page, {"Resource": "spool"})
     assert stored(site, "//rsc_order[@first='spool']/@then") == "mail"
     page.goto("/configuration/form/location?resource=spool")
     submit(page, {"Strength": "never runs", "Node": goal})
@@ -156,6 +158,19 @@ def test_constraints_place_and_order_resources(site: Site, page: Page) -> None:
     press(page, "Edit location-spool", "Delete …")
     commit(page)
     assert site.lab.place("mail") == goal
+
+
+def test_a_set_keeps_three_resources_apart(site: Site, page: Page) -> None:
+    names = ("dns1", "dns2", "dns3")
+    site.lab.configure("".join(f"primitive {x} Dummy\nlocation {x}-home {x} 100: n1\n" for x in names))
+    site.lab.wait_idle("n1")
+    open_form(page, "Several together or apart")
+    members = {f"Resources of set 1, place {place}": name for place, name in enumerate(names, 1)}
+    submit(page, {"Strength": "never runs", **members}, "sets")
+    assert sorted(map(site.lab.place, names)) == ["n1", "n2", "n3"]
+    open_form(page, "Edit colocation-dns1-dns2-dns3")
+    submit(page, {"Strength": "only runs"})
+    assert set(map(site.lab.place, names)) == {"n1"}
 
 
 def test_markup_stays_text_through_a_mistake_and_a_rollback(site: Site, page: Page) -> None:

@@ -85,6 +85,8 @@ class Section:
     first: tuple[Field | Row, ...]
     more: tuple[Field | Row, ...] = ()
     help: str = ""
+    fold: str = ""
+    """The label that opens `more`. By default it has the number of fields."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,6 +156,15 @@ def new_name(cib: _Element, hint: str = "") -> Field:
 def below(prefix: str, changes: Changes) -> dict[str, str]:
     """Return the changes of the fields `PREFIX.NAME`, by `NAME`."""
     return {name[len(prefix) + 1 :]: value for name, value in changes.items() if name.startswith(f"{prefix}.")}
+
+
+def rows(prefix: str, changes: Changes) -> dict[str, dict[str, str]]:
+    """Return the changes of the fields `PREFIX.ROW.NAME`, by `ROW` and `NAME`."""
+    found: dict[str, dict[str, str]] = {}
+    for name, value in below(prefix, changes).items():
+        key, _, attribute = name.rpartition(".")
+        found.setdefault(key, {})[attribute] = value
+    return found
 
 
 def element_of(cib: _Element, identity: str, *tags: str) -> _Element:

@@ -13,7 +13,7 @@ from agents.metadata import AgentMetadata
 from crm.cib import nvpairs
 from crm.cib.options import OPERATION_META
 from crm.cib.values import INTERVAL
-from crm.console.forms.model import Changes, Field, FieldError, Row, Section, below, choice, set_attributes
+from crm.console.forms.model import Changes, Field, FieldError, Row, Section, choice, rows, set_attributes
 from crm.editing import elements
 
 MONITOR: Final = "monitor"
@@ -107,11 +107,7 @@ def _row(key: str, advice: Advised, given: Changes) -> Row:
 def write(resource: etree._Element, about: AgentMetadata | None, changes: Changes) -> None:
     """Add, change and remove the operations of a resource in a CIB. Raise FieldError."""
     configured, advised = _configured(resource), _advised(resource, about) | {_ANOTHER: Advised(MONITOR)}
-    rows: dict[str, dict[str, str]] = {}
-    for name, value in below("op", changes).items():
-        key, _, attribute = name.rpartition(".")
-        rows.setdefault(key, {})[attribute] = value
-    for key, given in rows.items():
+    for key, given in rows("op", changes).items():
         op = configured.get(key)
         if op is None:
             if advised[key].name == MONITOR and not given.get("interval"):

@@ -24,7 +24,7 @@ async def show(console: Console, request: web.Request, visitor: Visitor) -> web.
     """Show a form with the present values. `?resource=ID` fills in the resource of a new constraint, group or clone."""
     entries = Entries(request.match_info.get("kind", "edit"), request.match_info.get("name", ""))
     if resource := request.query.get("resource"):
-        names = ("resource", "rsc", "first")
+        names = ("resource", "rsc", "then")
         entries = replace(entries, shown=dict.fromkeys(names, ""), typed=dict.fromkeys(names, resource))
     return await page(console, request, visitor, entries)
 

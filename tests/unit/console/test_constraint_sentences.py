@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from crm.cib import xml
+from crm.editing.grammar.statements import parse
 from crm.verbs.constraint_sentences import describe
 
 
@@ -54,3 +55,21 @@ from crm.verbs.constraint_sentences import describe
 )  # fmt: skip
 def test_a_constraint_is_a_sentence(text: str, sentence: str) -> None:
     assert describe(xml.parse_fragment(text)) == sentence
+
+
+@pytest.mark.parametrize(
+    ("text", "sentence"),
+    [
+        ("order o ( a b ) c", "a and b, then c: in this order"),
+        ("order o Optional: [ a b ] c:promote", "a or b, then c is promoted: in this order, when they are about to"),
+        ("order o Serialize: a b c", "a, b and c never start or stop at the same time"),
+        ("colocation o -inf: a b c", "a, b and c run apart"),
+        ("colocation o -inf: ( a b ) c:Promoted", "a and b each run apart from the promoted c"),
+        ("location l a rule -inf: date spec weekdays=1-5 hours=9-16", "a never runs on any node on Monday to Friday in the hours 9-16"),
+        ("location l a rule -inf: #uname eq n1 and date gt 2030-01-01", "a never runs on n1 from 2030-01-01"),
+        ("location l a rule -inf: x eq 1 or date gt 2030-01-01", "a never runs on nodes where x is 1 or the time is from 2030-01-01"),
+        ("location l a rule $role=Promoted -inf: #uname eq n1", "a as the promoted instance never runs on n1"),
+    ],
+)  # fmt: skip
+def test_a_sentence_leaves_out_no_time_role_or_kind_of_set(text: str, sentence: str) -> None:
+    assert describe(parse(text)[0].element) == sentence

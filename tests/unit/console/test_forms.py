@@ -43,6 +43,8 @@ primitive f2 stonith:fence_vigil_lab params ip=192.0.2.2 pcmk_host_list=n1
 group g c d meta priority=1
 location l a 50: n1
 location r b rule 5: site eq a
+location night /x.*/ rule -5: date spec hours=0-5 months=12
+location both { a b } 1: n1
 order o a b
 colocation sets 10: a b app
 fencing_topology n2: f1 pattern:x.*: f2
@@ -89,9 +91,17 @@ CHANGES = [
     ("edit f1", {"p.pcmk_host_list": "n2"}, '"n1,n2"', "n2"),
     ("edit g", {"resource": "d db", "meta.priority": "2"}, "c d meta priority=1", "d db meta priority=2"),
     ("edit l", {"node": "n2"}, "50: n1", "50: n2"),
-    ("edit r", {"exact": "7", "term.value": "b"}, "5: site eq a", "7: site eq b"),
+    ("edit r", {"exact": "7", "term.r-rule-expression.value": "b"}, "5: site eq a", "7: site eq b"),
     ("edit o", {"first-action": "stop"}, "o a b", "o a:stop b:start"),
-    ("edit sets", {"score": "20"}, "sets 10:", "sets 20:"),
+    ("edit sets", {"exact": "20"}, "sets 10:", "sets 20:"),
+    ("edit sets", {"set.sets-0.members": "b a", "set.sets-0.sequential": "false", "set.1.members": "g"}, "a b app", "( b a ) g"),
+    ("edit r", {"boolean-op": "or", "term.2.attribute": "rack", "term.2.operation": "defined"}, "5: site eq a", "5: site eq a or defined rack"),
+    ("edit r", {"term.r-rule-expression.attribute": "", "period.1.end": "2040-01-01"}, "5: site eq a", "5: date lt 2040-01-01"),
+    ("edit night", {"rsc-pattern": "y.*", "weekly.night-rule-expression.hours": "1-4"}, "/x.*/ rule -5: date spec hours=0-5", "/y.*/ rule -5: date spec hours=1-4"),
+    ("edit both", {"node": "n2", "set.both-0.members": "a db"}, "{ a b } 1: n1", "{ a db } 1: n2"),
+    ("rule", {"rsc": "g", "period.1.start": "2040-01-01", "weekly.1.weekdays": "6-7"}, "", "location rule-g g rule 100: date gt 2040-01-01 and date spec weekdays=6-7"),
+    ("order-sets", {"id": "x", "set.1.members": "a db", "set.1.sequential": "false", "set.1.require-all": "false", "set.3.members": "g"}, "", "order x [ a db ] g"),
+    ("colocation-sets", {"score": "-100", "set.1.members": "a db g"}, "", "colocation colocation-a-db-g -100: a db g"),
     ("node n1", {"p.rack": "", "new-p.name": "row", "new-p.value": "2", "use.memory": "9"}, "rack=7 utilization memory=8", "row=2 utilization memory=9"),
     ("properties", {"property.fencing-action": "reboot", "property.batch-limit": ""}, "off batch-limit=5", "reboot"),
     ("defaults", {"meta.resource-stickiness": "100"}, "", "rsc_defaults resource-stickiness=100"),
@@ -102,7 +112,7 @@ CHANGES = [
     ("group", {"id": "h", "resource": "db"}, "", "group h db"),
     ("clone", {"resource": "g", "meta.clone-max": "2"}, "", "clone g-clone g meta clone-max=2"),
     ("location", {"rsc": "g", "score": "-INFINITY", "node": "n2"}, "", "location location-g g -inf: n2"),
-    ("rule", {"rsc": "g", "term.attribute": "site", "term.value": "a"}, "", "location rule-g g rule 100: site eq a"),
+    ("rule", {"rsc": "g", "term.1.attribute": "site", "term.1.value": "a"}, "", "location rule-g g rule 100: site eq a"),
     ("colocation", {"id": "x", "rsc": "g", "with-rsc": "db"}, "", "colocation x inf: g db"),
     ("order", {"id": "x", "first": "db", "then": "g", "kind": "Optional"}, "", "order x Optional: db:start g:start"),
     ("ticket", {"id": "x", "rsc": "g", "ticket": "t"}, "", "rsc_ticket x t: g"),
@@ -161,6 +171,14 @@ def test_a_new_resource_joins_a_group_and_a_wrong_address_gets_a_warning() -> No
         ("primitive ocf:vigil:IPaddr", {"id": "a", "op.start.timeout": "soon"}, {"id", "p.ip", "op.start.timeout"}),
         ("group", {"id": "two words", "resource": "a a"}, {"id", "resource"}),
         ("group", {"id": "h", "resource": "c"}, {"resource"}),
+        ("rule", {"rsc": "a"}, {"term.1.attribute"}),
+        ("rule", {"rsc": "a", "term.2.attribute": "site"}, {"term.2.value"}),
+        ("edit r", {"term.1.value": "7"}, {"term.1.attribute"}),
+        ("edit r", {"period.1.end": "soon", "weekly.1.hours": "22-6"}, {"period.1.end", "weekly.1.hours"}),
+        ("edit r", {"period.1.start": "2040-02-01", "period.1.end": "2040-01-01"}, {"period.1.end"}),
+        ("order-sets", {}, {"set.1.members"}),
+        ("order-sets", {"set.2.members": "a"}, {"set.2.members"}),
+        ("edit sets", {"set.sets-0.sequential": "false"}, {"set.sets-0.members"}),
         ("promotable", {"resource": "a"}, {"resource"}),
         ("edit c", {"op.monitor.timeout": "5s"}, {"op.monitor.interval"}),
         ("edit app", {"p.password": "******x", "own.description": "\0"}, {"p.password", "own.description"}),
