@@ -1,9 +1,9 @@
-"""Measures the web console with a large cluster: time of the first page, CPU of an update, memory.
+"""Measures the web console with a large cluster: time of the first page, cost of an update, memory, idle work.
 
-    .venv/bin/python benchmarks/console.py [--nodes 32] [--resources 1000] [--browsers 20] [--updates 20]
+    .venv/bin/python benchmarks/console.py [--nodes 32] [--resources 1000] [--browsers 20] [--updates 9]
 
-The daemon is the real API server in front of a made-up CIB. `vigil-console` is the real process. Each update is the
-result of an operation that moves a resource.
+The daemon is the real API server in front of a made-up CIB. `vigil-console` is the real process. First groups move, and
+then resources fail. A failure costs more, because its explanation needs the whole configuration.
 """
 
 from __future__ import annotations
@@ -26,7 +26,8 @@ from crm.api.server import ApiServer, Call, Hub, Session
 from crm.cib import xml
 from crm.cib.brief import brief
 
-TICKS = os.sysconf("SC_CLK_TCK")
+PAUSE_S = 2.0
+IDLE_S = 10.0
 ENTRY = (
     '<lrm_resource id="{name}" class="ocf" provider="heartbeat" type="Dummy"><lrm_rsc_op id="{name}_last_0" '
     'operation_key="{name}_{task}_0" '
@@ -60,9 +61,25 @@ def cluster(nodes: int, resources: int) -> etree._Element:
     listed = "".join(f'<node id="{node}" uname="n{node}"/>' for node in range(1, nodes + 1))
     return xml.parse(
         '<cib admin_epoch="0" epoch="1" num_updates="0" validate-with="pacemaker-3.0" '
-        'have-quorum="1"><configuration><crm_config/>'
+        'have-quorum="1"><configuration><crm_config><cluster_property_set id="o">'
+        '<nvpair id="f" name="stonith-enabled" value="false"/></cluster_property_set></crm_config>'
         f"<nodes>{listed}</nodes><resources>{groups}</resources><constraints/></configuration><status>{''.join(states)}</status></cib>"
     )
+
+
+def move(document: etree._Element, first: int) -> None:
+    """Move the group that begins with this resource to the next node."""
+    for number in range(first, first + 4):
+        histories = document.findall(f".//lrm_resource[@id='r{number}']")
+        entries = [each[0] for each in histories]
+        for place, history in enumerate(histories):
+            history.append(entries[place - 1])
+
+
+def fail(document: etree._Element, number: int) -> None:
+    """Turn the start of a resource into a failure."""
+    for entry in document.iterfind(f".//lrm_resource[@id='r{number}']/lrm_rsc_op[@operation='start']"):
+        entry.set("rc-code", "1")
 
 
 def serve(folder: Path, document: etree._Element) -> tuple[ApiServer, Hub]:
@@ -90,8 +107,7 @@ def serve(folder: Path, document: etree._Element) -> tuple[ApiServer, Hub]:
 
 def cpu_s(pid: int) -> float:
     """Return the CPU time of a process."""
-    words = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(words[11]) + int(words[12])) / TICKS
+    return sum(int(each.read_text().split()[0]) for each in Path(f"/proc/{pid}/task").glob("*/schedstat")) / 1e9
 
 
 def memory_mib(pid: int) -> float:
@@ -125,42 +141,53 @@ async def measure(options: argparse.Namespace) -> None:
         connector = aiohttp.UnixConnector(path, limit=0)
         timeout = aiohttp.ClientTimeout(total=None)
         async with aiohttp.ClientSession(connector=connector, cookies=cookies, timeout=timeout) as session:
-            pages, idle = [], cpu_s(process.pid)
+            pages, page_costs = [], []
             for _ in range(5):
-                began = time.perf_counter()
+                began, started = time.perf_counter(), cpu_s(process.pid)
                 async with session.get("http://c/") as answer:
                     text = await answer.text()
                 pages.append(time.perf_counter() - began)
-            page_cpu = (cpu_s(process.pid) - idle) / len(pages)
+                page_costs.append(cpu_s(process.pid) - started)
             seen: asyncio.Queue[None] = asyncio.Queue()
             browsers = [asyncio.create_task(watch(session, seen)) for _ in range(options.browsers)]
             await told(seen, options.browsers)
-            costs = []
-            for number in range(options.updates):
-                group = number % (options.resources // 4)
-                resource = f"r{group * 4}"
-                state = document.findall("status/node_state")[group % options.nodes]
-                entry = state.find(f"lrm/lrm_resources/lrm_resource[@id='{resource}']/lrm_rsc_op")
-                assert entry is not None
-                entry.set("rc-code", "1" if entry.get("rc-code") == "0" else "0")
-                started = cpu_s(process.pid)
-                hub.publish({"event": "action_result", "resource": resource, "node": "n1"})
-                await told(seen, options.browsers)
-                costs.append(cpu_s(process.pid) - started)
             print(f"{options.nodes} nodes, {options.resources} resources, {options.browsers} browsers")
-            print(
-                f"first page: {pages[0] * 1000:.0f} ms, then {statistics.median(pages[1:]) * 1000:.0f} ms "
-                f"({len(text) / 1024:.0f} KiB, {page_cpu * 1000:.0f} ms of CPU)"
-            )
-            print(
-                f"CPU of an update: {statistics.median(costs) * 1000:.0f} ms; memory: {memory_mib(process.pid):.0f} MiB"
-            )
+            report(f"first page ({len(text) / 1024:.0f} KiB)", pages[:1], page_costs[:1])
+            report("later pages", pages[1:], page_costs[1:])
+            groups = options.resources // 4
+            for change, count in ((move, options.updates), (fail, min(options.updates, groups))):
+                costs, delays = [], []
+                for number in range(count):
+                    await asyncio.sleep(PAUSE_S)
+                    first = number % groups * 4
+                    change(document, first)
+                    began, started = time.perf_counter(), cpu_s(process.pid)
+                    hub.publish({"event": "action_result", "resource": f"r{first}", "node": "n1"})
+                    await told(seen, options.browsers)
+                    costs.append(cpu_s(process.pid) - started)
+                    delays.append(time.perf_counter() - began)
+                report(f"update ({change.__name__})", delays, costs)
+            print(f"memory: {memory_mib(process.pid):.0f} MiB")
             for browser in browsers:
                 browser.cancel()
             await asyncio.gather(*browsers, return_exceptions=True)
+        await measure_idle(process.pid)
         process.terminate()
         await process.wait()
         await server.close()
+
+
+def report(what: str, times_s: list[float], costs_s: list[float]) -> None:
+    """Print the medians."""
+    print(f"{what}: {statistics.median(times_s) * 1000:.0f} ms, {statistics.median(costs_s) * 1000:.0f} ms of CPU")
+
+
+async def measure_idle(pid: int) -> None:
+    """Print the work of a console whose browsers have left."""
+    await asyncio.sleep(IDLE_S)  # It notices their end with its next message.
+    started = cpu_s(pid)
+    await asyncio.sleep(IDLE_S)
+    print(f"without browsers: {(cpu_s(pid) - started) * 1000:.1f} ms of CPU in {IDLE_S:.0f} s")
 
 
 async def watch(session: aiohttp.ClientSession, seen: asyncio.Queue[None]) -> None:
@@ -180,7 +207,7 @@ async def told(seen: asyncio.Queue[None], browsers: int) -> None:
 def main() -> None:
     """Read the options and measure."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    for name, default in (("nodes", 32), ("resources", 1000), ("browsers", 20), ("updates", 20)):
+    for name, default in (("nodes", 32), ("resources", 1000), ("browsers", 20), ("updates", 9)):
         parser.add_argument(f"--{name}", type=int, default=default)
     asyncio.run(measure(parser.parse_args()))
 

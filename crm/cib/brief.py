@@ -23,7 +23,6 @@ _MAKES_NODES: Final = etree.XPath(
 )
 """Selects resources that create remote nodes, guests or bundle nodes, and templates, which other resources need."""
 _REMOTE_TEMPLATES: Final = etree.XPath("template[@class = 'ocf' and @provider = 'pacemaker' and @type = 'remote']/@id")
-_OF_ONE: Final = etree.XPath("lrm_resource[@id = $name or starts-with(@id, concat($name, ':'))]")
 
 
 def brief(document: etree._Element, names: Collection[str] = ()) -> etree._Element:
@@ -33,7 +32,7 @@ def brief(document: etree._Element, names: Collection[str] = ()) -> etree._Eleme
     left out.
     """
     root = _bare(document)
-    wanted: list[str] = []
+    wanted: set[str] = set()
     for section in document.iterchildren("*"):
         if section.tag == xml.STATUS:
             status = _bare(section)
@@ -46,7 +45,7 @@ def brief(document: etree._Element, names: Collection[str] = ()) -> etree._Eleme
                 if part.tag == "resources":
                     remote = cast("list[str]", _REMOTE_TEMPLATES(part))
                     found = [top for top in part.iterchildren("*") if _holds(top, names) or _makes_nodes(top, remote)]
-                    wanted = [each.get("id", "") for top in found for each in top.iter("primitive")]
+                    wanted = {each.get("id", "") for top in found for each in top.iter("primitive")}
                     configuration.append(_with(part, found))
                 else:
                     configuration.append(_bare(part) if part.tag == "constraints" else deepcopy(part))
@@ -67,7 +66,7 @@ def _makes_nodes(top: etree._Element, templates: Collection[str]) -> bool:
     return bool(_MAKES_NODES(top)) or any(each.get("template") in templates for each in top.iter("primitive"))
 
 
-def _of_node(node: etree._Element, names: Iterable[str]) -> etree._Element:
+def _of_node(node: etree._Element, names: Collection[str]) -> etree._Element:
     kept = _bare(node)
     for part in node.iterchildren("*"):
         if part.tag != "lrm":
@@ -76,8 +75,11 @@ def _of_node(node: etree._Element, names: Iterable[str]) -> etree._Element:
         lrm = _bare(part)
         kept.append(lrm)
         for resources in part.iterchildren("lrm_resources"):
-            found = [_OF_ONE(resources, name=name) for name in names] if names else [MORE_THAN_PROBED(resources)]
-            lrm.append(_with(resources, [child for each in found for child in cast("list[etree._Element]", each)]))
+            if names:
+                found = [each for each in resources.iterchildren("*") if each.get("id", "").partition(":")[0] in names]
+            else:
+                found = cast("list[etree._Element]", MORE_THAN_PROBED(resources))
+            lrm.append(_with(resources, found))
     return kept
 
 

@@ -94,6 +94,10 @@ class Snapshot:
     """What access control lists let the user change, as `cib.brief` says it. None: they do not apply."""
     user: str = ""
 
+    @property
+    def may_change_all(self) -> bool:
+        return self.may_change and (self.writes is None or "cib" in self.writes)
+
     @cached_property
     def headline(self) -> Headline:
         return headline(self.status)
@@ -250,11 +254,11 @@ class Watch:
                 self._parts, self._messages = {}, {}
                 self.problem, self._reading = None, False
                 self._tell()
-                rest = max(SETTLE_S, REST * (time.monotonic() - began))
+                rested = time.monotonic() + min(REST * (time.monotonic() - began), REFRESH_S)
                 with contextlib.suppress(TimeoutError):
                     async with asyncio.timeout(REFRESH_S):
                         await heard.wait()
-                await asyncio.sleep(min(rest, REFRESH_S))
+                await asyncio.sleep(max(SETTLE_S, rested - time.monotonic()))
         finally:
             listener.cancel()
             await asyncio.gather(listener, return_exceptions=True)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
+from functools import lru_cache
 from typing import Final
 
 from crm.policy.values import name_key
@@ -14,6 +15,8 @@ MANY_NODES: Final = 8
 """Number of nodes above which columns are narrow. Their cells show a symbol without a word."""
 MANY_ROWS: Final = 60
 """Number of resources above which groups and clones are folded at first."""
+MAX_REMEMBERED: Final = 1500
+"""Number of services whose rows are kept for the next update, in which most are the same."""
 WORDS: Final = {State.MIXED: "", State.FAILED: "Failed"}
 ORDINARY: Final = frozenset(("disabled", "promotable", "unique", ON_LOST_NODE))
 """Flags that are not shown, because the state already shows them or they are not important."""
@@ -73,19 +76,23 @@ def columns(status: ClusterStatus) -> tuple[NodeStatus, ...]:
 
 def grid(status: ClusterStatus) -> tuple[list[Service], list[Service]]:
     """Return the services and the fence devices for the grid."""
-    nodes = [node.name for node in columns(status)]
+    nodes = tuple(node.name for node in columns(status))
     many = sum(len(leaves(read)) for read in status.resources) > MANY_ROWS
     services: list[Service] = []
     fencing: list[Service] = []
     for number, read in enumerate(status.resources):
-        rows = tuple(_rows(read, nodes, 0))
-        words = (word for row in rows for word in (row.name, row.agent, *(cell.node for cell in row.cells)))
-        search = " ".join(dict.fromkeys(words)).lower()
-        how = health(read)
-        folded = bool(read.children) and (many or (how is Health.GOOD and len(rows) > MANY_NODES))
-        found = Service(f"s{number}", rows, how, search, folded)
+        found = _service(f"s{number}", read, nodes, many=many)
         (fencing if all(leaf.agent.startswith(FENCING) for leaf in leaves(read)) else services).append(found)
     return services, fencing
+
+
+@lru_cache(MAX_REMEMBERED)
+def _service(key: str, read: ResourceStatus, nodes: tuple[str, ...], *, many: bool) -> Service:
+    rows = tuple(_rows(read, nodes, 0))
+    words = (word for row in rows for word in (row.name, row.agent, *(cell.node for cell in row.cells)))
+    how = health(read)
+    folded = bool(read.children) and (many or (how is Health.GOOD and len(rows) > MANY_NODES))
+    return Service(key, rows, how, " ".join(dict.fromkeys(words)).lower(), folded)
 
 
 def _rows(read: ResourceStatus, nodes: Sequence[str], depth: int, *, off: bool = False) -> Iterator[Row]:
