@@ -52,7 +52,7 @@ class Advice:
     @property
     def where(self) -> str:
         """Where to type the commands. Empty if the text ends with that."""
-        if re.search(r"\b(?:type|stop it) on [^:]+$", self.text):
+        if re.search(r"\b(?:type|stop it) on [^:]+$|\bon any node$", self.text):
             return ""
         return "there" if self.text.startswith("On ") else "on a node of the cluster"
 
@@ -77,6 +77,6 @@ def offer_of(text: str) -> Offer:
     words = text.split()
     if words[:2] == ["crm", "why"] and len(words) == 3:
         return Offer(text, address=f"/resource/{quote(words[2], safe='')}")
-    if text.startswith("crm configure primitive NAME stonith:"):
+    if text.startswith(("crm configure primitive NAME stonith:", "crm script show ipmi")):
         return Offer(text, address="/configuration/fencing", label="Set up fencing")
     return Offer(text, understood(text))

@@ -233,6 +233,7 @@ class Pages:
             lambda target: command.run(target, visitor.name, lose=lose),
             command.about,
             str(form.get("reason", "")),
+            str(form.get("plan", "")),
         )
         return redirect(f"/progress/{job.id}")
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import threading
 from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
@@ -13,6 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 from crm.api.errors import ApiError
 from crm.cib import xml
 from crm.console.deeds import MAX_NAMED, Deed, deeds
+from crm.events import causes
 from crm.policy.reasons.words import listed
 from crm.verbs.status.given_reason import reason_in
 
@@ -51,7 +53,7 @@ class Change:
     def text(self) -> str:
         if not self.deeds:
             return "No visible change" if self.previous else "The oldest version on this node"
-        return f"{self.user or 'Several changes'} {self.what}"
+        return self.what if self.deeds[0].record else f"{self.user or 'Several changes'} {self.what}"
 
     @property
     def can_be_undone(self) -> bool:
@@ -117,6 +119,11 @@ class Changes:
         """Return the change that an event names by its version, such as `0.7.0`. None if it is not on the disk."""
         steps = [step for step in self._steps if _epochs(step[0]["version"]) == _epochs(number)]
         return next((each for each in self._each(steps) if each.user and user in ("", each.user)), None)
+
+    def of_cause(self, cause: str) -> Change | None:
+        """Return the change that is the cause of some events. None for other causes."""
+        number = cause.removeprefix(causes.of_cib(""))
+        return self.leading_to(number) if re.fullmatch(r"\d+\.\d+\.0", number) else None
 
     def beginning(self, hold: str) -> Change | None:
         """Return the recent change that began a move, a ban or a maintenance (`Deed.holds`)."""

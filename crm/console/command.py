@@ -97,7 +97,14 @@ def certificate(path: str, made: str) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.minimum_version = ssl.TLSVersion.TLSv1_2
     if path:
-        context.load_cert_chain(path)
+        try:
+            context.load_cert_chain(path, password="")  # Without a password, OpenSSL would ask for one.
+        except ssl.SSLError:
+            raise OSError(
+                f"--certificate {path}: expected a certificate and its key as PEM, without a password"
+            ) from None
+        except OSError as error:
+            raise OSError(f"--certificate {path}: {error.strerror}") from None
         return context
     # Python loads keys from files only. This one is gone as soon as it was read.
     with tempfile.NamedTemporaryFile("w", encoding="ascii") as file:

@@ -69,6 +69,11 @@ class Command:
         return self.arguments[-1] if self.form.words.endswith(" VALUE") and self.arguments[-1] in BLANKS else ""
 
     @property
+    def lifetime(self) -> str:
+        """Return how long a move or ban lasts, as it was given; "" if the command does not say it."""
+        return dict(zip(self.form.words.split(), shlex.split(self.text)[1:], strict=False)).get("[LIFETIME]", "")
+
+    @property
     def caution(self) -> str:
         """Return the warning about something that the user has to check, because the cluster cannot."""
         return self.form.caution.format(*self.arguments)

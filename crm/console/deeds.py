@@ -7,12 +7,13 @@ it may be a secret. This module has no I/O.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from copy import deepcopy
 from dataclasses import dataclass
 from typing import Final
 
 from lxml import etree
 
-from crm.cib import updates, windows
+from crm.cib import ownership, updates, windows
 from crm.editing.grammar import show
 from crm.policy.dates import parse_date
 from crm.policy.reasons.words import listed
@@ -53,10 +54,13 @@ class Deed:
     about: frozenset[str] = frozenset()
     holds: str = ""
     until: int = 0
+    record: bool = False
+    """True for what agents write, such as the name of the primary. They run as root, but no person has done it."""
 
 
 def deeds(before: etree._Element, after: etree._Element, at_s: int) -> tuple[Deed, ...]:
     """Return what was done at a time. The end of a restart and the removal of expired moves are not worth telling."""
+    (before, old_records), (after, new_records) = map(_without_records, (before, after))
     old_bans, new_bans = ({each.constraint: each for each in read_bans(cib, at_s)} for cib in (before, after))
     old, new = (_objects(cib, {*old_bans, *new_bans}) for cib in (before, after))
     found = [*_of_bans(old_bans, new_bans, at_s)]
@@ -69,9 +73,18 @@ def deeds(before: etree._Element, after: etree._Element, at_s: int) -> tuple[Dee
             found += _of_object(each, old.get(key), new.get(key))
     found += _of_windows(before, after, at_s)
     found += _of_update(updates.read(before), updates.read(after))
+    if not found and (names := sorted({name for _, name, _ in old_records ^ new_records})):
+        return (Deed(f"the record {listed(names, MAX_NAMED)} was updated", record=True),)
     # One kind of maintenance may replace the other.
     replaced = {_MAINTENANCE[False].format(each.holds.removeprefix("maintenance ")) for each in found}
     return tuple(each for each in found if each.text not in replaced)
+
+
+def _without_records(cib: etree._Element) -> tuple[etree._Element, set[tuple[object, str, str]]]:
+    """Return a copy without the records of agents and daemons, and the owner, name and value of each."""
+    rest = deepcopy(cib)
+    parts = ownership.take(rest, (ownership.Kind.RECORD,))
+    return rest, {(x.owner, x.pair.get("name", ""), x.pair.get("value", "")) for x in parts if x.pair is not None}
 
 
 def _objects(cib: etree._Element, bans: set[str]) -> dict[tuple[str, str], show.Shown]:

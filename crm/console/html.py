@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import secrets
 import time
 from pathlib import Path
 from typing import Any, Final
@@ -66,7 +67,12 @@ class Html:
         )
         self._environment.filters.update(clock=clock, date=date, code=code, doing=doing, span=span, state=state)
         self._environment.globals.update(
-            Health=Health, symbols=SYMBOLS, advice=advice, offer_of=offer_of, MAX_REASON=MAX_REASON
+            Health=Health,
+            symbols=SYMBOLS,
+            advice=advice,
+            offer_of=offer_of,
+            MAX_REASON=MAX_REASON,
+            random_id=secrets.token_hex,
         )
         # Browsers keep scripts and styles. After an update, these need new addresses.
         self._environment.globals["edition"] = int(max(each.stat().st_mtime for each in STATIC.iterdir()))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import logging
 import re
 import secrets
 import time
@@ -24,6 +25,9 @@ MAX_JOBS: Final = 200
 """Maximum number of actions that are kept. The outcome of older ones is not known any more."""
 QUICK_S: Final = 1.0
 """Time in seconds within which most actions are accepted or refused. Those that wait for the cluster take longer."""
+REPEAT_MS: Final = 30_000
+"""Time in milliseconds after the end of an action within which the same form counts as a second click."""
+_log: Final = logging.getLogger("vigil.console")
 _ID: Final = re.compile(r"[0-9a-f]{16}-(?P<began>[0-9]{1,13})-(?P<about>(?:[0-9a-f]{2})*)")
 """An id has all that another console needs to show what has happened since."""
 
@@ -47,6 +51,10 @@ class Job:
     reason: str = ""
     lost: bool = False
     """True if another console, or an earlier run of this one, has begun the action."""
+    adds: bool = False
+    """True if it adds a service or a fence device. The guide has the next step."""
+    form: str = ""
+    """The random id of the plan's form that has begun it."""
 
 
 @dataclass(slots=True)
@@ -67,17 +75,33 @@ class Jobs:
             return Job(identity, user, "Your action", about, int(parts["began"]), lost=True)
         return found if found is not None and found.user == user else None
 
+    def begun_by(self, form: str, user: str) -> Job | None:
+        """Return the action that this form has just begun, unless it has failed. A second click must not repeat it."""
+        since_ms = time.time() * 1000 - REPEAT_MS
+        same = (each for each in self._known.values() if form and (each.form, each.user) == (form, user))
+        return next((each for each in same if not each.problem and not 0 < each.ended_ms < since_ms), None)
+
     async def begin(
-        self, session: str, user: str, title: str, verb: Callable[[Target], object], about: str = "", reason: str = ""
+        self,
+        session: str,
+        user: str,
+        title: str,
+        verb: Callable[[Target], object],
+        about: str = "",
+        reason: str = "",
+        form: str = "",
     ) -> Job:
         """Run a verb, and return its job when it is accepted. Raise ApiError if it is refused at once.
 
         `about`: a resource or node.
         """
+        if known := self.begun_by(form, user):
+            return known
         reason, now_ms = " ".join(reason.split()), int(time.time() * 1000)
         if len(reason) > MAX_REASON or not reason.isprintable():
             raise ApiError(errors.BAD_REQUEST, f"reason: expected at most {MAX_REASON} printable characters")
-        job = Job(f"{secrets.token_hex(8)}-{now_ms}-{about.encode().hex()}", user, title, about, now_ms, reason=reason)
+        identity = f"{secrets.token_hex(8)}-{now_ms}-{about.encode().hex()}"
+        job = Job(identity, user, title, about, now_ms, reason=reason, form=form)
         self._known[job.id] = job
         while len(self._known) > MAX_JOBS:
             self._known.pop(next(iter(self._known)))
@@ -104,6 +128,9 @@ class Jobs:
             await self.daemon.job(session, work, job.warnings.append, job.reason)
         except ApiError as error:
             job.problem = error
+        except Exception:  # Else its page would say "under way" for ever.
+            _log.exception("the action %r failed", job.title)
+            job.problem = ApiError(errors.INTERNAL, "the console has a fault. History shows what was done")
         accepted.set()
         job.ended_ms = int(time.time() * 1000)
         self.ended(job.user)

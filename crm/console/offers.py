@@ -42,7 +42,7 @@ _CLASSES: Final = {"systemd": "Units of systemd", "lsb": "Init scripts", "heartb
 
 @dataclass(frozen=True, slots=True)
 class Offer:
-    """An agent or a wizard, with the address of its form. `origin`: the class and provider of an agent."""
+    """An agent or a wizard, with the address of its form. `origin`: its class and provider, or its category."""
 
     name: str
     origin: str
@@ -57,7 +57,7 @@ class Offer:
 def offers(*, fencing: bool) -> dict[str, list[Offer]]:
     """Return the offers for fence devices or for services, under their headings. The common ones come first."""
     wizards = [
-        Offer(name, "", each.title, f"/configuration/wizard/{quote(name)}")
+        Offer(name, each.category.lower(), each.title, f"/configuration/wizard/{quote(name)}")
         for name, each in recipes.every().items()
         if (each.category == "Stonith") == fencing
     ]

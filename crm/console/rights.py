@@ -18,6 +18,7 @@ from crm.commands.command import ANYBODY
 from crm.commands.switchover import Switchover
 from crm.console.changes import Change, version
 from crm.console.commands import understand
+from crm.verbs.xmltext import quoted
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -104,6 +105,10 @@ class Rights:
     def add(self, tag: str, section: str) -> bool:
         """Return whether the user may add an element with any id."""
         return self._accepts(operation="create", scope=section, xml=f'<{tag} id="console-trial"/>')
+
+    def delete(self, identity: str) -> bool:
+        """Return whether the user may delete an object of the configuration."""
+        return self._accepts(operation="delete", xpath=f"/cib/configuration//*[@id={quoted(identity)}]")
 
     def undo(self, change: Change) -> bool:
         """Return whether the user may take back a change."""

@@ -113,7 +113,8 @@ def _condition(terms: list[_Element], joint: str) -> str:
 def _time(term: _Element) -> str:
     parts = [f"{word} {term.get(name)}" for word, name in (("from", "start"), ("until", "end")) if term.get(name)]
     for inner in term.iterchildren("*"):
-        for unit, value in inner.items():
+        for unit in map(str, inner.attrib):
+            value = inner.get(unit, "")
             if unit == "weekdays" and set(days := value.split("-")) <= WEEKDAYS.keys():
                 parts.append(f"on {' to '.join(WEEKDAYS[day] for day in days)}")
             elif unit != "id":

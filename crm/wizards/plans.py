@@ -29,6 +29,9 @@ if TYPE_CHECKING:
 
     from crm.verbs.target import Target
 
+CHOICES = {"replication": tuple(each.value for each in Replication)}
+"""The possible values of parameters that have only a few."""
+
 
 @dataclass(frozen=True, slots=True)
 class Plan:

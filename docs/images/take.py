@@ -1,7 +1,7 @@
 """Takes the pictures of README and docs from a real run: .venv/bin/python docs/images/take.py
 
 A lab with three nodes runs a few services. The node that serves the web page loses its power. `overview.png` shows the
-cluster afterwards, `failover.png` the timeline.
+cluster afterwards, `failover.png` the timeline, and `configuration.png` the page with the forms.
 """
 
 from __future__ import annotations
@@ -20,7 +20,7 @@ from crm.verbs.logins import login_links
 
 HERE = Path(__file__).parent
 NAME = "pictures"
-SIZE = {"width": 1120, "height": 640}
+SIZE = {"width": 1120, "height": 720}
 SERVICES = """
 property stonith-enabled=true stonith-action=off cluster-name=shop
 rsc_defaults resource-stickiness=100
@@ -33,6 +33,8 @@ primitive db ocf:pacemaker:Stateful op monitor interval=10s role=Promoted op mon
 clone database db meta promotable=true
 primitive cache ocf:heartbeat:Dummy op monitor interval=10s
 clone caches cache
+order data-first Mandatory: database:promote mail:start
+colocation near-cache inf: shop caches
 """  # noqa: E501
 
 
@@ -56,7 +58,7 @@ def main() -> None:
 
 
 def photograph(lab: Lab, node: str, victim: str) -> None:
-    """Take both pictures at the console of a surviving node."""
+    """Take the pictures at the console of a surviving node."""
     with cluster.api(lab, node) as client:
         link = login_links(client)[0]
     with sync_playwright() as playwright:
@@ -73,6 +75,9 @@ def photograph(lab: Lab, node: str, victim: str) -> None:
         page.get_by_role("link", name=f"{victim} is lost").first.click()
         page.locator(".timeline").wait_for()
         page.screenshot(path=HERE / "failover.png")
+        page.get_by_role("link", name="Configuration").click()
+        page.locator(".graph").wait_for()
+        page.screenshot(path=HERE / "configuration.png")
         browser.close()
 
 

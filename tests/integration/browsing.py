@@ -40,6 +40,7 @@ SERVICE_USER = "nobody"
 """The user in `api.gateway`. Only a machine with the package has vigil-gateway."""
 PROXY = "127.0.68.100"
 DESKTOP, PHONE = 1280, 360
+HEIGHT = 720
 
 
 def free_port(host: str) -> int:
@@ -68,14 +69,14 @@ class Site:
     def log(self, node: str) -> Path:
         return self.lab.lab.node_folder(node) / "console.log"
 
-    def start_console(self, node: str) -> None:
+    def start_console(self, node: str, *options: str) -> None:
         prefix, environment = cluster.enter(self.lab.lab, node)
         prefix.remove("--net")
         user = pwd.getpwnam(SERVICE_USER)
         command = [
             *("setpriv", f"--reuid={user.pw_uid}", f"--regid={user.pw_gid}", "--clear-groups", "--no-new-privs"),
             *(sys.executable, "-P", "-m", "crm.console.command", "--listen", f"{self.host(node)}:{self.port}"),
-            *("--url", self.url(node), "--proxy", PROXY),
+            *("--url", self.url(node), "--proxy", PROXY, *options),
         ]
         with self.log(node).open("ab") as log:
             process = subprocess.Popen([*prefix, *command], env=environment, stdout=log, stderr=log)
@@ -148,6 +149,8 @@ def accessible(page: Page) -> None:
     from axe_playwright_python.sync_playwright import Axe
 
     page.evaluate(Axe().axe_script)
+    page.set_viewport_size({"width": DESKTOP // 2, "height": HEIGHT // 2})  # What 200% zoom leaves of the desktop.
+    assert page.evaluate("document.documentElement.scrollWidth") <= DESKTOP // 2, f"{page.url} is too wide at 200%"
     found = []
     for width, scheme in ((PHONE, "dark"), (DESKTOP, "light")):
         _show(page, width, scheme)
@@ -168,5 +171,5 @@ def photograph(page: Page, name: str) -> None:
 
 
 def _show(page: Page, width: int, scheme: Any) -> None:
-    page.set_viewport_size({"width": width, "height": 720})
+    page.set_viewport_size({"width": width, "height": HEIGHT})
     page.emulate_media(color_scheme=scheme)

@@ -4,22 +4,26 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 import signal
+import socket
 import ssl
 import subprocess
 import tempfile
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 from datetime import UTC, datetime
+from http.client import HTTPSConnection
 from pathlib import Path
 from typing import Any
 
 import browsing
 import needs
 import pytest
-from browsing import Site, accessible, photograph
+from browsing import Site, photograph
 from conftest import web_service
+from filling import look, send_twice
 from playwright.sync_api import Error, Locator, Page, expect
 
 from crm import credentials
@@ -119,12 +123,6 @@ def agree(page: Page, reason: str = "", outcome: str = ": done after") -> None:
     expect(page.locator("#state h1")).to_contain_text(outcome)
 
 
-def look(page: Page, name: str) -> None:
-    page.wait_for_load_state()
-    photograph(page, name)
-    accessible(page)
-
-
 def tab(page: Page, path: str) -> Page:
     """Open another tab, and wait until it knows its way to the other console."""
     opened = page.context.new_page()
@@ -154,6 +152,7 @@ def test_a_move_is_shown_with_its_reason_until_it_is_ended(site: Site, page: Pag
     page.locator("#move [name=node]").select_option(there)
     press(page, "Show the plan")
     expect(page.locator("#plan")).to_contain_text(f"→ {there}")
+    expect(page.locator("main")).to_contain_text("This holds for 1h")
     look(page, "plan")
     agree(page, "new <b>disk</b> (磁盘)")
     assert list(starts(site, "front")) == [there]
@@ -218,7 +217,8 @@ def test_a_restart_does_what_its_plan_says(site: Site, page: Page) -> None:
     page.goto("/resource/db")
     press(page, "Restart")
     expect(page.locator("#plan .steps")).to_contain_text("front")
-    agree(page)
+    send_twice(page)
+    expect(page.locator("#state h1")).to_contain_text(": done after")
     assert all(starts(site, name) not in ({}, old) for name, old in before.items())
 
 
@@ -290,6 +290,9 @@ def test_an_operator_gets_exactly_the_buttons_of_the_role(site: Site) -> None:
         for path, buttons in (("/resource/db", []), ("/node/n1", []), ("/resource/front", ["Restart", "Stop"])):
             page.goto(path)
             assert page.locator("main").locator(".button, button").all_inner_texts() == buttons
+        for path in ("/configuration", "/configuration/fencing", "/configuration/edit/front"):
+            page.goto(path)
+            assert set(page.locator("main .button").all_inner_texts()) <= {"Fencing", "Versions"}
         assert cib(site).get("epoch") == untouched
         for button, runs in (("Restart", True), ("Stop", False), ("Start", True)):
             before = starts(site, "front")
@@ -297,6 +300,9 @@ def test_an_operator_gets_exactly_the_buttons_of_the_role(site: Site) -> None:
             press(page, button)
             agree(page)
             assert starts(site, "front") != before and bool(starts(site, "front")) == runs
+    with site.visit() as page:
+        page.goto("/availability")
+        assert "oper stopped front" in "".join(page.locator("[data-service=front]").all_text_contents())
 
 
 def test_a_failed_service_offers_to_undo_the_change_before(site: Site, page: Page) -> None:
@@ -310,6 +316,7 @@ def test_a_failed_service_offers_to_undo_the_change_before(site: Site, page: Pag
         page.goto(f"/resource/{name}")
         expect(page.locator("#suspects li").first).to_contain_text("root changed path of db bigger disk")
         assert "db's" not in page.locator("#why").inner_text()
+    expect(page.locator("#state")).to_contain_text("/ect: it's missing")
     look(page, "resource-down")
     press(page, "Undo this change")
     agree(page, outcome="done")
@@ -368,6 +375,19 @@ def test_the_other_pages_are_accessible(site: Site, page: Page) -> None:
     finally:
         site.lab.crm("n1", "--force", "configure", "delete", "far-needs", "far")
     expect(page.locator("#link")).to_contain_text("There is no resource far")
+
+
+def test_pages_and_actions_work_without_scripts(site: Site) -> None:
+    before = starts(site, "front")
+    with site.browser.new_context(base_url=site.url(), java_script_enabled=False) as context:
+        context.set_default_timeout(browsing.LIMIT_MS)
+        page = context.new_page()
+        page.goto("/do?command=resource+restart+front")
+        page.get_by_label("Or paste the link here").fill(site.token())
+        press(page, "Log in with this link")
+        expect(page.locator("#plan")).to_contain_text("front")
+        agree(page)
+    assert starts(site, "front") not in ({}, before)
 
 
 def test_no_page_stays_green_without_a_connection(site: Site, page: Page) -> None:
@@ -438,11 +458,47 @@ def proxy(site: Site, folder: Path, location: str) -> Iterator[str]:
             nginx.terminate()
 
 
+def manuals_location(console: str) -> str:
+    (location,) = re.findall(r"location / \{.*?\}", (needs.ROOT / "docs/guide/console.md").read_text(), re.DOTALL)
+    return str(location).replace("https://127.0.0.1:5414", console)
+
+
+@pytest.mark.needs("nginx", "openssl")
+def test_the_sites_certificate_a_proxy_on_the_socket_and_a_silent_cluster(site: Site, tmp_path: Path) -> None:
+    host = site.host("n3")
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder, socket.socket() as silent:
+        request = f"req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -subj /CN=site -keyout - -addext subjectAltName=IP:{host}"
+        own = Path(folder, "site.pem")
+        own.write_bytes(subprocess.run(["openssl", *request.split()], capture_output=True, check=True).stdout)
+        for each in (folder, own):
+            shutil.chown(each, browsing.SERVICE_USER)
+        silent.bind((host, 0))
+        other = f"https://{host}:{silent.getsockname()[1]}"
+        site.start_console("n3", "--certificate", str(own), "--socket", f"{folder}/socket", "--cluster", other)
+        try:
+            with closing(HTTPSConnection(host, site.port, context=ssl.create_default_context(cafile=own))) as client:
+                client.request("GET", "/login")
+                assert b"User of n3" in client.getresponse().read()
+            with (
+                proxy(site, tmp_path, manuals_location(f"http://unix:{folder}/socket")) as url,
+                site.visit(url=url, ignore_https_errors=True) as page,
+            ):
+                assert [(x["secure"], x["httpOnly"], x["sameSite"]) for x in page.context.cookies()] == [
+                    (True, True, "Strict")
+                ]
+                assert post(page, "/login", user="mistyped", password="wrong") == 403
+                site.lab.wait(lambda: "'mistyped' from 127.0.0.1" in site.lab.lab.log("n3").read_text(), "not logged")
+                press(page, "Clusters")
+                expect(page.locator(f"[data-cluster='{other}']")).to_contain_text("does not answer")
+        finally:
+            os.kill(site.console_pid("n3"), signal.SIGTERM)
+            site.consoles.pop("n3").wait()
+
+
 @pytest.mark.needs("nginx")
 @pytest.mark.parametrize("sockets", [True, False])
 def test_behind_the_manuals_reverse_proxy(site: Site, tmp_path: Path, sockets: bool) -> None:
-    (location,) = re.findall(r"location / \{.*?\}", (needs.ROOT / "docs/guide/console.md").read_text(), re.DOTALL)
-    location = location.replace("https://127.0.0.1:5414;", f"{site.url()}; proxy_bind {browsing.PROXY};")
+    location = manuals_location(f"{site.url()}; proxy_bind {browsing.PROXY}")
     with (
         proxy(site, tmp_path, location if sockets else re.sub(".*[Uu]pgrade.*", "", location)) as url,
         site.visit(url=url, ignore_https_errors=True) as page,
@@ -450,7 +506,7 @@ def test_behind_the_manuals_reverse_proxy(site: Site, tmp_path: Path, sockets: b
         assert [each["secure"] for each in page.context.cookies()] == [True]
         page.context.add_cookies([{"name": f"other{n}", "value": "x" * 4000, "url": url} for n in range(4)])
         frames: list[object] = []
-        page.on("websocket", lambda socket: socket.on("framereceived", lambda frame: frames.append(frame)))
+        page.on("websocket", lambda opened: opened.on("framereceived", lambda frame: frames.append(frame)))
         page.reload()
         acting = page.context.new_page()
         for verb, state in (("stop", "Stopped"), ("start", "Started")):

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 import browsing
 import pytest
 from browsing import Site
+from filling import commit, fill, look, open_form, press, submit
 from playwright.sync_api import Page, expect
 
 from crm.cib import xml
@@ -19,54 +20,6 @@ events {}
 http { access_log off; server { listen 80; location / { add_header X-Vigil-Node $hostname; return 200 "$hostname\\n"; } } }
 """
 ODD = """<img src=x onerror=alert(1)> "it's" \\ &amp; 集群"""
-
-
-def look(page: Page, name: str) -> None:
-    page.wait_for_load_state()
-    browsing.photograph(page, name)
-    browsing.accessible(page)
-
-
-def press(page: Page, *names: str) -> None:
-    main = page.locator("main")
-    for name in names:
-        with page.expect_navigation():
-            main.get_by_role("button", name=name, exact=True).or_(
-                main.get_by_role("link", name=name, exact=True)
-            ).first.click()
-
-
-def fill(page: Page, values: dict[str, str]) -> None:
-    """Enter values by the labels of their fields. `ROW/LABEL` names a field in a row."""
-    for label, value in values.items():
-        row, _, label = label.rpartition("/")
-        field = (page.get_by_label(row, exact=True) if row else page).get_by_label(label, exact=True)
-        if not field.is_visible():
-            field.locator("xpath=ancestor::details/summary").click()
-        if field.evaluate("each => each.tagName") == "SELECT":
-            field.select_option(label=value)
-        else:
-            field.fill(value)
-
-
-def commit(page: Page) -> None:
-    assert page.get_by_role("button", name="Commit").count(), page.locator("main").inner_text()
-    press(page, "Commit")
-    assert "/progress/" in page.url, page.locator("main").inner_text()
-    expect(page.locator("#state")).not_to_contain_text("under way")
-
-
-def submit(page: Page, values: dict[str, str], picture: str = "") -> None:
-    fill(page, values)
-    if picture:
-        look(page, picture)
-    press(page, "Show the plan")
-    commit(page)
-
-
-def open_form(page: Page, *links: str) -> None:
-    page.goto("/configuration")
-    press(page, *links)
 
 
 def stored(site: Site, path: str) -> object:
@@ -89,7 +42,8 @@ def site() -> Iterator[Site]:
     with browsing.site(consoles=1) as made:
         lab = made.lab.lab
         with made.visit() as page:
-            open_form(page, "Protect a service")
+            browsing.photograph(page, "empty")
+            press(page, "Get started")
             expect(page.locator("[aria-current=step]")).to_contain_text("Set up fencing")
             press(page, "Add a fence device")
             page.get_by_role("searchbox").fill("vigil lab")
@@ -97,14 +51,14 @@ def site() -> Iterator[Site]:
             for node in lab.nodes:
                 page.get_by_label(node, exact=True).check()
             submit(page, {"Name": "power", "ip": lab.power_address, "ipport": str(lab.power_port())}, "fence-device")
-            page.goto("/configuration/start")
+            press(page, "Next step")
             look(page, "guide")
             expect(page.locator("[aria-current=step]")).to_contain_text("Add a service")
             press(page, "Choose a service")
             look(page, "agents")
             press(page, "virtual-ip")
             submit(page, {"ip": lab.service_address, "cidr_netmask": "24"}, "wizard")
-            page.goto("/configuration/start")
+            press(page, "Next step")
             expect(page.get_by_role("heading", level=1)).to_have_text("Your services are protected")
         yield made
 
@@ -120,6 +74,15 @@ def test_the_guide_ends_with_an_address_on_a_node(site: Site) -> None:
     addresses = cluster.run(lab.lab, lab.place("vip"), ["ip", "address"], text=True, capture_output=True).stdout
     assert f"{lab.lab.service_address}/24" in addresses
     assert value(site, "power", "pcmk_host_list") == "n1 n2 n3"
+
+
+def test_a_wizard_does_not_replace_what_it_has_made_before(site: Site, page: Page) -> None:
+    page.goto("/configuration/wizard/virtual-ip")
+    fill(page, {"ip": "192.0.2.7"})
+    press(page, "Show the plan")
+    expect(page.get_by_role("alert")).to_contain_text("vip exists already")
+    browsing.photograph(page, "wizard-again")
+    assert value(site, "vip", "ip") == site.lab.lab.service_address
 
 
 def test_clones_run_on_every_node(site: Site, page: Page) -> None:
@@ -139,7 +102,7 @@ def test_constraints_place_and_order_resources(site: Site, page: Page) -> None:
     dummies(site, "mail", "spool")
     goal = site.lab.other(site.lab.place("spool"))
     open_form(page, f"Edit {goal}")
-    submit(page, {"New attribute/called": "disk", "New attribute/value": "fast"}, "node")
+    submit(page, {"New attribute/called": "disk", "New attribute/value": "fast"}, "node-form")
     open_form(page, "By attribute or time")
     conditions = {"Condition 1/Node attribute": "disk", "Condition 1/Value": "fast", "Period/From": "2020-01-01 08:00"}
     submit(page, {"Resource": "spool", **conditions}, "rule")
@@ -182,7 +145,7 @@ def test_markup_stays_text_through_a_mistake_and_a_rollback(site: Site, page: Pa
     fill(page, {"start/timeout": "45s"})
     press(page, "Show the plan")
     page.get_by_text("The same on a node").click()
-    look(page, "plan")
+    look(page, "form-plan")
     commit(page)
     assert value(site, "odd", "fake") == stored(site, "//*[@id='odd']/@description") == ODD
     assert value(site, "odd", "migration-threshold") == "3"
@@ -242,8 +205,10 @@ def test_a_plan_that_the_state_has_outdated_is_shown_again(site: Site, page: Pag
     site.lab.crm("n1", "node", "status-attr", "n1", "set", "ready", "1")
     site.lab.wait(lambda: site.lab.place("batch") == "n1", "batch does not start")
     site.lab.wait_idle("n1")
+    page.get_by_label("Reason").fill("too early")
     press(page, "Commit")
     expect(page.locator(".steps")).to_contain_text("batch stops")
+    expect(page.get_by_label("Reason")).to_have_value("too early")
     assert value(site, "batch", "target-role") == ""
     commit(page)
     assert not site.lab.places("batch")
@@ -309,6 +274,14 @@ def test_a_password_reaches_the_cluster_and_no_page(site: Site, page: Page) -> N
         "horse 'battery'",
         "c0ffee77",
     ]
+    open_form(page, "Edit board")
+    site.lab.crm("n2", "resource", "param", "board", "set", "password", "their-horse")
+    fill(page, {"password": "my-horse"})
+    press(page, "Show the plan")
+    expect(page.get_by_role("alert")).to_contain_text("Somebody else has changed the same values")
+    pages.append(page.content())
+    submit(page, {})
+    assert value(site, "board", "password") == "my-horse"
     assert not [each for each in pages if "horse" in each or "c0ffee77" in each]
 
 
@@ -370,6 +343,15 @@ def test_a_web_server_from_forms_survives_a_power_cut(site: Site, page: Page) ->
     try:
         lab.wait(lambda: any(node != "n3" for _, node in lab.answers(began)), "no other node answers")
         assert "n3" in lab.fenced_since(began)
+        lab.wait_idle("n1")
+        open_form(page, "Fencing", "Configuration", "Edit n3")
+        submit(page, {"New attribute/called": "broken", "New attribute/value": "fan"})
+        assert stored(site, "//node[@uname='n3']//nvpair[@name='broken']/@value") == "fan"
+        page.goto("/configuration/wizard/redis")
+        fill(page, {"id": "other", "ip": lab.lab.service_address.rpartition(".")[0] + ".121"})
+        press(page, "Show the plan")
+        expect(page.get_by_role("alert")).to_contain_text("n3")
+        browsing.photograph(page, "wizard-node-off")
     finally:
         lab.ask("power-on", node="n3")
         lab.wait_formed()

@@ -8,7 +8,7 @@ from agents import secrecy
 from crm.api.errors import ApiError
 from crm.cib import xml
 from crm.console.forms.cluster import node_names
-from crm.console.forms.model import Changes, Control, Field, Form, Section, Source, below, choice, several
+from crm.console.forms.model import Changes, Control, Field, FieldError, Form, Section, Source, below, choice, several
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar.resources import RESOURCE_TAGS
 from crm.editing.grammar.statements import parse
@@ -24,7 +24,12 @@ def form(source: Source) -> Form:
             found = plans.plan(source.target, recipe, below("p", changes))
         except ApiError as error:
             raise ValueError(error.message) from None
-        configuration.apply(parse(found.text), Mode.CREATE)
+        statements = parse(found.text)
+        known = {each.identity for each in configuration.objects() if each.element.tag in RESOURCE_TAGS}
+        if taken := [each.identity for each in statements if each.identity in known]:
+            naming = recipe.parameters[0].name  # A wizard makes its names from its first parameter.
+            raise FieldError({f"p.{naming}": f"{taken[0]} exists already: expected another {naming}"})
+        configuration.apply(statements, Mode.CREATE)
         return found
 
     fields = tuple(_field(source.cib, each) for each in recipe.parameters)
@@ -33,12 +38,14 @@ def form(source: Source) -> Form:
 
 def _field(cib: _Element, parameter: recipes.Parameter) -> Field:
     name, label, text = f"p.{parameter.name}", parameter.name, parameter.about[:1].upper() + parameter.about[1:]
-    optional = {} if parameter.required else {"": "default"}
+    optional = {} if parameter.required else {"": f"default: {parameter.default}" if parameter.default else "default"}
     match parameter.name:
         case "servers":
             return several(name, label, [], node_names(cib), Control.SET, text)
         case "node" | "primary":
             return choice(name, label, "", optional | {each: each for each in node_names(cib)}, text)
+        case known if known in plans.CHOICES:
+            return choice(name, label, "", optional | {each: each for each in plans.CHOICES[known]}, text)
         case "resource":
             ids = (each.get("id", "") for each in xml.elements(xml.section(cib, "resources"), *RESOURCE_TAGS))
             return choice(name, label, "", optional | {each: each for each in ids}, text)

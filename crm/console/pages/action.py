@@ -99,7 +99,7 @@ class ProgressPage:
         setback = _setback(status, job, rows)
         done = Health.WARNING if setback else Health.GOOD
         how = Health.UNKNOWN if job.lost else Health.DOWN if job.problem else Health.BUSY if busy else done
-        first = snapshot.writes is None and len(services(status)) <= 1
+        first = snapshot.may_change_all and job.adds
         standbys = [each for each in status.standbys if each.resource == job.about]
         return {
             "state": str(view.progress(job, how, status.activity, rows, setback, first)),

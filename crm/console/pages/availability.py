@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from aiohttp import web
 from markupsafe import Markup
 
+from crm.console.changes import Changes
 from crm.events.availability import Row, State
 from crm.verbs import availability
 from crm.verbs.overview.words import duration
@@ -38,6 +39,7 @@ async def show(console: Console, request: web.Request, visitor: Visitor) -> web.
             "availability.html",
             months=[(period, list(each)) for period, each in groupby(ordered, lambda row: row.period)],
             limits=known.limits,
+            changes=Changes(target, visitor.name),
             days=days,
             choices=DAYS,
             bars=bars,

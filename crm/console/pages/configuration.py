@@ -18,6 +18,7 @@ from crm.console.forms import cluster, constraints, resources
 from crm.console.forms.pairs import META, PARAMETERS, UTILIZATION
 from crm.console.hidden_secrets import Cover, opened, restored, sealed
 from crm.console.pages.parameters import changes
+from crm.console.rights import Rights
 from crm.console.unfinished import UNFINISHED
 from crm.editing.configuration import Configuration
 from crm.editing.edited_text import seen_in
@@ -42,9 +43,10 @@ MAX_DRAWN: Final = 150
 
 async def show(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:
     """Show the configuration."""
+    snapshot = await console.snapshot(visitor)
 
     def ask(target: Target) -> dict[str, object]:
-        whole = current(target)
+        whole, rights = current(target), Rights(snapshot, target)
         cib = Secrets(whole).hidden(whole)
         text, cover = Configuration(cib).text(), Cover()
         nodes = {each.get("uname"): each for each in cib.iterfind("configuration/nodes/node")}
@@ -59,13 +61,15 @@ async def show(console: Console, request: web.Request, visitor: Visitor) -> web.
             "nodes": {x: PARAMETERS.of(nodes.get(x)) | UTILIZATION.of(nodes.get(x)) for x in cluster.node_names(cib)},
             "properties": _properties(cib),
             "defaults": META.of(xml.section(cib, "rsc_defaults")) | META.of(xml.section(cib, "op_defaults")),
+            "may": snapshot.may_change_all,
+            "may_add": rights.add("primitive", "resources"),
+            "may_constrain": rights.add("rsc_location", "constraints"),
             "graph": _graph(cib),
         }
 
     found = await console.daemon.verb(visitor.session, ask)
     found["unfinished"] = request.app[UNFINISHED].waiting(visitor.name)
-    may = (await console.snapshot(visitor)).may_change
-    body = console.html.render("configuration.html", **found, kinds=constraints.KINDS, may=may, csrf=visitor.csrf)
+    body = console.html.render("configuration.html", **found, kinds=constraints.KINDS, csrf=visitor.csrf)
     return console.page(request, visitor, "Configuration", body)
 
 

@@ -15,6 +15,7 @@ from crm.console.forms.entries import Entries, form_for
 from crm.console.forms.model import Control, Form, Row, fields_in
 from crm.console.hidden_secrets import Cover, sealed
 from crm.console.pages.configuration import draft_of
+from crm.console.rights import Rights
 
 if TYPE_CHECKING:
     from crm.console.web import Console, Visitor
@@ -47,6 +48,10 @@ async def page(
     conflict = found.conflict if found else None
     kept = (entries.after(conflict) if conflict else entries).in_form(form)
     typed = {name: cover.value(entries.setting(name), value) for name, value in entries.typed.items()}
+    snapshot = await console.snapshot(visitor)
+    may_delete = bool(form.deletes) and await console.daemon.verb(
+        visitor.session, lambda target: Rights(snapshot, target).delete(form.deletes)
+    )
     body = console.html.render(
         "form.html",
         form=form,
@@ -59,7 +64,7 @@ async def page(
         if conflict
         else (),
         sealed=sealed(Draft(entries=kept, secret=secret), cover, visitor.session),
-        may=(await console.snapshot(visitor)).may_change,
+        may_delete=may_delete,
         csrf=visitor.csrf,
     )
     return console.page(request, visitor, form.title, body)

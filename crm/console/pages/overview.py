@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
+from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 
 from crm.console.pages import grid, holds
@@ -88,6 +89,11 @@ def ordered(steps: Sequence[str]) -> bool:
     return not any(step.startswith(_CONDITIONS) for step in steps)
 
 
+@lru_cache(grid.MAX_REMEMBERED)
+def _rendered(html: Html, service: grid.Service, *, narrow: bool) -> str:
+    return str(html.parts("overview.parts.html").service(service, narrow))
+
+
 class Overview:
     """The start page: a sentence about the state, proposals, and the grid of services and nodes."""
 
@@ -107,24 +113,28 @@ class Overview:
             head = replace(head, health=Health.OFF)  # all services are stopped on purpose
         fenced = lately(status) if head.health is Health.GOOD else ()
         narrow = len(nodes) > grid.MANY_NODES
+        findings = further(status, head)
+        reasons = [each for each in findings if each.code is Code.LAST_CHANGE]
+        findings = [each for each in findings if each.code is not Code.LAST_CHANGE]
         found = {
             "headline": view.headline(
                 head, status, may, fenced, ordered(head.steps), explained(head.reason, *head.steps)
             ),
-            "notices": view.notices(further(status, head), MAX_FINDINGS, head, may, out_of_service(status)),
+            "notices": view.notices(findings, MAX_FINDINGS, head, may, out_of_service(status)),
             "start": view.start(not services and may.add("primitive", "resources")),
             "update": daily.update(status.update, DOING),
             "holds": daily.holds(holds.in_effect(snapshot, target), may),
             "replication": daily.replication(status.standbys),
             "maintenance": daily.maintenance("", may, bool(services)),
+            "reasons": view.reasons(reasons),
             "tickets": view.tickets(snapshot.tickets),
             "nodes": view.nodes(nodes, narrow),
             "columns": view.columns(nodes, narrow),
         }
-        found |= {each.key: view.service(each, narrow) for each in services}
+        found |= {each.key: _rendered(self._html, each, narrow=narrow) for each in services}
         if fencing:
             found["fencing"] = view.heading("Fence devices: they switch off a node that is lost", len(nodes) + 2)
-            found |= {each.key: view.service(each, narrow) for each in fencing}
+            found |= {each.key: _rendered(self._html, each, narrow=narrow) for each in fencing}
         return {name: str(text) for name, text in found.items()}
 
     def body(self, parts: Parts) -> str:

@@ -140,10 +140,11 @@ class ResourcePage:
         rules = [(each, may.edit(objects[each.id])) for each in constraint_sentences.about(cib, names)]
         settable = editable or (element is not None and may.edit(*element.iterfind("instance_attributes/nvpair")))
         description = own[0].get("description", "") if own else ""
+        head = snapshot.headline
+        named = head.about == top.id and health(read) is Health.DOWN
+        cause = head.reason if named else "" if explained.facts else read.reason
         found = {
-            "state": view.state(
-                read, health(read), grid.describe(read), buttons, top, bool(explained.facts), description
-            ),
+            "state": view.state(read, health(read), grid.describe(read), buttons, top, cause, description),
             "suspects": self._html.parts("history.parts.html").suspects(
                 changed, differences(target, changed[0]) if changed else [], may
             ),

@@ -61,6 +61,8 @@ async def apply(console: Console, request: web.Request, visitor: Visitor) -> web
     form = await request.post()
     draft = draft_of(form, visitor.session)
     reviewed = await _review(console, visitor, draft)
+    if job := console.jobs.begun_by(str(form.get("plan", "")), visitor.name):
+        return redirect(f"/progress/{job.id}")
     edited = form.get("sealed") and draft != opened(str(form["sealed"]), visitor.session)[0]
     if notice := "You have changed the text." if edited else _obstacle(form, reviewed):
         return await _page(console, request, visitor, reviewed, notice)
@@ -73,12 +75,14 @@ async def apply(console: Console, request: web.Request, visitor: Visitor) -> web
             lambda target: drafts.commit(target, cib, draft, found.digest, lose=form.get("lose") == "yes", found=found),
             _concerned(reviewed),
             reason=str(form.get("reason", "")),
+            form=str(form.get("plan", "")),
         )
     except SessionOverError:
         raise
     except ApiError as error:
         failed = replace(reviewed, found=covered(replace(found, errors=(error.message,)), _cover(reviewed.draft)))
         return await _page(console, request, visitor, failed)
+    job.adds = bool(draft.entries and draft.entries.kind in ("wizard", "primitive"))
     return redirect(f"/progress/{job.id}")
 
 
@@ -135,6 +139,7 @@ async def _page(
         findings=_findings(console, found),
         found=found,
         notice=notice,
+        reason=(await request.post()).get("reason", ""),
         conflicts=conflicts,
         command=await console.daemon.think(lambda: _command(reviewed)) if found.possible else "",
         draft=replace(draft, text=cover.text(draft.text)),

@@ -13,6 +13,7 @@ from crm.console.forms import cluster, resources
 from crm.console.forms.entries import Entries
 from crm.console.offers import offers
 from crm.console.pages import form, what_if
+from crm.console.rights import Rights
 from crm.verbs import fencing
 from crm.verbs.documents import DocumentTarget
 
@@ -38,15 +39,17 @@ async def start(console: Console, request: web.Request, visitor: Visitor) -> web
 
 async def fence_devices(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:
     """Show the fence devices, and how each node would be fenced."""
+    snapshot = await console.snapshot(visitor)
 
     def ask(target: Target) -> dict[str, object]:
         cib = current(target)
         devices = {each.get("id"): resources.agent_name(cib, each) for each in cluster.fence_devices(cib)}
         patterns = sorted(cluster.level_targets(cib).keys() - cluster.node_names(cib))
-        return _fencing(target, cib) | {"devices": devices, "patterns": patterns}
+        may_add = Rights(snapshot, target).add("primitive", "resources")
+        return _fencing(target, cib) | {"devices": devices, "patterns": patterns, "may_add": may_add}
 
     found = await console.daemon.verb(visitor.session, ask)
-    body = console.html.render("fencing.html", **found, may=(await console.snapshot(visitor)).may_change)
+    body = console.html.render("fencing.html", **found, may=snapshot.may_change_all)
     return console.page(request, visitor, "Fencing", body)
 
 

@@ -88,7 +88,7 @@ const elsewhere = []; // the consoles of other nodes; the token in `hash` works 
     show(
       { health: "unknown", word: "? No connection" },
       "No connection: the state of the cluster is not known",
-      `${why}. This page shows the state of ${new Date(currentAt).toLocaleTimeString()}. ${next}`,
+      `${why}. This page shows the state of ${new Date(currentAt).toLocaleTimeString([], { hourCycle: "h23", timeZoneName: "short" })}. ${next}`,
       // A script cannot reach a console whose certificate the browser does not trust. A person can.
       [...elsewhere.map((each) => [`Continue on ${new URL(each.origin).host}`, wayTo(each)]), ["Try again here", here()]],
     );

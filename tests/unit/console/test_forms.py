@@ -244,6 +244,22 @@ def test_every_wizard_is_offered_with_all_its_parameters() -> None:
         assert list(entered(f"wizard {name}", {}).shown) == [f"p.{each.name}" for each in recipe.parameters]
 
 
+@pytest.mark.parametrize("name", [name for name, each in recipes.every().items() if not each.is_database])
+def test_the_form_of_a_wizard_adds_what_the_shell_adds(name: str) -> None:
+    recipe, own = recipes.named(name), {"id": "new", "node": "n1", "resource": "a"}
+    values = {
+        x.name: own.get(x.name, x.example.strip('"') or "x") for x in recipe.parameters if x.required or x.name in own
+    }
+    entries = entered(f"wizard {name}", {f"p.{key}": value for key, value in values.items()})
+    assert text(result(entries)) == text(cluster(START + recipe.fill(values)))
+    assert set(examined(entries, START + recipe.fill(values)).problems) in ({"p.id"}, {"p.node"})
+
+
+def test_a_search_for_database_finds_their_wizards() -> None:
+    found = {each.name for each in offers(fencing=False)["Wizards"] if each.fits("database")}
+    assert found == {"postgresql", "mariadb", "redis"}
+
+
 def test_agents_are_found_by_their_descriptions() -> None:
     common = offers(fencing=False)["Common agents"]
     assert [each.name for each in common if each.fits("VIGIL address")] == ["IPaddr"]

@@ -122,3 +122,10 @@ def test_each_lost_node_is_on_exactly_one_page_despite_floods(seed: int, monkeyp
         sheets.append(log_book.read(Log(records), None, sheets[-1].older_ms))
     titles = [each.title for sheet in sheets for each in sheet.stories if each.title.endswith("is lost")]
     assert titles == [f"m{number} is lost" for number in reversed(range(70))]
+
+
+def test_the_record_of_an_agent_is_nobodys_deed_and_no_suspect() -> None:
+    changes = Changes(Disk(versions("configure property db_REPL_INFO=n2")), "root")
+    change = next(changes.below())
+    assert change.text == "the record db_REPL_INFO was updated" and not change.can_be_undone
+    assert not changes.suspects({"db", "the cluster"}, [change.written + 1], down=True)
