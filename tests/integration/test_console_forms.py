@@ -347,7 +347,7 @@ def test_a_web_server_from_forms_survives_a_power_cut(site: Site, page: Page) ->
         open_form(page, "Fencing", "Configuration", "Edit n3")
         submit(page, {"New attribute/called": "broken", "New attribute/value": "fan"})
         assert stored(site, "//node[@uname='n3']//nvpair[@name='broken']/@value") == "fan"
-        page.goto("/configuration/wizard/redis")
+        page.goto("/configuration/wizard/postgresql")
         fill(page, {"id": "other", "ip": lab.lab.service_address.rpartition(".")[0] + ".121"})
         press(page, "Show the plan")
         expect(page.get_by_role("alert")).to_contain_text("n3")
