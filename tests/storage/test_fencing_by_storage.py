@@ -90,7 +90,7 @@ def test_a_disk_refuses_a_fenced_node_until_that_is_unfenced() -> None:
         writers.go_on("n1")
         assert len(keys(rig)) == 1
         refused = rig.attempt("n2", "dd if=/dev/zero of=/dev/sda bs=1M seek=100 count=1 oflag=direct")
-        assert "Invalid exchange" in refused.stderr  # the kernel's error for a reservation conflict
+        assert refused.returncode and "reservation conflict" in rig.run("n2", "dmesg")
         assert writers.count("n2") == last
 
         rig.off("n2")
