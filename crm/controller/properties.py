@@ -64,6 +64,10 @@ def watchdog_timeout_ms(document: etree._Element) -> int:
     return duration_ms(text, 0)
 
 
+def fencing_action(document: etree._Element) -> str:
+    return "off" if option(document, "fencing-action") in ("off", "poweroff") else "reboot"
+
+
 def fencing_enabled(document: etree._Element) -> bool:
     text = option(document, "fencing-enabled") or "true"
     return text.lower() not in FALSE

@@ -29,6 +29,7 @@ from fencing import topology
 from fencing.cluster.owners import with_owner
 from fencing.devices import AgentAbilities, Device, Problem, read
 from fencing.topology import Level, LevelProblem
+from fencing.types import FenceAction
 
 _DEVICES: Final = etree.XPath("lrm/lrm_resources/lrm_resource[@class='stonith']")
 """XPath for the devices in a node's state. A large cluster has tens of thousands of other histories."""
@@ -51,6 +52,7 @@ class FenceConfiguration:
     watchdog: bool = False
     remotes: frozenset[str] = frozenset()
     enabled: bool = True
+    action: FenceAction = FenceAction.REBOOT
 
     @property
     def members(self) -> frozenset[str]:
@@ -115,6 +117,7 @@ def read_configuration(
         watchdog=properties.watchdog_timeout_ms(document) != 0,
         remotes=remotes,
         enabled=properties.fencing_enabled(document),
+        action=FenceAction(properties.fencing_action(document)),
     )
 
 

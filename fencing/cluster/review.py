@@ -181,7 +181,7 @@ def _rounds(configuration: FenceConfiguration, facts: Facts, name: str) -> list[
         return device.plug(name).lower() in hosts or name.lower() in hosts
 
     return rounds_for(
-        FenceAction.REBOOT, _usable(configuration, facts, name), _levels(configuration, name), able, name
+        configuration.action, _usable(configuration, facts, name), _levels(configuration, name), able, name
     )[0]
 
 

@@ -39,7 +39,7 @@ GONE_LIMIT_S = 60.0
 TEST_LIMIT_S = 900
 LONGEST = (
     *("test_console_daily", "test_console_forms", "test_data_faults", "test_postgresql_agent", "test_rolling_update"),
-    *("test_database_wizards", "test_replicated_databases", "test_paf"),
+    *("test_database_wizards", "test_replicated_databases", "test_paf", "test_console_database"),
     *("test_lab_survival", "test_recipes", "test_packages", "test_messaging_links", "test_daemon_kills"),
     *("test_monitoring", "test_ansible", "test_pacemakers_place", "test_beside_keepalived"),
     *("test_takeover", "test_exercises", "test_lab_services", "test_ocf_agents", "test_systemd", "test_installed"),

@@ -83,8 +83,7 @@ class FencingMethods(NodeMethods):
             if not self._may_request(target):
                 calm_since_ms = now_ms()
             elif now_ms() - calm_since_ms >= patience_ms:
-                off = properties.option(node.cib.document, "fencing-action") in ("off", "poweroff")
-                params = {"node": target, "action": "off" if off else "reboot"}
+                params = {"node": target, "action": properties.fencing_action(node.cib.document)}
                 return dict(await self.ask_dc("fence", params, self.dc_fence))
             await asyncio.sleep(LOOK_S)
         return {"node": target, "action": str(done.action), "text": done.text}

@@ -16,7 +16,7 @@ from crm.cib import xml
 from crm.verbs import fencing as verbs
 from crm.verbs.documents import FileTarget
 from crm.verbs.problems import VerbError
-from fencing.cluster.configuration import FenceConfiguration
+from fencing.cluster.configuration import FenceConfiguration, read_configuration
 from fencing.cluster.registered import Registered
 from fencing.cluster.review import Facts, Finding, review
 from fencing.devices import AgentAbilities, Device, read
@@ -56,6 +56,18 @@ def test_two_nodes_with_a_device_each_and_a_delay_are_fine() -> None:
         ("n1", ("i1 reboot",), 67_000),
         ("n2", ("i2 reboot",), 62_000),
     ]
+
+
+@pytest.mark.parametrize("name", ["fencing-action", "stonith-action"])
+def test_the_check_plans_the_configured_action(name: str) -> None:
+    document = xml.parse(f"""<cib><configuration>
+        <crm_config><cluster_property_set id="o"><nvpair id="a" name="{name}" value="off"/></cluster_property_set></crm_config>
+        <nodes><node id="1" uname="n1"/></nodes>
+        <resources><primitive id="pdu" class="stonith" type="fence_apc"><instance_attributes id="p">
+          <nvpair id="h" name="pcmk_host_list" value="n1"/></instance_attributes></primitive></resources>
+        <constraints/></configuration><status/></cib>""")
+
+    assert review(read_configuration(document, {}, 0), Facts()).nodes[0].ways == ("pdu off",)
 
 
 def test_a_node_without_a_device_is_an_error_and_named() -> None:
