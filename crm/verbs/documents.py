@@ -70,9 +70,8 @@ class DocumentTarget:
             case "cib.apply":
                 return self._apply(**given)
             case "cib.check":
-                DocumentTarget(deepcopy(self.load())).call(
-                    "cib.apply", operation="transaction", user=self.user, **given
-                )
+                given.setdefault("user", self.user)
+                DocumentTarget(deepcopy(self.load())).call("cib.apply", operation="transaction", **given)
                 return {}
             case "attribute.query":
                 return self._attributes(**given)
