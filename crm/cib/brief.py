@@ -32,7 +32,7 @@ def brief(document: etree._Element, names: Collection[str] = ()) -> etree._Eleme
     left out.
     """
     root = _bare(document)
-    wanted: set[str] = set()
+    wanted = set(names)  # A deleted resource has only its history.
     for section in document.iterchildren("*"):
         if section.tag == xml.STATUS:
             status = _bare(section)
@@ -45,7 +45,7 @@ def brief(document: etree._Element, names: Collection[str] = ()) -> etree._Eleme
                 if part.tag == "resources":
                     remote = cast("list[str]", _REMOTE_TEMPLATES(part))
                     found = [top for top in part.iterchildren("*") if _holds(top, names) or _makes_nodes(top, remote)]
-                    wanted = {each.get("id", "") for top in found for each in top.iter("primitive")}
+                    wanted |= {each.get("id", "") for top in found for each in top.iter("primitive")}
                     configuration.append(_with(part, found))
                 else:
                     configuration.append(_bare(part) if part.tag == "constraints" else deepcopy(part))

@@ -66,6 +66,13 @@ def test_some_resources_are_read_alone() -> None:
     assert replace(merged(before, part), notices=()) == replace(expected, notices=())
 
 
+def test_an_event_of_a_deleted_resource_changes_no_other_one() -> None:
+    whole = cluster({})
+    before = read(whole, None, NOW)
+    part = read(brief(whole, frozenset(("deleted",))), None, NOW)
+    assert part.resources == () and merged(before, part).resources == before.resources
+
+
 def test_a_remote_node_is_known_when_only_its_services_are_read() -> None:
     """The connection is a resource itself. Without it, the services on the remote node would look stopped."""
     whole = cluster({"a1": (2, "start", 0)})
