@@ -149,7 +149,7 @@ class _Play:
         old_at = began + (CHECK_S if step.text.startswith(("fail", "hang", "heal")) else 0)
         old, new = self._look(self.old), self._look(self.new)
         while True:
-            time.sleep(LOOK_S)
+            time.sleep(LOOK_S)  # Both systems are watched from outside, so this polls.
             now, before = time.monotonic(), (old, new)
             old, new = self._look(self.old), self._look(self.new)
             old_at = now if old != before[0] else old_at
