@@ -10,31 +10,19 @@ Spec: Changed definitions; Unfencing digests.
 
 from __future__ import annotations
 
-import hashlib
-import re
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
+from crm.cib.digest import TIMEOUT, digested_parameters, is_digest_of, only, operation_digest, without
+from crm.cib.xml import ORIGIN
 from crm.policy.model import ClusterState, HistoryEntry, Node, Primitive
 from crm.policy.values import compare_versions
 
-_NOT_PARAMETERS: Final = frozenset(
-    ("id", "crm_feature_set", "op-digest", "on_node", "on_node_uuid", "pcmk_external_ip")
-)
-_TRACING: Final = frozenset(("trace_ra", "trace_dir", "trace_file"))
-"""Parameters that switch on tracing.
-
-Our executor leaves them out of its digests, so that tracing does not restart a resource. Recurring operations are
-scheduled anew, and traced from then on. Pacemaker's digests contain these parameters, so Pacemaker restarts the
-resource.
-"""
 _PRIVATE_OF_DEVICES: Final = frozenset(("passwd", "password", "user"))
 _FENCING_ONLY: Final = frozenset(("provides", "stonith-timeout"))
-_ESCAPES: Final = {"&": "&amp;", "<": "&lt;", ">": "&gt;", '"': "&quot;"}
 _NO_DIGEST: Final = "expired"  # equals no digest
-_SPECIAL = re.compile(r'[&<>"\x00-\x1f\x7f]')
 
 
 class Change(StrEnum):
@@ -47,39 +35,39 @@ class Change(StrEnum):
     OTHER = "other"  # the main digest differs, the restart digest does not (or there is none)
 
 
+@dataclass(slots=True, frozen=True, eq=False)
+class Digest:
+    """The digest of some parameters, as Vigil writes it."""
+
+    text: str
+    parameters: Mapping[str, str]
+
+    def matches(self, recorded: str | None, *, by_vigil: bool) -> bool:
+        """Return whether a recorded digest is of the same parameters."""
+        if recorded is None:
+            return False
+        return recorded == self.text or is_digest_of(recorded, self.parameters, by_vigil=by_vigil)
+
+
 @dataclass(slots=True, eq=False)
 class Digests:
     """The digests of one operation on one node with the present configuration. None: not computed, or nothing to
     compare.
     """
 
-    main: str
-    restart: str | None
-    secure: str | None
+    main: Digest
+    restart: Digest | None
+    secure: Digest | None
     has_extra: bool  # the operation has parameters of its own
 
 
-def attribute_digest(values: Mapping[str, str]) -> str:
-    """Return the MD5 of the canonical text of a `parameters` element with these attributes."""
-    text = "".join(f' {name}="{_escape(values[name])}"' for name in sorted(values, key=str.encode))
-    return hashlib.md5(f" <parameters{text}/>\n".encode(), usedforsecurity=False).hexdigest()
+def was_unfenced_with(recorded: str | None, device: Primitive, digest: Digest) -> bool:
+    """Return whether `#digests-all` or `#digests-secure` of a node has this digest of a device.
 
-
-def _escape(value: str) -> str:
-    if _SPECIAL.search(value) is None:
-        return value
-    return _SPECIAL.sub(lambda m: _ESCAPES.get(m[0]) or f"&#x{ord(m[0]):02X};", value)
-
-
-def _main_set(
-    parameters: Mapping[str, str], timeout: str | None, left_out: frozenset[str] = _NOT_PARAMETERS
-) -> dict[str, str]:
-    values = {
-        name: value for name, value in parameters.items() if not name.startswith("CRM_meta_") and name not in left_out
-    }
-    if timeout is not None:
-        values["CRM_meta_timeout"] = timeout
-    return values
+    The attribute does not say which program has written it.
+    """
+    items = (item.rpartition(":") for item in (recorded or "").split(","))
+    return any(name == f"{device.id}:{device.type}" and digest.matches(text, by_vigil=False) for name, _, text in items)
 
 
 def connection_address(rsc: Primitive, parameters: dict[str, str], host: Node | None) -> dict[str, str]:
@@ -98,10 +86,8 @@ class DigestStore:
     def __init__(self, state: ClusterState, masked: bool = True) -> None:
         self.state = state
         self.masked = masked
-        # An unmasked CIB is the cluster's own, so our executor has written its histories.
-        self._left_out = _NOT_PARAMETERS if masked else _NOT_PARAMETERS | _TRACING
         self._known: dict[tuple[Node | None, str, str, int, Node | None], Digests] = {}
-        self._digest_of: dict[tuple[tuple[str, str], ...], str] = {}
+        self._digest_of: dict[tuple[tuple[str, str], ...], Digest] = {}
 
     def of(
         self,
@@ -135,18 +121,13 @@ class DigestStore:
         op, meta = operations.meta(rsc, operation, interval_ms)
         own = connection_address(rsc, operations.parameters(rsc, node), host)
         extra = operations.extra(op, node)
-        timeout = meta.get("timeout") if interval_ms else None
-        left_out = _NOT_PARAMETERS if interval_ms else self._left_out
-        values = _main_set({**extra, **own} if extra else own, timeout, left_out)
+        timeout = {TIMEOUT: meta["timeout"]} if interval_ms and "timeout" in meta else {}
+        values = self._digested({**own, **extra, **timeout}, interval_ms)  # The graph has the same precedence.
         restart = secure = None
         xml = entry.xml if entry is not None else None
         if entry is not None and xml is not None and self._restart_digest_of(entry) is not None:
             names = xml.get("op-force-restart")
-            if names is None:
-                restart = self._digest(values)
-            else:
-                listed = set(names.split())
-                restart = self._digest({name: value for name, value in values.items() if name in listed})
+            restart = self._digest(values if names is None else only(values, names.split()))
         if xml is None:
             secure = self._secure(rsc, values, own, _PRIVATE_OF_DEVICES, None)
         elif xml.get("op-secure-digest") is not None:
@@ -161,27 +142,31 @@ class DigestStore:
         own: dict[str, str],
         hidden: Collection[str],
         feature_set: str | None,
-    ) -> str:
+    ) -> Digest:
         """Return the digest without secret parameters.
 
         Before feature set 3.16.0 it has only the resource's own parameters (spec: Restart and secure digests).
         """
         feature_set = feature_set or self.state.cib.get("crm_feature_set") or ""
         if compare_versions(feature_set, "3.16.0") < 0:
-            values = _main_set(own, None, self._left_out)
+            values = self._digested(own, 0)
             if rsc.standard.lower() == "stonith":
                 values = {
                     name: value
                     for name, value in values.items()
                     if name not in _FENCING_ONLY and not name.startswith("pcmk_")
                 }
-        return self._digest({name: value for name, value in values.items() if name not in hidden})
+        return self._digest(without(values, hidden))
 
-    def _digest(self, values: dict[str, str]) -> str:
+    def _digested(self, parameters: Mapping[str, str], interval_ms: int) -> dict[str, str]:
+        # An unmasked CIB is the cluster's own, so our executor has written its histories.
+        return digested_parameters(parameters, interval_ms, tracing=self.masked)
+
+    def _digest(self, values: dict[str, str]) -> Digest:
         key = tuple(sorted(values.items()))
         known = self._digest_of.get(key)
         if known is None:
-            known = self._digest_of[key] = attribute_digest(values)
+            known = self._digest_of[key] = Digest(operation_digest(values), values)
         return known
 
     def _restart_digest_of(self, entry: HistoryEntry) -> str | None:
@@ -196,14 +181,15 @@ class DigestStore:
         now = self.of(rsc, node, entry.operation, entry.interval_ms, entry, host)
         stored = entry.xml.get("op-digest")
         stored_restart = self._restart_digest_of(entry)
-        if now.restart is not None and stored_restart is not None and now.restart != stored_restart:
+        by_vigil = entry.xml.get("crm-debug-origin") == ORIGIN
+        if now.restart and stored_restart is not None and not now.restart.matches(stored_restart, by_vigil=by_vigil):
             change = Change.RESTART
         elif stored is None:
             change = Change.UNKNOWN
-        elif stored != now.main:
+        elif not now.main.matches(stored, by_vigil=by_vigil):
             change = Change.RESTART if not entry.interval_ms and now.has_extra else Change.OTHER
         else:
             return Change.NONE
-        if self.masked and now.secure is not None and now.secure == entry.xml.get("op-secure-digest"):
+        if self.masked and now.secure and now.secure.matches(entry.xml.get("op-secure-digest"), by_vigil=by_vigil):
             return Change.PRIVATE
         return change

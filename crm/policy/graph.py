@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable
+from functools import lru_cache
 from typing import Final
 
 from crm.policy.actions import notify
@@ -29,6 +30,7 @@ FEATURE_SET: Final = "3.20.5"
 _NAME, _ID = "\ufffe", "\uffff"
 
 _SPECIAL = re.compile('[<>&"\x00-\x1f\x7f]')
+_ATTRIBUTE_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_.-]*")
 _ENTITIES = {"<": "&lt;", ">": "&gt;", "&": "&amp;", '"': "&quot;"}
 
 
@@ -36,6 +38,12 @@ def escape(text: str) -> str:
     if _SPECIAL.search(text) is None:
         return text
     return _SPECIAL.sub(lambda match: _ENTITIES.get(match.group(), f"&#x{ord(match.group()):X};"), text)
+
+
+@lru_cache(maxsize=4096)
+def _is_attribute_name(name: str) -> bool:
+    """Return whether the name of a parameter can be that of an XML attribute. Others get a `param` element."""
+    return name != "xmlns" and _ATTRIBUTE_NAME.fullmatch(name) is not None
 
 
 def attribute_text(attributes: Iterable[tuple[str, str | None]]) -> str:
@@ -365,12 +373,12 @@ class GraphWriter:
         return f"{before}{escape(node.name)}{between}{escape(node.id)}{after}" if kind[1] else before
 
     def _attributes_text(self, values: dict[str, str]) -> str:
-        numbered = [name for name in values if name[:1].isdigit()]
-        if not numbered:
+        unusual = [name for name in values if not _is_attribute_name(name)]
+        if not unusual:
             return f"        <attributes{attribute_text(sorted(values.items()))}/>\n"
         params = "".join(
             f"          <param{attribute_text((('name', name), ('value', values.pop(name))))}/>\n"
-            for name in sorted(numbered)
+            for name in sorted(unusual)
         )
         return f"        <attributes{attribute_text(sorted(values.items()))}>\n{params}        </attributes>\n"
 

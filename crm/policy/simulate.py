@@ -16,11 +16,10 @@ from typing import cast
 
 from lxml.etree import SubElement, _Element
 
-from crm.cib.digest import digested_parameters
+from crm.cib.digest import digested_parameters, operation_digest
 from crm.cib.history import WITH_PENDING, pending_entries, result_attributes
 from crm.cib.live_migrations import SOURCE
 from crm.policy.actions.model import PSEUDO, Action
-from crm.policy.digests import attribute_digest
 from crm.policy.graph import FEATURE_SET
 from crm.policy.inject import NO_UUID, OperationSpec, child, count_failure
 from crm.policy.model import INFINITY, Primitive
@@ -225,7 +224,8 @@ class _Simulation:
         known = self._known.get(kind) if kind is not None else None
         if known is None:
             attributes = self.transition.attributes(action)
-            known = attributes, operation_digest(attributes, int(attributes.get("CRM_meta_interval", "0")))
+            interval_ms = int(attributes.get("CRM_meta_interval", "0"))
+            known = attributes, operation_digest(digested_parameters(attributes, interval_ms))
             if kind is not None:
                 self._known[kind] = known
         return known
@@ -293,13 +293,6 @@ def _entry_id(identity: str, task: str, interval_ms: int) -> str:
 
 def _node_name(action: Action) -> str:
     return action.node.name if action.node is not None else ""
-
-
-def operation_digest(attributes: Mapping[str, str], interval_ms: int) -> str:
-    """Return what the executor would store as `op-digest` for an operation with these attributes (spec:
-    Main digest).
-    """
-    return attribute_digest(digested_parameters(attributes, interval_ms))
 
 
 class StatusSection:

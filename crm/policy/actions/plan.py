@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING
 from crm.cib.history import PENDING
 from crm.policy.actions.model import OPTIONAL, PSEUDO, RUNNABLE, Action
 from crm.policy.actions.store import ActionStore
+from crm.policy.digests import Digests, was_unfenced_with
 from crm.policy.model import (
     INFINITY,
     Assignment,
@@ -404,10 +405,9 @@ class Plan(ActionStore):
         due = action.get_meta("stonith_action") == "on" and self._will_be_online[node.index]
         for device in self.unfencing_devices():
             digests = self.state.digests.of(device, node, "stonith-on", 0)
-            everything.insert(0, f"{device.id}:{device.type}:{digests.main},")
-            secure.insert(0, f"{device.id}:{device.type}:{digests.secure or digests.main},")
-            stored = node.attributes.get("#digests-all"), node.attributes.get("#digests-secure")
-            if due and self.may_unfence and _differs(stored, everything[0], secure[0]):
+            everything.insert(0, f"{device.id}:{device.type}:{digests.main.text},")
+            secure.insert(0, f"{device.id}:{device.type}:{(digests.secure or digests.main).text},")
+            if due and self.may_unfence and _differs(node, device, digests):
                 action.flags &= ~OPTIONAL
                 self.give_reason(action, f"Unfencing node {node.name} because the definition of {device.id} changed")
         action.set_meta("digests-all", "".join(everything))
@@ -480,10 +480,9 @@ class Plan(ActionStore):
                 action.version = self.clock
 
 
-def _differs(stored: tuple[str | None, str | None], everything: str, secure: str) -> bool:
+def _differs(node: Node, device: Primitive, digests: Digests) -> bool:
     """Return whether the node was unfenced with another definition of a device. False if that is unknown."""
-    if stored[0] is not None and everything in stored[0]:
+    everything, secure = node.attributes.get("#digests-all"), node.attributes.get("#digests-secure")
+    if everything is None or was_unfenced_with(everything, device, digests.main):
         return False
-    if stored[1] is not None and secure in stored[1]:
-        return False
-    return stored[0] is not None
+    return not was_unfenced_with(secure, device, digests.secure or digests.main)

@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 from policy_cib import pairs, primitive
 
-from crm.policy.digests import attribute_digest
+from crm.cib.digest import operation_digest
 
 NO_PROBES = {"enable-startup-probes": "false"}
 FENCING = {"stonith-enabled": "true", **NO_PROBES}
@@ -52,7 +52,7 @@ def runs_monitor(
     text: str, node: int, rsc: str, interval_ms: int = 10000, rc: int = 0, expected: int = 0, timeout: str = TIMEOUT_MS
 ) -> str:
     """Add a recurring monitor to the history that `cib(active=...)` wrote for a resource on node number `node`."""
-    digest = attribute_digest({"CRM_meta_timeout": timeout})
+    digest = operation_digest({"CRM_meta_timeout": timeout})
     key = f"77:1:{expected}:11111111-2222-3333-4444-555555555555"
     entry = (
         f'<lrm_rsc_op id="{rsc}_monitor_{interval_ms}" operation_key="{rsc}_monitor_{interval_ms}" operation="monitor" '

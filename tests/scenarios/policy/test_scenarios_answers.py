@@ -6,7 +6,7 @@ import pytest
 from policy_cib import NOW, cib, clone, colocation, group, location, parsed, primitive
 from policy_parts import monitored, runs_monitor
 
-from crm.policy.digests import attribute_digest
+from crm.cib.digest import operation_digest
 from crm.policy.explain import explain_text
 from crm.policy.reasons.facts import without_stamps
 from crm.policy.schedule import schedule
@@ -202,7 +202,7 @@ def test_a_changed_private_parameter_is_a_reason_in_a_live_cluster() -> None:
     reports it.
     """
     text = cib(with_parameter(primitive("web"), "secret"), active={"n1": ("web",)})
-    private = f'op-secure-params="state" op-secure-digest="{attribute_digest({})}" op-digest='
+    private = f'op-secure-params="state" op-secure-digest="{operation_digest({})}" op-digest='
     text = text.replace("op-digest=", private)
     assert schedule(parsed(text), NOW, masked=False).summary.lines() != schedule(parsed(text), NOW).summary.lines()
     assert why(text).splitlines()[-1].startswith("web restarts on n1: the parameters of web")

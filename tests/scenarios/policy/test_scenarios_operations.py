@@ -7,7 +7,7 @@ from planned import planned
 from policy_cib import NOW, cib, clone, group, parsed, primitive
 from policy_parts import NO_PROBES, ban, monitored, op, order, runs_monitor, with_ops, with_parameters
 
-from crm.policy.digests import attribute_digest
+from crm.cib.digest import operation_digest
 from crm.policy.schedule import schedule
 
 
@@ -99,7 +99,7 @@ def started_with(text: str, name: str, value: str, **digests: str) -> str:
     """
     extra = "".join(f' {key.replace("_", "-")}="{text}"' for key, text in digests.items())
     return text.replace(
-        'op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"', f'op-digest="{attribute_digest({name: value})}"{extra}'
+        'op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"', f'op-digest="{operation_digest({name: value})}"{extra}'
     )
 
 
@@ -115,7 +115,7 @@ def test_a_changed_parameter_that_the_agent_can_reload_is_reloaded() -> None:
     )
     text = text.replace('<lrm_resource id="B"', '<lrm_resource_b id="B"', 1)
     head, mark, tail = text.partition("<lrm_resource_b")
-    head = started_with(head, "fake", "old", op_force_restart=" state ", op_restart_digest=attribute_digest({}))
+    head = started_with(head, "fake", "old", op_force_restart=" state ", op_restart_digest=operation_digest({}))
     plan = planned((head + mark + tail).replace("lrm_resource_b", "lrm_resource"))
     assert plan.changes == ["Reload A ( n1 )"]
     assert plan.real == ["reload-agent A on n1"], "resources ordered after it are not restarted"
@@ -162,7 +162,7 @@ def test_a_changed_agent_means_stop_clean_up_and_start() -> None:
 
 def test_a_difference_in_private_parameters_counts_only_where_nothing_is_hidden() -> None:
     resource = with_parameters(primitive("A"), "A", passwd="new")
-    private = {"op_secure_params": " passwd ", "op_secure_digest": attribute_digest({})}
+    private = {"op_secure_params": " passwd ", "op_secure_digest": operation_digest({})}
     text = started_with(cib(resource, options=NO_PROBES, active={"n1": ("A",)}), "passwd", "old", **private)
     assert schedule(parsed(text), NOW, masked=True).idle
     assert not schedule(parsed(text), NOW, masked=False).idle

@@ -10,7 +10,7 @@ from planned import planned
 from policy_cib import cib, clone, colocation, location, primitive
 from policy_parts import DEVICE, FENCING, GONE, NO_PROBES, OFF, ban, guest_host, op, order, remote, with_ops
 
-from crm.policy.digests import attribute_digest
+from crm.cib.digest import operation_digest
 
 ON_R = location("A", "r", "INFINITY")
 ON_G = location("A", "g", "INFINITY")
@@ -36,7 +36,7 @@ def connected(text: str) -> str:
     begin = text.index('<lrm_resource id="r"')
     end = text.index("</lrm_resource>", begin)
     history = text[begin:end].replace('type="Dummy"', 'type="remote"')
-    digest = attribute_digest({"server": "r.example"})
+    digest = operation_digest({"server": "r.example"})
     history = history.replace('op-digest="f2317cad3d54cec5d7d7aa7d0bf35cf8"', f'op-digest="{digest}"')
     return text[:begin] + history + text[end:]
 
