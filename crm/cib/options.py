@@ -425,6 +425,22 @@ WITHOUT_EFFECT: Final = frozenset(
 """Options that are accepted but have no effect, because Vigil does not need them. Imported configurations have them."""
 
 
+ENABLE_ACL: Final = "enable-acl"
+RULES_IN_EFFECT: Final = "rules-in-effect"
+OF_THE_ENGINE: Final = frozenset(
+    {
+        *("maintenance-mode", "stop-all-resources", "symmetric-cluster", "placement-strategy", "concurrent-fencing"),
+        *("batch-limit", "migration-limit", "cluster-delay", "shutdown-lock-limit", "move-lifetime"),
+        *("node-health-strategy", "node-health-base", "node-health-green", "node-health-yellow", "node-health-red"),
+    }
+)
+"""Options that are only read with a clock, by the policy engine or a client. The DC does not record their rules."""
+FORMER_VALUES: Final = {("fencing-action", "poweroff"): "off", ("no-quorum-policy", "suicide"): "fence"}
+"""The present word for a value, by the option and the older word."""
+UNIQUE_STANDARDS: Final = ("ocf", "stonith")
+"""The classes of agents whose clones can be globally unique."""
+
+
 def known(table: dict[str, Option], name: str) -> Option | None:
     """Return the option with this name or an older spelling of it. Underscores count as dashes."""
     found = table.get(name)

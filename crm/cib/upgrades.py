@@ -151,6 +151,12 @@ MOVED: Final = {
 """Former cluster options that are defaults now. The values: the section of the default, and its name."""
 
 
+def dashed_option(name: str) -> str:
+    """Return the present name of an option that schemas before 3.0 allowed with underscores. Other names stay."""
+    dashed = name.replace("_", "-")
+    return dashed if dashed in _DASHED else name
+
+
 def cluster_properties(conversion: Conversion) -> None:
     for nvpair in list(conversion.section("crm_config").iter("nvpair")):
         name, value = nvpair.get("name", ""), nvpair.get("value", "")

@@ -15,7 +15,8 @@ from typing import Final
 from agents.durations import milliseconds
 
 TRUE: Final = frozenset({"true", "on", "yes", "y", "1"})
-_BOOLEANS: Final = TRUE | {"false", "off", "no", "n", "0"}
+FALSE: Final = frozenset({"false", "off", "no", "n", "0"})
+_BOOLEANS: Final = TRUE | FALSE
 _INTEGER = re.compile(r"[+-]?[0-9]+\Z")
 _NUMBER = re.compile(r"[0-9]+\Z")
 _SCORE = re.compile(r"(?:[+-]?INFINITY|[+-]?[0-9]+)\Z")
