@@ -2,7 +2,8 @@
 
 Theory of operation. A value is secret as a whole if its name says so (`password`, `api_key`), or if the name is
 `declared`: the agent marks it as private, or the administrator keeps its value outside the CIB. Any other value may
-have credentials inside, as a URL, a connection string or a command line has. Only these parts are secret then.
+have credentials inside, as a URL, a connection string or a command line has. Only these parts are secret then. The
+path of a webhook is such a part, because whoever knows it can post there.
 
 `spans` finds credentials in any text by their surroundings. An agent may also print a secret without surroundings, so
 `covered` takes the known values, too. Hiding is for display: decisions and comparisons use the real values.
@@ -59,6 +60,15 @@ _CREDENTIALS: Final = tuple(
     )
 )
 """Credentials without a name. The first text is a quick test, because the logs of a report are long."""
+_WEBHOOK_NAME: Final = re.compile(r"recipient|webhook", re.IGNORECASE)
+_URL: Final = r"""(?i:https?)://[^\s/?"'<>]{1,500}[/?]([^\s"'<>\\]+)"""
+_WEBHOOK: Final = re.compile(_URL)
+_NAMED_WEBHOOK: Final = re.compile(
+    rf"""(?:<recipient\s[^<>]{{0,500}}?(?<![\w-])value|(?i:recipient|webhook)[\w-]{{0,50}})=["']?{_URL}"""
+)
+_ALERT: Final = re.compile(r"^[ \t]*alert[ \t](?:[^\n\\]|\\.|\n[ \t])*", re.MULTILINE | re.DOTALL)
+_RECIPIENT: Final = re.compile(rf"""\sto[\s\\{{]+(?:value=)?["']?{_URL}""")
+"""A recipient in the statement `alert` of the configure language."""
 _NVPAIR: Final = re.compile(r"""<nvpair(?:\s+[\w-]+=(?:"[^"<]*"|'[^'<]*'))+""")
 _ATTRIBUTE: Final = re.compile(r"""\s([\w-]+)=(["'])(.*?)\2""", re.DOTALL)
 
@@ -82,19 +92,22 @@ def shown(name: str, value: str, declared: Collection[str] = ()) -> str:
     """Return the value of a parameter as outputs show it."""
     if value in ("", STASHED):
         return value
-    return HIDDEN if is_secret(name, value, declared) else covered(value)
+    return HIDDEN if is_secret(name, value, declared) else replaced(value, lambda _: HIDDEN, name=name)
 
 
 def values_in(parameters: Mapping[str, str], declared: Collection[str] = ()) -> set[str]:
     """Return the secrets among these parameters: whole values, and the credentials inside values."""
     whole = {value for name, value in parameters.items() if is_secret(name, value, declared)}
-    inside = {value[begin:end] for value in parameters.values() for begin, end in spans(value)}
+    inside = {value[begin:end] for name, value in parameters.items() for begin, end in spans(value, name=name)}
     return (whole | inside) - {"", STASHED, HIDDEN}
 
 
-def spans(text: str, declared: Collection[str] = ()) -> list[Span]:
-    """Return the places of the credentials in a text, in order, without their quotes."""
-    found = [*_assigned(text, declared), *_in_nvpairs(text, declared)]
+def spans(text: str, declared: Collection[str] = (), name: str = "") -> list[Span]:
+    """Return the places of the credentials in a text, in order, without their quotes.
+
+    `name` is the name of the parameter, if the text is its value.
+    """
+    found = [*_assigned(text, declared), *_in_nvpairs(text, declared), *_webhooks(text, name)]
     found += [match.span(1) for sign, pattern in _CREDENTIALS if sign in text for match in pattern.finditer(text)]
     merged: list[Span] = []
     for begin, end in sorted(found):
@@ -120,14 +133,27 @@ def _assigned(text: str, declared: Collection[str]) -> Iterator[Span]:
 def _in_nvpairs(text: str, declared: Collection[str]) -> Iterator[Span]:
     for pair in _NVPAIR.finditer(text):
         found = {each[1]: each for each in _ATTRIBUTE.finditer(text, *pair.span())}
-        if found.keys() >= {"name", "value"} and is_secret(found["name"][3], found["value"][3], declared):
-            yield found["value"].span(3)
+        if not found.keys() >= {"name", "value"}:
+            continue
+        name, value, start = found["name"][3], found["value"][3], found["value"].start(3)
+        if is_secret(name, value, declared):
+            yield start, start + len(value)
+        else:
+            yield from ((start + begin, start + end) for begin, end in _webhooks(value, name))
 
 
-def replaced(text: str, mask: Callable[[str], str], declared: Collection[str] = ()) -> str:
+def _webhooks(text: str, name: str) -> Iterator[Span]:
+    if "://" not in text:
+        return
+    yield from (each.span(1) for each in (_WEBHOOK if _WEBHOOK_NAME.search(name) else _NAMED_WEBHOOK).finditer(text))
+    for statement in _ALERT.finditer(text):
+        yield from (each.span(1) for each in _RECIPIENT.finditer(text, *statement.span()))
+
+
+def replaced(text: str, mask: Callable[[str], str], declared: Collection[str] = (), name: str = "") -> str:
     """Return a text in which `mask` has replaced each credential."""
     parts, done = [], 0
-    for begin, end in spans(text, declared):
+    for begin, end in spans(text, declared, name):
         parts += [text[done:begin], mask(text[begin:end])]
         done = end
     return "".join((*parts, text[done:]))

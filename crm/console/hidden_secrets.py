@@ -51,7 +51,9 @@ class Cover:
 
     def value(self, name: str, value: str) -> str:
         """Return the value of a field without its secrets."""
-        return self._mark(value) if value and secrecy.is_secret(name, value, self.names) else self.text(value)
+        if value and secrecy.is_secret(name, value, self.names):
+            return self._mark(value)
+        return secrecy.replaced(value, self._mark, self.names, name)
 
     def hides(self, name: str) -> bool:
         """Return whether a parameter of this name is secret."""

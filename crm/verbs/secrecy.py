@@ -84,7 +84,7 @@ class Secrets:
 
     def _name(self, element: _Element) -> tuple[str, set[str]]:
         """Return the name that decides about the value of an element, and the names that are declared there."""
-        name = element.get("name", "") if element.tag == "nvpair" else ""
+        name = name_of(element)
         owner = next(element.iterancestors(*_OWNERS), None)
         if owner is None and name.startswith(_ABOUT_RESOURCES):
             return "", set()
@@ -119,6 +119,13 @@ def texts(root: _Element) -> Iterator[tuple[_Element, str, str]]:
         for key in _TEXTS:
             if value := element.get(key):
                 yield element, key, value
+
+
+def name_of(element: _Element) -> str:
+    """Return the name under which the rule of secrecy judges the texts of an element."""
+    if element.tag == "recipient":
+        return "recipient"
+    return element.get("name", "") if element.tag == "nvpair" else ""
 
 
 def _agent(element: _Element) -> str:

@@ -7,7 +7,7 @@ from lxml import etree
 from agents import secrecy
 from agents.secrecy import HIDDEN
 from crm.editing.grammar.resources import RESOURCE_TAGS
-from crm.verbs.secrecy import texts
+from crm.verbs.secrecy import name_of, texts
 
 _Place = tuple[str, str, str, str]
 
@@ -25,12 +25,12 @@ def restore(new: etree._Element, old: etree._Element | None) -> list[str]:
         before.setdefault(_place(element, key), []).append(value)
     missing: list[str] = []
     for element, key, value in texts(new):
-        known = before.get(_place(element, key), [])
-        position = next((number for number, each in enumerate(known) if _looks_like(each, value)), None)
+        name, known = name_of(element), before.get(_place(element, key), [])
+        position = next((number for number, each in enumerate(known) if _looks_like(name, each, value)), None)
         if position is not None:
             element.set(key, known.pop(position))
-        elif value == HIDDEN or HIDDEN in _credentials(value):
-            if len(known) == 1 and (filled := _filled(value, known[0])):
+        elif value == HIDDEN or HIDDEN in _credentials(name, value):
+            if len(known) == 1 and (filled := _filled(name, value, known[0])):
                 element.set(key, filled)
             else:
                 missing.append(element.get("name") or str(element.tag))
@@ -44,18 +44,18 @@ def _place(element: etree._Element, key: str) -> _Place:
     return owner, str(element.tag), element.get("name", ""), key
 
 
-def _looks_like(old: str, value: str) -> bool:
-    return value in (HIDDEN, old, secrecy.covered(old))
+def _looks_like(name: str, old: str, value: str) -> bool:
+    return value in (HIDDEN, old, secrecy.replaced(old, lambda _: HIDDEN, name=name))
 
 
-def _credentials(value: str) -> list[str]:
-    return [value[begin:end] for begin, end in secrecy.spans(value)]
+def _credentials(name: str, value: str) -> list[str]:
+    return [value[begin:end] for begin, end in secrecy.spans(value, name=name)]
 
 
-def _filled(value: str, old: str) -> str:
+def _filled(name: str, value: str, old: str) -> str:
     """Return an edited value with the credentials of the old one; "" if their numbers differ."""
-    given, known = _credentials(value), _credentials(old)
+    given, known = _credentials(name, value), _credentials(name, old)
     if len(given) != len(known):
         return ""
     wanted = (was if now == HIDDEN else now for now, was in zip(given, known, strict=True))
-    return secrecy.replaced(value, lambda _: next(wanted))
+    return secrecy.replaced(value, lambda _: next(wanted), name=name)

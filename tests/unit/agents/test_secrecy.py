@@ -71,3 +71,33 @@ def test_a_reason_that_is_cut_inside_a_secret_does_not_show_its_beginning() -> N
 
 def test_a_short_secret_leaves_longer_words_alone() -> None:
     assert secrecy.covered("cibadmin: mysql -padmin", ["admin"]) == "cibadmin: mysql -p******"
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        '<recipient id="room" value="https://chat.example.org/%"/>',
+        "<recipient value='http://chat:8065/hooks/%' id='room'/>",
+        '<nvpair id="a" name="webhook_url" value="https://chat.example.org/?key=%"/>',
+        "alert chat webhook meta timeout=20s to https://chat.example.org/%",
+        'alert chat webhook \\\n    to { "https://chat.example.org/%" meta timeout=5s } \\\n    to HTTPS://other/%',
+        "CRM_alert_recipient=https://ntfy.example.org/%",
+    ],
+)
+def test_the_path_of_a_webhook_is_hidden_and_its_host_is_shown(text: str) -> None:
+    covered = secrecy.covered(text.replace("%", "planted"))
+    assert "planted" not in covered
+    assert "example.org" in covered or "chat:8065" in covered
+
+
+@pytest.mark.parametrize(
+    ("name", "value"),
+    [
+        ("url", "http://localhost:8080/health"),
+        ("reason", "cannot connect to http://localhost:8080/health"),
+        ("recipient", "/var/log/vigil/alerts.log"),
+        ("recipient", "admin@example.org"),
+    ],
+)
+def test_other_addresses_are_shown(name: str, value: str) -> None:
+    assert secrecy.shown(name, value) == value

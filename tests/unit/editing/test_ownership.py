@@ -13,6 +13,7 @@ from crm.editing import difference
 from crm.editing.configuration import Configuration, ConfigurationError, Mode
 from crm.editing.grammar.statements import parse
 from crm.editing.rollback import rolled_back
+from crm.verbs.secrecy import Secrets
 
 FILE = """
 node 1: n1 attributes site=east
@@ -95,6 +96,16 @@ def test_an_edited_url_keeps_its_hidden_password() -> None:
     assert "pg://app:first@other/shop" in xml.to_text(loaded(loaded(xml.empty(), FILE), edited))
     with pytest.raises(ConfigurationError, match="there is no old value"):
         loaded(xml.empty(), edited)
+
+
+def test_a_webhook_is_hidden_and_keeps_its_path_when_its_host_is_edited() -> None:
+    now = loaded(xml.empty(), "alert a webhook to https://one/first to https://two/second")
+    assert "second" not in xml.to_text(Secrets(now).hidden(now))
+    remaining = loaded(now, "alert a webhook to https://two/******")
+    assert "https://two/second" in xml.to_text(remaining)
+    assert "https://new/second" in xml.to_text(loaded(remaining, "alert a webhook to https://new/******"))
+    with pytest.raises(ConfigurationError, match="there is no old value"):
+        loaded(xml.empty(), "alert a webhook to https://two/******")
 
 
 def test_the_remaining_recipient_keeps_its_own_password() -> None:
