@@ -37,6 +37,7 @@ import sys
 import time
 
 from agents.syscalls import pidfd_open, pidfd_send_signal
+from crm.daemon.corosync_unit import follow_corosync
 from crm.resolved import Kept, write_file
 from messaging.config_option import config_option
 from messaging.journalstream import is_journal
@@ -432,6 +433,10 @@ def main(argv: list[str] | None = None) -> int:
         log_file: str | None = paths.get("log_file") or None
         held = lock(run_dir)
         write_file(os.path.join(run_dir, "vigild.pid"), f"{os.getpid()} {start_time(os.getpid())}\n")  # noqa: PTH118
+        try:
+            follow_corosync(settings["cluster"].get("messaging") == "corosync")
+        except OSError as error:
+            say(f"systemd's order of corosync and vigild is not set: {error}", "WARNING")
         messaging, crm = (
             Child(name, [sys.executable, "-m", module, "--config", resolved], run_dir, log_file)
             for name, module in MODULES.items()

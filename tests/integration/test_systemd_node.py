@@ -207,3 +207,42 @@ def test_at_a_shutdown_the_clusters_order_holds(node: Node) -> None:
         node.run("systemctl", "--no-block", "poweroff")
         node.wait(node.gone, "the machine is not off")
         assert stops.read().split("\n")[:-1] == ["second begins", "second ends", "first begins", "first ends"]
+
+
+COROSYNC = """\
+totem {
+    version: 2
+    cluster_name: one
+}
+quorum {
+    provider: corosync_votequorum
+}
+nodelist {
+    node {
+        name: n1
+        nodeid: 1
+        ring0_addr: 127.0.0.1
+    }
+}
+"""
+
+
+@pytest.mark.needs("corosync")
+def test_a_stop_of_corosync_stops_vigild_first_and_only_while_vigil_runs_on_it(tmp_path: Path) -> None:
+    def use(messaging: str) -> None:
+        node.run("systemctl", "stop", "vigild")
+        node.write("/etc/vigil/vigil.toml", CONFIG.replace("[cluster]\n", f'[cluster]\nmessaging = "{messaging}"\n'))
+        node.run("systemctl", "start", *(["corosync"] if messaging == "corosync" else []), "vigild")
+        node.wait(lambda: node.online() and node.runs("counter"), "the resource does not run")
+
+    with Node(tmp_path) as node:
+        node.install()
+        node.write("/etc/corosync/corosync.conf", COROSYNC)
+        node.run("mkdir", "-p", "/var/lib/corosync", "/var/log/corosync")
+        use("corosync")
+        node.run("systemctl", "stop", "corosync")
+        assert [node.unit(name)["ActiveState"] for name in ("vigild", "counter")] == ["inactive", "inactive"]
+
+        use("vigil")
+        node.run("systemctl", "stop", "corosync")
+        assert [node.unit(name)["ActiveState"] for name in ("vigild", "counter")] == ["active", "active"]
