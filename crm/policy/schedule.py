@@ -171,8 +171,10 @@ def schedule(
         return _corrected(read, place)
 
 
-def plan_transition(state: ClusterState, constraints: Constraints, assignment: Assignment) -> Transition:
-    """Return the transition that leads to an assignment of the caller."""
+def plan_transition(
+    state: ClusterState, constraints: Constraints, assignment: Assignment, *, for_dc: bool = False
+) -> Transition:
+    """Return the transition that leads to an assignment of the caller. `for_dc` has no effect, as in `schedule`."""
     return _corrected(lambda _: (state, constraints), lambda *_: assignment)
 
 
