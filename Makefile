@@ -1,4 +1,4 @@
-# make setup | demo | quick | test | test-all | test-storage | soak | check | format | proto | deb
+# make setup | demo | quick | test | test-all | test-SUITE | soak | check | format | proto | deb
 # Distributions compile Python with optimizations, version managers often do not: then everything takes a third longer.
 PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo /usr/bin/)python3
 VENV := .venv
@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: setup demo quick test test-all test-rest test-storage test-debian-13 test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps soak check format proto deb clean
+.PHONY: setup demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps soak check format proto deb clean
 
 setup: $(STAMP)
 
@@ -30,40 +30,61 @@ test: check basic
 basic: setup
 	$(PYTEST) -q -n 2 --dist worksteal --part basic
 
+# Everything. tests/suites.py says what .ci/run leaves out.
 test-all:
-	@$(MAKE) --no-print-directory --keep-going --jobs 1 test test-rest
+	@failed=0; for step in test test-ci test-extended test-newest test-oldest test-debian-13; do \
+		.ci/timed $(MAKE) --no-print-directory --keep-going $$step || failed=1; \
+	done; exit $$failed
 
 # Tests with machines wait much, so other tests run beside them. Beside those that are sensitive to delays, only the
 # lowest priority is allowed. The logs of a failed lab are long, so all failures are repeated at the end.
-SIDE_BY_SIDE := --no-print-directory --keep-going --jobs 2 --output-sync PART=--part=rest
-test-rest: setup
+SIDE_BY_SIDE = .ci/timed $(MAKE) --no-print-directory --keep-going --jobs 2 --output-sync PART=--part=$(@:test-%=%)
+test-ci test-extended test-rest: setup
 	@export VIGIL_TEST_FAILURES=$$(mktemp); failed=0; \
-	$(MAKE) $(SIDE_BY_SIDE) machines units || failed=1; \
-	$(MAKE) $(SIDE_BY_SIDE) sensitive computed || failed=1; \
+	$(SIDE_BY_SIDE) machines units || failed=1; \
+	$(SIDE_BY_SIDE) sensitive computed || failed=1; \
 	cat "$$VIGIL_TEST_FAILURES"; rm "$$VIGIL_TEST_FAILURES"; exit $$failed
 
-units: setup
-	$(PYTEST) -q $(PART) tests/unit
+# pytest ends with 5 if a part has no test in these folders.
+OR_NONE := || test $$? = 5
+IN_LABS := -n 4 --dist loadfile --no-loadscope-reorder -m "not undisturbed"
 
-computed: setup
+units: setup
+	$(PYTEST) -q $(PART) tests/unit $(OR_NONE)
+
+computed test-simulations: setup
 	$(BIN)/python tests/spare_time.py $(PYTEST) -q $(PART) -n 2 --dist worksteal --timeout 1800 tests/scenarios tests/properties tests/simulation
 
 machines: setup
-	$(PYTEST) -q $(PART) -n 4 --dist loadfile --no-loadscope-reorder -m "not undisturbed" tests/integration tests/contracts
+	$(PYTEST) -q $(PART) $(IN_LABS) tests/integration tests/contracts
 
 sensitive: setup
-	@$(MAKE) --no-print-directory --keep-going --jobs 1 undisturbed power-cut
+	@$(MAKE) --no-print-directory --keep-going --jobs 1 undisturbed test-storage
 
 undisturbed: setup
-	$(PYTEST) -q -m undisturbed tests/integration
+	$(PYTEST) -q $(PART) -m undisturbed tests/integration $(OR_NONE)
+
+# The suites of tests/suites.py.
+test-console test-databases test-packages test-recipes test-contracts: setup
+	$(PYTEST) -q --suite $(@:test-%=%) $(IN_LABS) tests/integration tests/contracts
+
+test-labs: setup undisturbed
+	$(PYTEST) -q --suite labs $(IN_LABS) tests/integration
+
+test-units: setup
+	$(PYTEST) -q --suite units -n 2 --dist worksteal tests/unit
 
 # DRBD, NFS and shared disks in emulated machines (docs/guide/storage.md).
 test-storage: setup
-	$(PYTEST) -v --durations 0 tests/storage
+	$(PYTEST) -v --tb=short $(PART) --durations 0 tests/storage
 
-# The most important scenario of test-storage. It is part of test-rest.
-power-cut: setup
-	$(PYTEST) -q --tb=short tests/storage/test_drbd.py::test_a_power_cut_loses_nothing
+# The scenario of test-storage that .ci/run has.
+power-cut:
+	@$(MAKE) --no-print-directory test-storage PART=--part=ci
+
+# The quick tests on the newest Python, from another build than Debian's.
+test-newest: setup
+	.ci/newest-python
 
 # The packages, the takeover, crmsh and pcs on Debian 13, and the RPMs.
 test-debian-13: setup

@@ -1,7 +1,8 @@
-"""A plugin of pytest that divides the tests into two parts, and says what a run has left out.
+"""A plugin of pytest that divides the tests into parts and suites, and says what a run has left out.
 
-The part `basic` is `make test`: the tests that declare no needs and do not take long. The part `rest` has all others.
-The division does not depend on the machine, so that two runs on different machines together cover every test.
+The part `basic` is `make test`: the tests that declare no needs and do not take long. `.ci/run` adds the part `ci`, and
+`make test-all` the part `extended` (`suites.py`). `rest` means both. The division does not depend on the machine, so
+that runs on different machines together cover every test.
 
 A test whose needs are missing is skipped. Where VIGIL_TEST_REQUIRE_ALL is set (`.ci/run`), a skipped test is a failure.
 """
@@ -10,20 +11,25 @@ from __future__ import annotations
 
 import os
 import textwrap
+from collections import Counter
 from collections.abc import Generator
 from typing import Any
 
 import needs
 import pytest
+import suites
 
 LONG_FOLDERS = frozenset(("contracts", "integration", "properties", "simulation"))
 """The tests in these folders count as `long`, unless they are marked as `basic`."""
+PARTS = {"basic": {"basic"}, "ci": {"ci"}, "extended": {"extended"}, "rest": {"ci", "extended"}}
+SLOWEST_FILES = 20
 _LEFT_OUT = pytest.StashKey[list[list[str]]]()
 """The needs of each test that `--part basic` has left out."""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--part", choices=("basic", "rest"), help="run only the tests of `make test`, or only the others")
+    parser.addoption("--part", choices=PARTS, help="run only this part of the tests (tests/parts.py)")
+    parser.addoption("--suite", choices=suites.SUITES, help="run only this suite (tests/suites.py)")
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -41,14 +47,25 @@ def needs_of(item: pytest.Item) -> list[str]:
 
 def part_of(item: pytest.Item) -> str:
     in_long_folder = item.path.parent.name in LONG_FOLDERS and not item.get_closest_marker("basic")
-    return "rest" if in_long_folder or item.get_closest_marker("long") or needs_of(item) else "basic"
+    if suites.is_extended(_name(item)):
+        return "extended"
+    return "ci" if in_long_folder or item.get_closest_marker("long") or needs_of(item) else "basic"
+
+
+def _name(item: pytest.Item) -> str:
+    return item.nodeid.removeprefix("tests/")
 
 
 @pytest.hookimpl(trylast=True)
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if part := config.getoption("part"):
-        others = [item for item in items if part_of(item) != part]
-        items[:] = [item for item in items if part_of(item) == part]
+    part, suite = config.getoption("part"), config.getoption("suite")
+
+    def is_wanted(item: pytest.Item) -> bool:
+        return (not part or part_of(item) in PARTS[part]) and (not suite or suites.suite_of(_name(item)) == suite)
+
+    if part or suite:
+        others = [item for item in items if not is_wanted(item)]
+        items[:] = filter(is_wanted, items)
         config.hook.pytest_deselected(items=others)
         if part == "basic":
             config.stash[_LEFT_OUT] = [needs_of(item) for item in others]
@@ -73,7 +90,20 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
     return report
 
 
+def _show_slowest_files(terminalreporter: pytest.TerminalReporter) -> None:
+    seconds: Counter[str] = Counter()
+    for reports in terminalreporter.stats.values():
+        for report in reports:
+            if isinstance(report, pytest.TestReport):
+                seconds[report.nodeid.partition("::")[0]] += report.duration
+    terminalreporter.section("slowest files")
+    for file, spent in seconds.most_common(SLOWEST_FILES):
+        terminalreporter.line(f"{spent:6.0f} s  {file}")
+
+
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
+    if config.getoption("suite") or config.getoption("part") not in (None, "basic"):
+        _show_slowest_files(terminalreporter)
     lines = []
     left_out = config.stash.get(_LEFT_OUT, [])
     if left_out:

@@ -26,7 +26,7 @@ pytestmark = [pytest.mark.needs("namespaces"), pytest.mark.integration]
 
 ROOT = Path(__file__).resolve().parents[2]
 STORED = Path(__file__).with_name("earlier")
-RELEASES = ("b7690ce", "9a968e5", "ef6e803d")
+RELEASES = ("b7690ce", "9a968e5", "ef6e803d", "bf580aa2")
 HISTORY = subprocess.run(["git", "rev-parse", *RELEASES, "--"], cwd=ROOT, capture_output=True, check=False)
 MOVE_LIMIT_S = 10.0
 """A planned move takes about a second. Without an answer for so long, the service was lost and recovered."""

@@ -7,6 +7,7 @@ import sys
 from pathlib import Path
 
 import pytest
+import suites
 
 TESTS = Path(__file__).resolve().parents[1]
 SUITE = {
@@ -23,6 +24,9 @@ def test_long(): pass
 def test_many_seeds(): pass
 @pytest.mark.basic
 def test_few_seeds(): pass
+""",
+    "storage/test_c.py": """
+def test_emulated(): pass
 """,
 }
 
@@ -41,12 +45,41 @@ def run(folder, *options, require=""):
 def test_the_basic_part_says_what_it_has_left_out_and_how_to_run_it(tmp_path, workers):
     code, passed, said = run(tmp_path, "--part", "basic", *workers, require="1")
     assert (code, passed) == (0, {"plain", "few_seeds"}), said
-    assert "Long tests: 2. Tests that need more than Python: 2.\n`make test-all` runs them." in said
+    assert "Long tests: 3. Tests that need more than Python: 2.\n`make test-all` runs them." in said
     assert "Missing here: no-such-program, ocf:nobody:Nothing." in said
 
 
 @pytest.mark.parametrize(("require", "expected"), [("", 0), ("1", 1)])
 def test_the_rest_has_all_other_tests_and_a_missing_need_fails_only_in_ci(tmp_path, require, expected):
     code, passed, said = run(tmp_path, "--part", "rest", require=require)
-    assert (code, passed) == (expected, {"present", "long", "many_seeds"}), said
+    assert (code, passed) == (expected, {"present", "long", "many_seeds", "emulated"}), said
     assert "needs no-such-program, ocf:nobody:Nothing" in said
+
+
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        (("--part", "ci"), {"present", "long", "many_seeds"}),
+        (("--part", "extended"), {"emulated"}),
+        (("--suite", "simulations"), {"few_seeds", "many_seeds"}),
+    ],
+)
+def test_a_part_or_a_suite_runs_its_tests_and_names_its_slowest_files(tmp_path, options, expected):
+    code, passed, said = run(tmp_path, *options)
+    assert (code, passed) == (0, expected), said
+    assert re.search(r"slowest files =+\n +\d+ s  \w+/test_\w.py", said)
+
+
+def test_each_test_belongs_to_a_suite_that_has_a_target():
+    files = [str(path.relative_to(TESTS)) for path in TESTS.rglob("test_*.py")]
+    assert {suites.suite_of(file) for file in files} == set(suites.SUITES)
+    rules = re.findall(r"^([\w -]+):", (TESTS.parent / "Makefile").read_text(), re.MULTILINE)
+    assert {f"test-{name}" for name in suites.SUITES} <= {target for rule in rules for target in rule.split()}
+
+
+@pytest.mark.parametrize("entry", [*suites.EXTENDED, *suites.WORKLOADS.values()])
+def test_each_entry_of_the_tables_names_a_test(entry):
+    path, *names = entry.partition("[")[0].split("::")
+    found = list(TESTS.glob(f"{path.rstrip('/')}*"))
+    assert found
+    assert all(re.search(rf"(def|class) {name}", found[0].read_text()) for name in names)
