@@ -29,7 +29,7 @@ from lxml import etree
 from crm.cib import xml
 from crm.cib.editor import Editor
 from crm.cib.report import ReportItem, Severity
-from crm.cib.values import TRUE
+from crm.cib.settings import Reader
 
 UNRESTRICTED: Final = frozenset({"", "root", "hacluster"})
 """Users to whom access control lists do not apply. The empty name stands for the cluster itself."""
@@ -52,7 +52,7 @@ _RANK: Final = {Access.READ: 0, Access.WRITE: 1, Access.DENY: 2}
 
 def restricted(document: etree._Element, user: str) -> bool:
     """Return whether access control lists apply to this user in this document."""
-    return user not in UNRESTRICTED and _enabled(document)
+    return user not in UNRESTRICTED and Reader.agreed(document).option("enable-acl").is_true
 
 
 def readable(
@@ -198,14 +198,6 @@ def _not_writable(element: etree._Element, parent: etree._Element, before: Permi
 def _denied(element: etree._Element, what: str, user: str) -> ReportItem:
     text = f"user {user} has no permission to have this {what}"
     return ReportItem(Severity.ERROR, "permission-denied", xml.describe(element), text, path=xml.path_of(element))
-
-
-def _enabled(document: etree._Element) -> bool:
-    options = xml.section(document, "crm_config")
-    if options is None:
-        return False
-    values = [p.get("value", "") for p in options.iter("nvpair") if p.get("name") == "enable-acl"]
-    return bool(values) and values[0].lower() in TRUE
 
 
 def _permissions(document: etree._Element, user: str, groups: tuple[str, ...]) -> Iterator[etree._Element]:

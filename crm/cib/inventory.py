@@ -11,7 +11,8 @@ from dataclasses import dataclass
 from lxml import etree
 
 from crm.cib import connections
-from crm.cib.clones import is_unique
+from crm.cib.nvpairs import PARAMETERS
+from crm.cib.settings import Reader
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,29 +44,34 @@ class Inventory:
             by_agent.setdefault(agent, []).append(primitive)
             if agent[0] == "stonith":
                 devices.append(primitive)
+        reader = Reader.agreed(document)
         containers = connections.containers(document)
         machines = frozenset(each.get("id", "") for each in by_agent.get(connections.REMOTE_AGENT, ()))
         primitives = {each.get("id", "") for found in by_agent.values() for each in found}
-        unique_clones = filter(is_unique, document.iterfind("configuration/resources/clone"))
+        unique_clones = filter(reader.is_unique, document.iterfind("configuration/resources/clone"))
         unique = {each.get("id", "") for clone in unique_clones for each in clone.iter("primitive")}
         return cls(
             histories=frozenset(primitives - unique).union(f"{name}:" for name in unique),
             agents=tuple(by_agent),
             fence_devices=tuple(devices),
-            addresses=_addresses(by_agent),
+            addresses=_addresses(reader, by_agent),
             remote_machines=machines.difference(containers),
             containers=containers,
         )
 
 
-def _addresses(by_agent: Mapping[connections.Agent, list[etree._Element]]) -> tuple[str, ...]:
-    """Return the parameter `ip` of the agents for addresses (IPaddr, IPaddr2 ...), and `ipv6addr` of IPv6addr."""
+def _addresses(reader: Reader, by_agent: Mapping[connections.Agent, list[etree._Element]]) -> tuple[str, ...]:
+    """Return the parameter `ip` of the agents for addresses (IPaddr, IPaddr2 ...), and `ipv6addr` of IPv6addr.
+
+    A rule may choose between addresses, so each of them counts.
+    """
     found = {
-        pair.get("value", "").partition("/")[0]
+        value.partition("/")[0]
         for (_, _, kind), primitives in by_agent.items()
         if kind.startswith(("IPaddr", "IPv6addr"))
         for primitive in primitives
-        for pair in primitive.iterfind("instance_attributes/nvpair")
-        if pair.get("name") in ("ip", "ipv6addr")
+        for each in reader.inherited(primitive, PARAMETERS)
+        for name, value in each.pairs
+        if name in ("ip", "ipv6addr")
     }
     return tuple(sorted(found - {""}))

@@ -5,8 +5,9 @@ There is one table for each. The verification, the shell's completion and help, 
 
 To add an option, add a line to its table, and read the value where it has its effect. For meta-attributes of resources
 this is `crm.policy.resources.meta.interpret`, which sets a field of `crm.policy.model.Resource`. For cluster properties
-it is `crm.policy.options`. Then run `pytest tests/unit/shell/test_options_reference.py`, which names everything that is
-still missing.
+it is `crm.policy.options`. Other parts ask `crm.cib.settings`, which takes type and default from here.
+
+Then run `pytest tests/unit/shell/test_options_reference.py`, which names everything that is still missing.
 """
 
 from __future__ import annotations
@@ -252,6 +253,7 @@ CLUSTER_PROPERTIES: Final = _table(
         "How long the effect of `crm resource move` and `ban` lasts if the command names no time; 0: until "
         "`crm resource clear`.",
     ),
+    Option("rules-in-effect", TEXT, "", "The sets whose date rule holds on the DC's clock; set by the cluster."),
     Option("last-lrm-refresh", TEXT, "", "When the history was last refreshed; set by tools."),
 )
 

@@ -26,7 +26,9 @@ from crm.cib import certificates, updates, windows, xml
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
-OF_THE_DAEMONS: Final = frozenset({"dc-version", "cluster-infrastructure", "have-watchdog", "last-lrm-refresh"})
+OF_THE_DAEMONS: Final = frozenset(
+    {"dc-version", "cluster-infrastructure", "have-watchdog", "last-lrm-refresh", "rules-in-effect"}
+)
 _SETS_OF_AGENTS: Final = re.compile(r".+_replication|SAPHanaSR")
 _OF_AGENTS: Final = re.compile(
     r""".+_REPL_INFO  # mysql, mariadb, redis

@@ -6,8 +6,8 @@ templates, parents and defaults. It orders and applies sets with the same functi
 default.
 
 Rules need a time. A client passes its own. The members' clocks and time zones differ, but their controllers and
-interlocks must agree with the DC's decision. So the DC records which rules hold at its time (`rules_in_effect`), and
-the daemons read with `Reader.agreed`, which uses this record in place of a clock.
+interlocks must agree with the DC's decision. So the DC records which rules hold at its time
+(`crm.cib.rules_in_effect`), and the daemons read with `Reader.agreed`, which uses this record in place of a clock.
 
 A `Reader` remembers what it has looked up. Make a new one after a change of the document.
 """
@@ -36,8 +36,6 @@ UTILIZATION: Final = "utilization"
 _PARENTS: Final = frozenset(("group", "clone", "master", "bundle"))
 _UNDERSCORES: Final = ("pacemaker-0.", "pacemaker-1.", "pacemaker-2.", "pacemaker-next", "transitional-")
 """Schemas in which some options may have underscores in their names."""
-_UNIQUENESS: Final = frozenset(("globally-unique", "clone-node-max"))
-"""The meta-attributes that decide about the names of histories, on which all members must agree."""
 _OF_CLONES: Final = options.RESOURCE_META | options.CLONE_META
 _OF_GROUPS: Final = options.RESOURCE_META | options.CLONE_META | options.GROUP_META
 
@@ -133,12 +131,13 @@ class Reader:
         self._defaults: dict[str, list[NvSet]] = {}
 
     @classmethod
-    def agreed(cls, document: _Element) -> Reader:
+    def agreed(cls, document: _Element, now: int | None = None) -> Reader:
         """Return a reader without a clock, which gives the same answers on every member.
 
-        A rule about the time holds if the DC has recorded so. `rules_in_effect` says which rules the DC records.
+        A rule about the time holds if the DC has recorded so. A DC of an older version records nothing. Then such a
+        rule is evaluated at `now`, or does not hold without one.
         """
-        reader = cls(document, 0)
+        reader = cls(document, now)
         reader._agreed = True
         return reader
 
@@ -157,14 +156,15 @@ class Reader:
 
     def _cluster(self) -> tuple[tuple[NvSet, ...], dict[str, str]]:
         if self._options is None:
-            sets = self._applying(self._option_sets())
+            sets = self._applying(self.option_sets())
             table = _table(sets)
             if self.document.get("validate-with", "").startswith(_UNDERSCORES):
                 table = {dashed_option(name): value for name, value in reversed(table.items())}
             self._options = sets, table
         return self._options
 
-    def _option_sets(self) -> list[NvSet]:
+    def option_sets(self) -> list[NvSet]:
+        """Return the sets of cluster options, highest precedence first, whatever their rules."""
         holders = xml.elements(xml.section(self.document, "crm_config"), OPTIONS)
         return ordered_sets(holders, self.resolve, FIRST_OPTIONS)
 
@@ -176,7 +176,7 @@ class Reader:
         name = options.ENABLE_ACL
         sets = tuple(
             each.without_rule()
-            for each in self._option_sets()
+            for each in self.option_sets()
             if each.rule is None or truthy(dict(each.pairs).get(name))
         )
         return _setting((name,), _table(sets), options.CLUSTER_PROPERTIES[name], sets)
@@ -195,20 +195,19 @@ class Reader:
         return _table(self._meta_sets(resource))
 
     def _meta_sets(self, resource: _Element) -> tuple[NvSet, ...]:
-        sets = [*self._inherited(resource, META), *self._default_sets("rsc_defaults")]
-        return self._applying(sets, resource=resource)
+        return self._applying(self.inherited(resource, META), resource=resource)
 
     def parameter(self, resource: _Element, name: str, node: str = "") -> Setting:
         """Return a parameter of a resource: its own or its template's, else a parent's.
 
         `node`: the node whose attributes the rules compare.
         """
-        sets = self._applying(self._inherited(resource, PARAMETERS), node=node)
+        sets = self._applying(self.inherited(resource, PARAMETERS), node=node)
         return _setting((name,), _table(sets), None, sets)
 
     def parameters(self, resource: _Element, node: str = "") -> dict[str, str]:
         """Return all parameters of a resource, as its agent gets them on a node."""
-        return _table(self._applying(self._inherited(resource, PARAMETERS), node=node))
+        return _table(self._applying(self.inherited(resource, PARAMETERS), node=node))
 
     def definition(self, resource: _Element) -> _Element:
         """Return the element that names a resource's agent: its template, or else the resource."""
@@ -238,13 +237,14 @@ class Reader:
             )
         return self._defaults[section]
 
-    def _inherited(self, resource: _Element, tag: str) -> list[NvSet]:
+    def inherited(self, resource: _Element, tag: str) -> list[NvSet]:
+        """Return all sets of one kind that a resource has or inherits, highest precedence first."""
         sets = self.sets(resource, tag)
         parent = resource.getparent()
         while parent is not None and parent.tag in _PARENTS:
             sets += self.sets(parent, tag)
             parent = parent.getparent()
-        return sets
+        return sets + self._default_sets("rsc_defaults") if tag == META else sets
 
     # --- nodes --------------------------------------------------------------------------------------------------------
 
@@ -304,21 +304,15 @@ class Reader:
 
     # --- rules --------------------------------------------------------------------------------------------------------
 
-    def rules_in_effect(self) -> str:
-        """Return the value that `rules-in-effect` must have: the ids of the sets whose rule about the time holds.
-
-        Only sets with a setting that the daemons read without a clock are listed.
-        """
-        sets = [each for each in self._option_sets() if not options.OF_THE_ENGINE.issuperset(dict(each.pairs))]
-        clones = xml.elements(xml.section(self.document, "resources"), "clone", "master")
-        metas = (*self._default_sets("rsc_defaults"), *(each for clone in clones for each in self.sets(clone, META)))
-        sets += [each for each in metas if not _UNIQUENESS.isdisjoint(dict(each.pairs))]
-        timed = (each for each in sets if each.rule is not None and self._is_timed(each.rule))
-        return " ".join(sorted({each.id for each in timed if self._applying([each])}))
-
     def recorded_rules(self) -> str:
         """Return what the DC has recorded as `rules-in-effect`. The set that holds it may itself have a rule."""
-        return next(self.possible(xml.section(self.document, "crm_config"), OPTIONS, options.RULES_IN_EFFECT), "")
+        section = xml.section(self.document, "crm_config")
+        pairs = () if section is None else section.iter("nvpair")
+        return next((pair.get("value", "") for pair in pairs if pair.get("name") == options.RULES_IN_EFFECT), "")
+
+    def applies(self, found: NvSet, resource: _Element | None = None) -> bool:
+        """Return whether a set has no rule, or one that holds. `resource`: the one whose agent the rule may name."""
+        return bool(self._applying([found], resource))
 
     def _applying(self, sets: Iterable[NvSet], resource: _Element | None = None, node: str = "") -> tuple[NvSet, ...]:
         """Return the sets whose rule holds, without their rules."""
@@ -327,11 +321,13 @@ class Reader:
         )
 
     def _holds(self, identity: str, rule: _Element, resource: _Element | None, node: str) -> bool:
-        if self._agreed and self._is_timed(rule):
-            return identity in self.recorded_rules().split()
-        if self._now is None:
+        if self._agreed and self.is_timed(rule):
+            record = self.recorded_rules()
+            if record or self._now is None:
+                return identity in record.split()
+        if self._now is None and not self._agreed:
             self._now = int(time.time())
-        context = Context(self._now, resolve=self.resolve)
+        context = Context(self._now or 0, resolve=self.resolve)
         if resource is not None and resource.tag in ("primitive", "template"):
             agent = self.definition(resource)
             context.standard, context.provider, context.type = map(agent.get, ("class", "provider", "type"))
@@ -342,12 +338,12 @@ class Reader:
             context.attributes = {**self.attributes(node), "#id": number, "#uname": node, "#kind": kind}
         return passes(rule, context)
 
-    def _is_timed(self, rule: _Element, seen: frozenset[str] = frozenset()) -> bool:
+    def is_timed(self, rule: _Element, seen: frozenset[str] = frozenset()) -> bool:
         """Return whether a rule, or one that it refers to, has a condition about the time."""
         references = {name for each in rule.iter("rule") if (name := each.get("id-ref"))} - seen
         targets = (self.resolve("rule", name) for name in references)
         return next(rule.iter("date_expression"), None) is not None or any(
-            each is not None and self._is_timed(each, seen | references) for each in targets
+            each is not None and self.is_timed(each, seen | references) for each in targets
         )
 
 
@@ -355,6 +351,11 @@ def option_in(table: Mapping[str, str], name: str, sets: tuple[NvSet, ...] = ())
     """Return a cluster option from the values of the sets that apply. The policy engine has such a table."""
     names = options.spellings(name, OPTIONS)
     return _setting(names, table, options.CLUSTER_PROPERTIES.get(names[0]), sets)
+
+
+def default_of(name: str) -> Setting:
+    """Return a cluster option as it is without a value."""
+    return option_in({}, name)
 
 
 def wants_unique(meta: Mapping[str, str]) -> bool:

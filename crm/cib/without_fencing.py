@@ -13,10 +13,10 @@ from lxml import etree
 
 from crm.cib.operations import Operation, trial
 from crm.cib.options import spellings
-from crm.cib.plain_options import option
+from crm.cib.settings import Reader
+from crm.cib.values import FALSE
 
 _NAMES: Final = spellings("fencing-enabled")
-_FALSE: Final = ("false", "no", "off", "0", "n")
 
 
 def danger(tie_breaker: str) -> str:
@@ -30,7 +30,7 @@ def danger(tie_breaker: str) -> str:
 
 def is_disabled(document: etree._Element) -> bool:
     """Return whether a CIB disables fencing."""
-    return (option(document, "fencing-enabled") or "true").lower() in _FALSE
+    return not Reader.agreed(document).option("fencing-enabled").is_true
 
 
 def would_be_disabled(document: etree._Element, operation: Operation) -> bool:
@@ -55,5 +55,5 @@ def is_disabled_by(operation: Operation) -> bool:
     except etree.XMLSyntaxError:
         return False  # the operation is refused later for this reason
     return any(
-        pair.get("name") in _NAMES and (pair.get("value") or "").lower() in _FALSE for pair in change.iter("nvpair")
+        pair.get("name") in _NAMES and (pair.get("value") or "").lower() in FALSE for pair in change.iter("nvpair")
     )

@@ -790,7 +790,7 @@ class Controller:
     def _needs_watchdog(self, *, confirmed: bool) -> bool:
         """Return whether resources may run here, and a part of the cluster may miss this node's goodbye."""
         document, view = self._cib.document, self.view
-        relied_on = properties.option(document, "have-watchdog") == "true" or properties.watchdog_timeout_ms(document)
+        relied_on = properties.setting(document, "have-watchdog").is_true or properties.watchdog_timeout_ms(document)
         if not relied_on or not any(self._guard.own.values()):
             return False
         return not confirmed or view is None or (not view.quorate and membership.any_lost(document, view))

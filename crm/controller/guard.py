@@ -26,6 +26,8 @@ from lxml import etree
 from crm.cib import xml
 from crm.cib.connections import containers, remote_nodes
 from crm.cib.history import is_pending, sorted_entries
+from crm.cib.nvpairs import META
+from crm.cib.settings import Reader
 from crm.cib.states import State, found_inactive, state_of
 from crm.controller import clearing, membership, properties, remote, status
 from crm.controller.election import Facts
@@ -430,9 +432,6 @@ def _evidence(update: Operation, forgiven: bool = False) -> Iterator[tuple[str, 
 
 def _starts_early(document: etree._Element) -> bool:
     """Return whether the configuration lets a resource start before lost nodes are fenced."""
-    for name in ("resources", "rsc_defaults"):
-        holder = xml.section(document, name)
-        pairs = () if holder is None else holder.iter("nvpair")
-        if any(pair.get("name") == "requires" and pair.get("value") in STARTS_EARLY for pair in pairs):
-            return True
-    return False
+    reader, sections = Reader.agreed(document), (xml.section(document, name) for name in ("resources", "rsc_defaults"))
+    values = (value for section in sections for value in reader.possible(section, META, "requires"))
+    return any(value.lower() in STARTS_EARLY for value in values)

@@ -107,7 +107,7 @@ def _may_have_rivals(document: etree._Element, view: View, facts: Mapping[int, F
 
 def never_quorate(document: etree._Element, view: View, facts: Iterable[Facts]) -> tuple[str, ...]:
     """Return the members that have never had quorum, if this view may move services although it has none."""
-    if view.quorate or (properties.option(document, "no-quorum-policy") or "").lower() not in ("freeze", "demote"):
+    if view.quorate or properties.setting(document, "no-quorum-policy").word not in ("freeze", "demote"):
         return ()
     return tuple(sorted(each.name for each in facts if not each.had_quorum))
 

@@ -1,7 +1,6 @@
-"""Reads the cluster options that the controller itself uses.
+"""Gives names to the cluster options that the controller itself uses.
 
-The controller needs them independently of decisions, and has no clock. So it reads the property sets in the same order
-as the policy engine, but ignores sets with a rule.
+The controller has no clock, so it reads them as the DC's last decision did (`Reader.agreed`).
 """
 
 from __future__ import annotations
@@ -11,76 +10,64 @@ from typing import Final
 from lxml import etree
 
 from crm.cib import xml
-from crm.cib.nvpairs import FIRST_OPTIONS
 from crm.cib.plain_options import INFINITY as INFINITY
 from crm.cib.plain_options import number as number
 from crm.cib.plain_options import option as option
-from crm.controller.durations import duration_ms
+from crm.cib.settings import Reader, Setting, default_of
 
-DC_DEADTIME_MS: Final = 20_000
-RECHECK_INTERVAL_MS: Final = 15 * 60_000
-SHUTDOWN_ESCALATION_MS: Final = 20 * 60_000
-FENCING_MAX_ATTEMPTS: Final = 10
-LOAD_THRESHOLD_PERCENT: Final = 80
-INPUT_SERIES: Final = {
-    "error": ("pe-error-series-max", -1),
-    "warn": ("pe-warn-series-max", 5000),
-    "input": ("pe-input-series-max", 4000),
-}
-"""By series of stored policy engine inputs: the option that limits their number, and its default."""
+INPUT_SERIES: Final = {"error": "pe-error-series-max", "warn": "pe-warn-series-max", "input": "pe-input-series-max"}
+"""By series of stored policy engine inputs: the option that limits their number."""
 STOP_ALLOWANCE_MS: Final = 1_000
-CRM_RESTART_GRACE_MS: Final = 20_000
-"""Default of `crm-restart-grace`: how long the crm of a member may be absent because it is restarting. After that, the
-node counts as a node without a crm."""
-FIRST_SET: Final = FIRST_OPTIONS
-FALSE: Final = frozenset(("false", "off", "no", "n", "0"))
+
+
+def setting(document: etree._Element, name: str) -> Setting:
+    """Return a cluster option as all members read it."""
+    return Reader.agreed(document).option(name)
 
 
 def dc_deadtime_ms(document: etree._Element) -> int:
-    return duration_ms(option(document, "dc-deadtime"), DC_DEADTIME_MS)
+    return setting(document, "dc-deadtime").ms
 
 
 def recheck_interval_ms(document: etree._Element) -> int:
-    return duration_ms(option(document, "cluster-recheck-interval"), RECHECK_INTERVAL_MS)
+    return setting(document, "cluster-recheck-interval").ms
 
 
 def transition_delay_ms(document: etree._Element) -> int:
-    return duration_ms(option(document, "transition-delay"), 0)
+    return setting(document, "transition-delay").ms
 
 
 def shutdown_escalation_ms(document: etree._Element) -> int:
-    return duration_ms(option(document, "shutdown-escalation"), SHUTDOWN_ESCALATION_MS)
+    return setting(document, "shutdown-escalation").ms
 
 
 def crm_restart_grace_ms(document: etree._Element) -> int:
-    return duration_ms(option(document, "crm-restart-grace"), CRM_RESTART_GRACE_MS)
+    """Return how long the crm of a member may be absent because it is restarting."""
+    return setting(document, "crm-restart-grace").ms
 
 
 def watchdog_timeout_ms(document: etree._Element) -> int:
     """Return `fencing-watchdog-timeout`. 0 means never; negative means that the cluster derives the time."""
-    text = option(document, "fencing-watchdog-timeout") or "0"
-    if text.startswith("-"):
-        return -1
-    return duration_ms(text, 0)
+    timeout = setting(document, "fencing-watchdog-timeout")
+    return -1 if timeout.text.startswith("-") else timeout.ms
 
 
 def fencing_action(document: etree._Element) -> str:
-    return "off" if option(document, "fencing-action") in ("off", "poweroff") else "reboot"
+    return setting(document, "fencing-action").word
 
 
 def fencing_enabled(document: etree._Element) -> bool:
-    text = option(document, "fencing-enabled") or "true"
-    return text.lower() not in FALSE
+    return setting(document, "fencing-enabled").is_true
 
 
 def node_pending_ms(document: etree._Element) -> int:
     """Return how long the crm of a node may take to join after its messaging has. 0: this is not configured."""
-    return duration_ms(option(document, "node-pending-timeout"), 0)
+    return setting(document, "node-pending-timeout").ms
 
 
 def fences_unseen(document: etree._Element) -> bool:
     """Return whether nodes that were never seen are fenced, because they may run resources (`startup-fencing`)."""
-    return (option(document, "startup-fencing") or "true").lower() not in FALSE
+    return setting(document, "startup-fencing").is_true
 
 
 def cut_off_grace_ms(document: etree._Element, deadtime_ms: int) -> int:
@@ -90,48 +77,46 @@ def cut_off_grace_ms(document: etree._Element, deadtime_ms: int) -> int:
     with a difference of at most one keepalive. Within another `deadtime`, the other side has noticed the split, agreed
     on a view and decided to stop. The rest is for the stops themselves.
     """
-    return duration_ms(option(document, "cut-off-grace"), deadtime_ms + STOP_ALLOWANCE_MS)
+    grace = setting(document, "cut-off-grace")
+    return grace.ms if grace.is_valid else deadtime_ms + STOP_ALLOWANCE_MS
 
 
 def start_failure_is_fatal(document: etree._Element) -> bool:
-    return (option(document, "start-failure-is-fatal") or "true").lower() not in FALSE
+    return setting(document, "start-failure-is-fatal").is_true
 
 
 def probes_at_startup(document: etree._Element) -> bool:
     """Return whether the cluster probes each resource on each member where it has no history."""
     limits = xml.elements(xml.section(document, "constraints"), "rsc_location")
     limited = any(each.get("resource-discovery", "always") != "always" for each in limits)
-    return not limited and (option(document, "enable-startup-probes") or "true").lower() not in FALSE
+    return not limited and setting(document, "enable-startup-probes").is_true
 
 
 def ignores_quorum(document: etree._Element) -> bool:
     """Return whether a part of the cluster goes on without quorum."""
-    return (option(document, "no-quorum-policy") or "").lower() == "ignore"
+    return setting(document, "no-quorum-policy").word == "ignore"
 
 
 def shutdown_lock(document: etree._Element) -> bool:
     """Return whether resources wait for a node that was shut down cleanly."""
-    return (option(document, "shutdown-lock") or "false").lower() not in FALSE
+    return setting(document, "shutdown-lock").is_true
 
 
 def input_series_max(document: etree._Element, series: str) -> int:
     """Return how many inputs of decisions are kept per series (`error`, `warn`, `input`). Negative: all."""
-    name, default = INPUT_SERIES[series]
-    return number(option(document, name), default)
+    return setting(document, INPUT_SERIES[series]).number
 
 
 def node_action_limit(document: etree._Element) -> int:
     """Return how many operations a node may run at a time. 0: the node's own limit applies."""
-    return max(0, number(option(document, "node-action-limit"), 0))
+    return max(0, setting(document, "node-action-limit").number)
 
 
 def load_threshold_percent(document: etree._Element) -> int:
     """Return the processor load above which a node gets half as many operations at a time. 0: never."""
-    text = (option(document, "load-threshold") or "").strip().removesuffix("%")
-    return number(text, LOAD_THRESHOLD_PERCENT)
+    return setting(document, "load-threshold").number
 
 
 def fencing_max_attempts(document: etree._Element) -> int:
-    text = option(document, "fencing-max-attempts") or ""
-    found = number(text, FENCING_MAX_ATTEMPTS)
-    return found if found > 0 else FENCING_MAX_ATTEMPTS
+    attempts = setting(document, "fencing-max-attempts").number
+    return attempts if attempts > 0 else default_of("fencing-max-attempts").number

@@ -11,9 +11,9 @@ from typing import Final
 
 from crm.api import errors
 from crm.api.errors import ApiError
-from crm.cib import nvpairs, xml
+from crm.cib import nvpairs, rules_in_effect, xml
 from crm.cib.operations import Kind, Operation
-from crm.controller import properties
+from crm.cib.settings import Reader
 from crm.daemon.replication import Replication
 from crm.daemon.xml_attribute import attribute
 from crm.version import VERSION
@@ -43,15 +43,27 @@ async def name_software(cib: Replication) -> None:
     Clients of Pacemaker wait for this entry before they do anything.
     """
     wanted = {"dc-version": DC_VERSION, "cluster-infrastructure": "vigil"}
-    if all(properties.option(cib.document, name) == value for name, value in wanted.items()):
+    settings = Reader.agreed(cib.document)
+    if all(settings.option(name).given == value for name, value in wanted.items()):
         return
-    holder = properties.FIRST_SET
+    holder = nvpairs.FIRST_OPTIONS
     pairs = "".join(f'<nvpair id="{holder}-{name}" name="{name}" value="{value}"/>' for name, value in wanted.items())
     text = f'<crm_config><cluster_property_set id="{holder}">{pairs}</cluster_property_set></crm_config>'
     try:
         await cib.request(Operation(Kind.MODIFY, xml=text, scope="crm_config", allow_create=True), automatic=True)
     except ApiError as error:
         _log.warning("the configuration does not say yet which software runs the cluster: %s", error)
+
+
+async def record_rules(cib: Replication, now: int) -> None:
+    """Tell the members which rules hold at the time of a decision, if that has changed."""
+    change = rules_in_effect.correction(cib.document, now)
+    if change is None:
+        return
+    try:
+        await cib.request(change, automatic=True)
+    except ApiError as error:
+        _log.warning("the configuration does not say yet which rules are in effect: %s", error)
 
 
 async def use_features(cib: Replication, feature_set: str) -> None:

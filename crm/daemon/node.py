@@ -389,6 +389,7 @@ class Node:
         client = self.group.client
         unstated = client is not None and client.has_watchdog and not self.fencing.watchdogs.is_stated
         self.deciding.ask(wanted, text, self.fencing.refused, unstated_watchdog=unstated)
+        self._tasks.start(automatic_changes.record_rules(self.cib, self.deciding.last.epoch_s))
 
     def _on_synchronised(self, *, quorate: bool) -> None:
         self.cib.synchronised(quorate=quorate)

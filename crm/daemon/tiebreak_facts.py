@@ -5,7 +5,7 @@ a node that has lost this network must not fence the others (`messaging.network_
 
 The second fact is a number for what this node runs. It is sent if the tie-breaker prefers the side that runs more
 (`prefer = "resources"`). The number is the sum of the priorities of the active resources, as `priority-fencing-delay`
-counts them: a resource's own `priority`, or else that of its group, clone or bundle, or else that of `rsc_defaults`.
+counts them: a resource's own `priority`, or else the one that it inherits.
 Messaging gets the number whenever it changes.
 """
 
@@ -17,7 +17,7 @@ from collections.abc import Iterable
 from lxml import etree
 
 from crm.cib import xml
-from crm.controller import properties
+from crm.cib.settings import Reader
 from messaging.client import MessagingClient, QueryFailed
 
 _log = logging.getLogger("vigil")
@@ -30,28 +30,8 @@ def weight(document: etree._Element, active: Iterable[str]) -> int:
     if resources is None or not names:
         return 0
     by_id = {primitive.get("id", ""): primitive for primitive in resources.iter("primitive")}
-    default = _priority(xml.section(document, "rsc_defaults"))
-    return sum(_effective(by_id[name], resources, default or 0) for name in names if name in by_id)
-
-
-def _effective(primitive: etree._Element, resources: etree._Element, default: int) -> int:
-    element: etree._Element | None = primitive
-    while element is not None and element is not resources:
-        found = _priority(element)
-        if found is not None:
-            return max(0, found)
-        element = element.getparent()
-    return max(0, default)
-
-
-def _priority(element: etree._Element | None) -> int | None:
-    if element is None:
-        return None
-    for holder in element.iterchildren("meta_attributes"):
-        for pair in holder.iterchildren("nvpair"):
-            if pair.get("name") == "priority":
-                return properties.number(pair.get("value"), 0)
-    return None
+    reader = Reader.agreed(document)
+    return sum(max(0, reader.meta(by_id[name], "priority").number) for name in names if name in by_id)
 
 
 class TiebreakFacts:

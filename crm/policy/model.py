@@ -24,6 +24,7 @@ from enum import IntEnum, StrEnum
 from typing import TYPE_CHECKING, TypeAlias
 
 from crm.cib.history import HistoryEntry as HistoryEntry
+from crm.cib.lenient import INFINITY as INFINITY
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -32,8 +33,6 @@ if TYPE_CHECKING:
     from crm.policy.constraints.model import Colocation
     from crm.policy.digests import DigestStore
     from crm.policy.opconfig import Operations
-
-INFINITY = 1_000_000
 
 
 class Role(IntEnum):
@@ -502,37 +501,37 @@ class ClusterOptions:
     Interval options are kept as text where the graph copies them.
     """
 
-    fencing_refused: frozenset[str] = frozenset()  # living nodes that the fencing budget spares
-    never_quorate: frozenset[str] = frozenset()  # members that a part with quorum may take for off
-    no_quorum_policy: str = "stop"  # effective: fence already degraded where it must (spec: Without quorum)
-    symmetric: bool = True
-    maintenance_mode: bool = False
-    stop_all_resources: bool = False
-    start_failure_is_fatal: bool = True
-    enable_startup_probes: bool = True
-    fencing_enabled: bool = True
-    fencing_action: str = "reboot"
-    fencing_timeout: str = "60s"
-    have_watchdog: bool = False
-    concurrent_fencing: bool = True
-    startup_fencing: bool = True
-    priority_fencing_delay_ms: int = 0
-    node_pending_timeout_ms: int = 0
-    fence_remote_without_quorum: bool = False
-    cluster_delay: str = "60s"
-    batch_limit: str = "0"
-    migration_limit: str = "-1"
-    stop_removed_resources: bool = True
-    cancel_removed_actions: bool = True
-    shutdown_lock: bool = False
-    shutdown_lock_limit_ms: int = 0
-    placement_strategy: str = "default"
-    health_strategy: str = "none"
-    health_base: int = 0
-    health_green: int = 0
-    health_yellow: int = 0
-    health_red: int = -INFINITY
-    cluster_name: str | None = None
+    fencing_refused: frozenset[str]  # living nodes that the fencing budget spares
+    never_quorate: frozenset[str]  # members that a part with quorum may take for off
+    no_quorum_policy: str  # effective: fence already degraded where it must (spec: Without quorum)
+    symmetric: bool
+    maintenance_mode: bool
+    stop_all_resources: bool
+    start_failure_is_fatal: bool
+    enable_startup_probes: bool
+    fencing_enabled: bool
+    fencing_action: str
+    fencing_timeout: str
+    have_watchdog: bool
+    concurrent_fencing: bool
+    startup_fencing: bool
+    priority_fencing_delay_ms: int
+    node_pending_timeout_ms: int
+    fence_remote_without_quorum: bool
+    cluster_delay: str
+    batch_limit: str
+    migration_limit: str
+    stop_removed_resources: bool
+    cancel_removed_actions: bool
+    shutdown_lock: bool
+    shutdown_lock_limit_ms: int
+    placement_strategy: str
+    health_strategy: str
+    health_base: int
+    health_green: int
+    health_yellow: int
+    health_red: int
+    cluster_name: str | None
 
 
 @dataclass(slots=True, frozen=True)

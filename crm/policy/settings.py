@@ -1,6 +1,6 @@
 """Tells which value of a setting is in effect, and why another one is not.
 
-Theory of operation. The sets are read and ordered as for a decision (`crm.policy.nvpairs`). The current name of an
+Theory of operation. The sets are read and ordered as for a decision (`crm.cib.settings`). The current name of an
 option goes before its older one. A rule about the time is evaluated. A rule about a node, an agent or an operation is
 meant to hold only sometimes, so its values neither override others nor count as overridden.
 
@@ -15,11 +15,12 @@ from enum import IntEnum
 from typing import TYPE_CHECKING, Final
 
 from crm.cib import nvpairs, xml
-from crm.cib.options import CLONE_META, spellings
+from crm.cib.lenient import parse_boolean
+from crm.cib.nvsets import NvSet, read_sets
+from crm.cib.options import CLONE_META, ENABLE_ACL, spellings
 from crm.cib.report import ReportItem, Severity
-from crm.policy.nvpairs import NvSet, read_sets
-from crm.policy.rules import Context, passes
-from crm.policy.values import parse_boolean
+from crm.cib.rules import Context, passes
+from crm.cib.settings import Reader
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -47,12 +48,11 @@ class Settings:
     def __init__(self, document: _Element, now: int | None = None) -> None:
         self._document = document
         self._now = int(time.time()) if now is None else now
+        self._reader = Reader(document, self._now)
 
     def option(self, name: str) -> str | None:
         """Return the value of a cluster option, by any of its names; None if the default applies."""
-        section = xml.section(self._document, "crm_config")
-        found = None if section is None else self._winner(section, nvpairs.OPTIONS, name)
-        return None if found is None or found[2].lower() == "#default" else found[2]
+        return self._reader.option(name).given
 
     def own(self, owner: _Element, tag: str, name: str) -> str | None:
         """Return an object's own value in its sets of one kind; None if it has none now."""
@@ -67,12 +67,12 @@ class Settings:
     def validity(self, rule: _Element | None) -> Validity:
         """Return when a rule holds. None stands for a set without a rule."""
         if rule is not None and (reference := rule.get("id-ref")):
-            rule = self._resolve("rule", reference)
+            rule = self._reader.resolve("rule", reference)
         if rule is None:
             return Validity.NOW
         if any(True for _ in rule.iter("expression", "rsc_expression", "op_expression")):
             return Validity.DEPENDS
-        context = Context(self._now, resolve=self._resolve)
+        context = Context(self._now, resolve=self._reader.resolve)
         if passes(rule, context):
             return Validity.NOW
         return Validity.LATER if context.changes or rule.find(".//date_spec") is not None else Validity.ENDED
@@ -100,6 +100,8 @@ class Settings:
     def _rule(self, pair: _Element) -> str:
         rule = pair.find("../rule")
         validity = self.validity(rule)
+        if rule is not None and pair.get("name") == ENABLE_ACL and pair.find(f"../../{nvpairs.OPTIONS}") is not None:
+            return "" if self._reader.option(ENABLE_ACL).pair is pair else ": it cannot depend on a rule"
         if rule is None or validity < Validity.LATER:
             return ""
         name = rule.get("id") or rule.get("id-ref")
@@ -143,7 +145,7 @@ class Settings:
 
     def _with_template(self, member: _Element) -> Iterator[_Element]:
         yield member
-        if (name := member.get("template")) and (template := self._resolve("template", name)) is not None:
+        if (name := member.get("template")) and (template := self._reader.resolve("template", name)) is not None:
             yield template
 
     def _differs(self, owners: Iterable[_Element], tag: str, pair: _Element) -> bool:
@@ -153,15 +155,12 @@ class Settings:
 
     def _winner(self, owner: _Element, tag: str, name: str) -> tuple[NvSet, str, str] | None:
         """Return set, name and value of an object's own setting; None if it has none now."""
-        every = read_sets(owner, tag, self._resolve, nvpairs.FIRST_OPTIONS if tag == nvpairs.OPTIONS else None)
+        every = read_sets(owner, tag, self._reader.resolve, nvpairs.FIRST_OPTIONS if tag == nvpairs.OPTIONS else None)
         sets = [each for each in every if self.validity(each.rule) is Validity.NOW]
         found = (
             (each, *pair) for word in spellings(name, tag) for each in sets for pair in each.pairs if pair[0] == word
         )
         return next(found, None)
-
-    def _resolve(self, tag: str, identity: str) -> _Element | None:
-        return next((each for each in self._document.iter(tag) if each.get("id") == identity), None)
 
 
 def _same(one: str, other: str) -> bool:

@@ -22,7 +22,7 @@ from crm.api import errors
 from crm.api.errors import ApiError, ErrorItem
 from crm.api.node_names import spelled
 from crm.api.users import groups_of
-from crm.cib import acl, compressed, operations, schema, verify, xml
+from crm.cib import acl, compressed, operations, rules_in_effect, schema, verify, xml
 from crm.cib.editor import IdIndex
 from crm.cib.settling import settled
 from crm.cib.upgrade_for_clients import resolved
@@ -103,7 +103,7 @@ class DocumentTarget:
     ) -> dict[str, str]:
         document, user = self.load(), user or self.user
         asked, _ = resolved(document, _operation(operation, steps, fields))
-        if items := schema.unknown_in(document, asked):
+        if items := schema.unknown_in(document, asked) or rules_in_effect.brought_by(document, asked):
             raise _error(operations.Refusal(operations.Code.INVALID, items[0].message, tuple(items)))
         ids = IdIndex(document)
         change = settled(document, ids, asked)

@@ -11,7 +11,7 @@ from lxml import etree
 from crm.api import errors
 from crm.api.errors import ApiError, ErrorItem
 from crm.api.server import Call
-from crm.cib import member_names, operations, prepared, schema, unsupported, without_fencing, xml
+from crm.cib import member_names, operations, prepared, rules_in_effect, schema, unsupported, without_fencing, xml
 from crm.cib.acl import too_costly
 from crm.cib.editor import IdIndex
 from crm.cib.operation_types import MAX_STEPS
@@ -151,6 +151,7 @@ def _admit(
     members = {str(number): name for number, name in settings.nodes}
     if items := (
         schema.unknown_in(document, operation)
+        or rules_in_effect.brought_by(document, operation)
         or unsupported.brought_by(document, operation)
         or member_names.brought_by(document, operation, members)
     ):

@@ -10,6 +10,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from crm.cib.options import UNIQUE_STANDARDS
+from crm.cib.settings import wants_unique
 from crm.policy.model import Clone, Resource
 from crm.policy.resources.meta import check_target_role, interpret
 from crm.policy.values import parse_count, truthy
@@ -94,8 +96,7 @@ def _read_counts(builder: Builder, clone: Clone, element: _Element) -> None:
     meta = clone.meta
     clone.promotable = truthy(meta.get("promotable")) or element.tag == "master"
     clone.clone_node_max = parse_count(meta.get("clone-node-max"), 1)
-    unique = meta.get("globally-unique")
-    clone.unique = truthy(unique) if unique is not None else clone.clone_node_max > 1
+    clone.unique = wants_unique(meta)
     clone.clone_max = parse_count(meta.get("clone-max"), max(1, len(builder.state.nodes)))
     most = most_instances(len(builder.state.nodes), clone.clone_node_max, clone.clone_max)
     if clone.clone_max > most:
@@ -126,7 +127,7 @@ def _fits_agents(builder: Builder, clone: Clone, child: _Element) -> bool:
             "error", "not-promotable", clone.xml, f"{clone.id}: only ocf agents are promotable; the clone is ignored"
         )
         return False
-    if clone.unique and any(standard not in ("ocf", "stonith") for standard in standards):
+    if clone.unique and any(standard not in UNIQUE_STANDARDS for standard in standards):
         message = f"{clone.id}: its agent cannot be globally unique; the clone is anonymous"
         report("warning", "not-unique", clone.xml, message, attribute="globally-unique")
         clone.unique = False

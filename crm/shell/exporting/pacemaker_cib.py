@@ -12,6 +12,7 @@ from typing import Final
 from lxml import etree
 
 from crm.cib import options, schema, values, xml
+from crm.cib.ownership import OF_THE_DAEMONS
 from crm.cib.report import Severity
 from crm.cib.upgrades import Conversion
 from crm.policy.model import Clone
@@ -34,8 +35,6 @@ LEAST: Final = {"cluster-ipc-limit": 1, "fencing-max-attempts": 1, "migration-th
 """Smallest values that Pacemaker takes."""
 META_ONLY_HERE: Final = frozenset(("failure-expiry", "probes"))
 """Options of resources and alerts that Pacemaker does not have."""
-OF_THE_CLUSTER: Final = frozenset(("cluster-infrastructure", "dc-version", "have-watchdog", "last-lrm-refresh"))
-"""Properties that a running cluster writes itself."""
 _REQUIRES: Final = (
     "meta_attributes/nvpair[@name='requires'][contains(translate(@value, 'FENCIG', 'fencig'), 'fencing')]"
 )
@@ -155,7 +154,7 @@ def _properties(cib: etree._Element) -> Iterator[str]:
         elif _too_small(pair):
             _drop(pair)
             yield f"property {name}={pair.get('value')}: Pacemaker refuses this value, so its default applies"
-        elif name in OF_THE_CLUSTER or name == "remove-after-stop":  # That has no effect here, and is deprecated there.
+        elif name in OF_THE_DAEMONS or name == "remove-after-stop":  # That has no effect here, and is deprecated there.
             _drop(pair)
         elif option is not None:
             # Pacemaker 2.1 lacks the newest names, and 3.0 has dropped those that begin with "crmd-".

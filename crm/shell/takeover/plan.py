@@ -7,11 +7,11 @@ from collections.abc import Iterator, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Final
 
 from lxml import etree
 
 from crm import config as configuration
+from crm.cib.ownership import OF_THE_DAEMONS
 from crm.editing.review import lock_manager
 from crm.policy.model import Primitive
 from crm.policy.render.summary import Summary
@@ -23,8 +23,6 @@ from crm.shell.session import ShellError
 from crm.shell.takeover import carried, guard, pacemaker, programs, remotes, sbd
 from crm.shell.takeover.carried import Carried
 from fencing.poison import settings
-
-OF_PACEMAKER: Final = frozenset(("cluster-infrastructure", "dc-version", "have-watchdog", "last-lrm-refresh"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,7 +178,7 @@ def for_vigil(cib: etree._Element, ids: dict[str, str]) -> etree._Element:
     assert options is not None, "a CIB of a running cluster has this section"
     for pair in list(options.iterfind("cluster_property_set/nvpair")):
         parent = pair.getparent()
-        if parent is not None and pair.get("name") in (*OF_PACEMAKER, "maintenance-mode"):
+        if parent is not None and pair.get("name") in (*OF_THE_DAEMONS, "maintenance-mode"):
             parent.remove(pair)
     first = options.find("cluster_property_set")
     if first is None:

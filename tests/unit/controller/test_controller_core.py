@@ -10,12 +10,12 @@ from controller_world import NOTHING, Node, World, crm_event, fence_then_start, 
 from lxml import etree
 
 from crm.cib import xml
+from crm.cib.settings import default_of
 from crm.controller import status
 from crm.controller.dc import RECHECK_LEAST_MS, RECHECK_MARGIN_MS, SLOW_STOP_MS
 from crm.controller.effects import Decide, Forget, KeepAttributes, Record
 from crm.controller.graph import ResourceDefinition, parse
 from crm.controller.messages import Changes, CibCopy
-from crm.controller.properties import CRM_RESTART_GRACE_MS
 from crm.controller.results_of_dc import cleared_failures
 from crm.controller.shutdown import LAST_MESSAGES_MS
 from crm.controller.types import OperationReport, Settings
@@ -164,7 +164,7 @@ def test_an_absent_crm_is_given_its_grace_before_anything_is_decided() -> None:
     assert decided == 1
     assert status_of(world.nodes[1], "n2")["crmd"] == "online"
     assert world.nodes[1].controller.state == "S_INTEGRATION"
-    world.pass_time(CRM_RESTART_GRACE_MS - 1)
+    world.pass_time(default_of("crm-restart-grace").ms - 1)
     assert status_of(world.nodes[1], "n2")["crmd"] == "online"
     world.pass_time(2)
     state = status_of(world.nodes[1], "n2")
@@ -245,7 +245,7 @@ def test_a_node_that_vanished_and_does_not_come_back_is_fenced_after_its_grace()
     world.pass_time(1000)
     world.install(1)
     assert world.nodes[1].fences == []
-    world.pass_time(CRM_RESTART_GRACE_MS - 999)
+    world.pass_time(default_of("crm-restart-grace").ms - 999)
     assert [fence.target for fence in world.nodes[1].fences] == ["n2"]
 
 
@@ -266,7 +266,7 @@ def test_two_nodes_with_one_crm_block_changes_only_for_the_grace() -> None:
     assert world.nodes[1].synced and world.nodes[2].synced
     world.install(1, 2, group=[1])
     assert not world.nodes[1].synced
-    world.pass_time(CRM_RESTART_GRACE_MS + 1)
+    world.pass_time(default_of("crm-restart-grace").ms + 1)
     assert world.nodes[1].synced
 
 

@@ -17,7 +17,8 @@ from controller_world import (
 )
 from lxml import etree
 
-from crm.controller import properties, status
+from crm.cib.settings import default_of
+from crm.controller import status
 from crm.controller.effects import Forget
 from crm.controller.graph import ResourceDefinition
 from crm.controller.types import OperationReport, Settings
@@ -197,5 +198,5 @@ def test_a_lost_node_that_is_a_member_again_is_fenced_only_if_its_crm_does_not_j
     assert world.nodes[1].fences == []
     if joins:
         world.install(1, 2)
-    world.pass_time(properties.DC_DEADTIME_MS)
+    world.pass_time(default_of("dc-deadtime").ms)
     assert bool(world.nodes[1].fences) is not joins

@@ -8,6 +8,7 @@ from lxml import etree
 from crm.attributes import values
 from crm.cib import xml
 from crm.cib.connections import MAX_REPLICAS, containers
+from crm.cib.lenient import parse_score
 from crm.controller import failures, properties
 from crm.daemon.tiebreak_facts import weight
 from fencing.cluster.configuration import read_configuration
@@ -36,11 +37,12 @@ def document(value: str) -> etree._Element:
 def test_an_invalid_number_counts_as_absent(value: str) -> None:
     root = document(value)
     assert properties.node_action_limit(root) == 0
-    assert properties.load_threshold_percent(root) == properties.LOAD_THRESHOLD_PERCENT
-    assert properties.fencing_max_attempts(root) == properties.FENCING_MAX_ATTEMPTS
+    assert properties.load_threshold_percent(root) == 80
+    assert properties.fencing_max_attempts(root) == 10
     assert properties.input_series_max(root, "input") == 4000
     assert failures.increment(value) == "1"
-    assert weight(root, ["d"]) == 0
+    priority = parse_score(value) or 0  # as the policy engine reads it
+    assert weight(root, ["d"]) == max(0, priority)
     known = read_configuration(root, {}, 0)
     assert [device.priority for device in known.devices] == [0]
     assert known.levels == ()

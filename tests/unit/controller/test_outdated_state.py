@@ -7,9 +7,9 @@ from controller_world import NOTHING, crm_event, graph, status_of, two
 from lxml import etree
 from test_controller_core import shutdown_policy, start_web_on, trio
 
+from crm.cib.settings import default_of
 from crm.controller import status
 from crm.controller.dc import MAX_OVERTAKEN
-from crm.controller.properties import CRM_RESTART_GRACE_MS
 
 
 @pytest.mark.parametrize("delivered", range(5))
@@ -19,7 +19,7 @@ def test_a_fenced_member_without_a_crm_is_never_pending(delivered: int) -> None:
     seen: list[tuple[str | None, str | None]] = []
     world.policy = lambda document: fence_without_crm(document, seen)
     world.install(1, 2, 3, group=[1, 3])
-    world.pass_time(CRM_RESTART_GRACE_MS + 1)
+    world.pass_time(default_of("crm-restart-grace").ms + 1)
     world.install(1, 2, 3, group=[1, 3], deliver=False)
     world.deliver(delivered)
     while world.nodes[1].fences:
@@ -97,5 +97,5 @@ def test_no_node_is_unfenced_while_an_awaited_one_may_be_beyond_a_split(in_view:
     else:
         world.install(1, abrupt=True)
     assert [each.action for each in one.fences] == (["on"] if in_view else [])
-    world.pass_time(CRM_RESTART_GRACE_MS + 1)
+    world.pass_time(default_of("crm-restart-grace").ms + 1)
     assert [each.action for each in one.fences] == ["on"]
