@@ -14,18 +14,14 @@ from __future__ import annotations
 
 from collections import deque
 from dataclasses import dataclass, field
-from typing import Final
-
-DEFAULT_SHOTS: Final = 3
-DEFAULT_WINDOW_MS: Final = 10 * 60_000
 
 
 @dataclass(slots=True)
 class Budget:
     """The budget for the fencing of living nodes. `shots` 0 means no limit."""
 
-    shots: int = DEFAULT_SHOTS
-    window_ms: int = DEFAULT_WINDOW_MS
+    shots: int
+    window_ms: int
     _spent: deque[tuple[int, str]] = field(default_factory=deque)
     """Times at which living nodes were fenced, with their names."""
 

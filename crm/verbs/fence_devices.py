@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Collection, Iterator
 from typing import Final
 
@@ -44,7 +45,7 @@ def _levels(root: etree._Element, only: Collection[str] | None) -> Iterator[Repo
     levels = list(xml.elements(xml.section(root, "fencing-topology"), "fencing-level"))
     if not levels:
         return
-    configuration = read_configuration(root, {}, 0)
+    configuration = read_configuration(root, {}, int(time.time()))
     devices = {device.id: device for device in configuration.devices}
     for element in levels:
         target, names = element.get("target", ""), element.get("devices", "").replace(",", " ").split()

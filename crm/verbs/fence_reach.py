@@ -6,6 +6,7 @@ plans the fencing of each node as the fencer would (`fencing.cluster.review`), f
 
 from __future__ import annotations
 
+import time
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
@@ -52,7 +53,7 @@ def without_watchdog(answer: Mapping[str, Any], members: Iterable[str]) -> froze
 
 def without_device(cib: etree._Element) -> bool:
     """Return whether fencing is enabled without a device or a watchdog. The cluster then starts no resources."""
-    configuration = read_configuration(cib, {}, 0)
+    configuration = read_configuration(cib, {}, int(time.time()))
     return configuration.enabled and not _has_means(configuration)
 
 

@@ -13,7 +13,7 @@ attribute, and not before.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final, cast
 
@@ -22,9 +22,11 @@ from lxml import etree
 from agents.types import AgentId
 from crm.cib import xml
 from crm.cib.inventory import Inventory
+from crm.cib.nvpairs import PARAMETERS
+from crm.cib.rules import Context, passes
+from crm.cib.settings import Reader
 from crm.cib.states import State, last_known_state
 from crm.controller import properties
-from crm.controller.durations import duration_ms
 from fencing import topology
 from fencing.cluster.owners import with_owner
 from fencing.devices import AgentAbilities, Device, Problem, read
@@ -64,12 +66,16 @@ def read_configuration(
     abilities: Mapping[AgentId, AgentAbilities],
     epoch_s: int,
     inventory: Inventory | None = None,
+    *,
+    agreed: bool = False,
 ) -> FenceConfiguration:
     """Return the fence devices, topology levels and options of a CIB.
 
     `abilities`: what each agent can do. An agent without an entry counts as one with the usual actions. `epoch_s`: the
-    time at which rules must hold. `inventory`: that of the document, if the caller has it.
+    time at which rules must hold. `inventory`: that of the document, if the caller has it. `agreed`: the DC's time
+    counts for settings, as in a daemon.
     """
+    settings = Reader.agreed(document, epoch_s) if agreed else Reader(document, epoch_s)
     inventory = inventory or Inventory.of(document)
     listed = {node.get("uname", ""): node for node in _nodes(document)}
     connected, remotes = inventory.remote_nodes, inventory.remote_machines
@@ -79,23 +85,24 @@ def read_configuration(
         if node.get("type") != "remote" and name not in connected
     }
     attributes = {
-        name: values(document, listed[name], "instance_attributes", epoch_s) if name in listed else {}
+        name: settings.all_own(listed[name], PARAMETERS) if name in listed else {}
         for name in (*nodes, *sorted(remotes))
     }
     devices: list[Device] = []
     problems: list[Problem | LevelProblem] = []
     agents: set[AgentId] = set()
-    for primitive in _enabled(document, inventory.fence_devices):
-        agent = AgentId("stonith", "", _definition(document, primitive).get("type", ""))
+    for primitive in inventory.fence_devices:
+        if settings.meta(primitive, "target-role").word == "stopped":
+            continue
+        agent = AgentId("stonith", "", settings.definition(primitive).get("type", ""))
         agents.add(agent)
-        meta = values(document, primitive, "meta_attributes", epoch_s)
         device, mistakes = read(
             primitive.get("id", ""),
             agent,
-            values(document, primitive, "instance_attributes", epoch_s),
-            priority=properties.number(meta.get("priority"), 0),
+            settings.parameters(primitive),
+            priority=settings.meta(primitive, "priority").number,
             abilities=abilities.get(agent),
-            unfences=meta.get("provides", "").lower() == "unfencing",
+            unfences=settings.meta(primitive, "provides").word == "unfencing",
             barred=_barred(document, primitive, nodes, attributes, epoch_s),
         )
         devices.append(device)
@@ -104,7 +111,8 @@ def read_configuration(
         (level.get("id", ""), {str(key): str(value) for key, value in level.attrib.items()})
         for level in xml.elements(xml.section(document, "fencing-topology"), "fencing-level")
     )
-    limit = properties.option(document, "fencing-timeout") or properties.option(document, "stonith-timeout")
+    limit = settings.option("fencing-timeout")
+    watchdog = settings.option("fencing-watchdog-timeout")
     owned = [with_owner(device, attributes, levels, remotes) for device in devices]
     problems += [problem for _, problem in owned if problem is not None]
     return FenceConfiguration(
@@ -113,11 +121,11 @@ def read_configuration(
         attributes=attributes,
         problems=(*problems, *wrong),
         agents=frozenset(agents),
-        timeout_ms=duration_ms(limit, 0),
-        watchdog=properties.watchdog_timeout_ms(document) != 0,
+        timeout_ms=limit.ms if limit.is_valid else 0,
+        watchdog=watchdog.text.startswith("-") or watchdog.ms > 0,
         remotes=remotes,
-        enabled=properties.fencing_enabled(document),
-        action=FenceAction(properties.fencing_action(document)),
+        enabled=settings.option("fencing-enabled").is_true,
+        action=FenceAction(settings.option("fencing-action").word),
     )
 
 
@@ -133,64 +141,8 @@ def where_running(document: etree._Element) -> dict[str, str]:
     return found
 
 
-def values(document: etree._Element, element: etree._Element, kind: str, epoch_s: int = 0) -> dict[str, str]:
-    """Return names and values of the nvpairs in sets of this kind, as the policy engine reads them.
-
-    The resource's own values override those of its template. `epoch_s`: the time at which rules must hold.
-    """
-    found: dict[str, str] = {}
-    holders = list(element.iterchildren(kind))
-    if len(holders) > 1 or any(part.get("id-ref") or part.tag == "rule" for each in holders for part in each.iter("*")):
-        found = _evaluated(document, element, kind, epoch_s)
-    else:
-        for pair in holders[0].iterchildren("nvpair") if holders else ():
-            found.setdefault(pair.get("name", ""), pair.get("value", ""))
-    name = element.get("template")
-    resources = xml.section(document, "resources")
-    for template in () if name is None else xml.elements(resources, "template"):
-        if template.get("id") == name:
-            for key, value in values(document, template, kind, epoch_s).items():
-                found.setdefault(key, value)
-    return found
-
-
-def _evaluated(document: etree._Element, element: etree._Element, kind: str, epoch_s: int) -> dict[str, str]:
-    """Return the values of an element that has several sets, rules, or references to other sets (`id-ref`)."""
-    # Few devices have these, and the import loads a large part of the policy engine.
-    from crm.policy.nvpairs import apply_sets, read_sets
-    from crm.policy.rules import Context
-
-    def resolve(tag: str, wanted: str) -> etree._Element | None:
-        found = [each for each in document.iter(tag) if each.get("id") == wanted]
-        return found[0] if len(found) == 1 else None
-
-    table: dict[str, str] = {}
-    apply_sets(read_sets(element, kind, resolve), Context(epoch_s), table)
-    return table
-
-
 def _nodes(document: etree._Element) -> Iterator[etree._Element]:
     yield from xml.elements(xml.section(document, "nodes"), "node")
-
-
-def _enabled(document: etree._Element, devices: Iterable[etree._Element]) -> Iterator[etree._Element]:
-    """Yield the fence devices that are not stopped by their `target-role`."""
-    resources = xml.section(document, "resources")
-    for primitive in devices:
-        role = ""
-        element: etree._Element | None = primitive
-        while element is not None and element is not resources:
-            role = role or values(document, element, "meta_attributes").get("target-role", "")
-            element = element.getparent()
-        if role.lower() != "stopped":
-            yield primitive
-
-
-def _definition(document: etree._Element, primitive: etree._Element) -> etree._Element:
-    """Return the element that names the agent: the resource's template, or else the resource."""
-    name = primitive.get("template")
-    templates = () if name is None else xml.elements(xml.section(document, "resources"), "template")
-    return next((template for template in templates if template.get("id") == name), primitive)
 
 
 def _barred(
@@ -208,9 +160,9 @@ def _barred(
         if location.get("node") in scores:
             scores[location.get("node", "")] += properties.number(location.get("score"), 0)
         for rule in location.iterchildren("rule"):
-            holds = _rule(rule, epoch_s)
             for name, identity in nodes.items():
-                if holds({"#uname": name, "#id": identity, "#kind": "cluster", **attributes[name]}):
+                known = {"#uname": name, "#id": identity, "#kind": "cluster", **attributes[name]}
+                if passes(rule, Context(epoch_s, attributes=known)):
                     scores[name] += properties.number(rule.get("score"), 0)
     return frozenset(name for name, score in scores.items() if score < 0)
 
@@ -225,10 +177,3 @@ def _is_about(location: etree._Element, device: str) -> bool:
         except re.error:
             return False
     return any(reference.get("id") == device for reference in location.iter("resource_ref"))
-
-
-def _rule(rule: etree._Element, epoch_s: int) -> Callable[[Mapping[str, str]], bool]:
-    # Few clusters have such a rule for a device, and the import loads a large part of the policy engine.
-    from crm.policy.rules import Context, passes
-
-    return lambda attributes: passes(rule, Context(epoch_s, attributes=attributes))

@@ -6,17 +6,18 @@ from __future__ import annotations
 
 from lxml import etree
 
-from crm.controller import properties
+from crm.cib.settings import Reader
 from crm.controller.durations import duration_ms
 from fencing.cluster.review import Facts
 
 
 def configured(document: etree._Element) -> Facts:
     """Return the facts that a CIB contains. All others need a running cluster."""
+    settings = Reader(document)
     return Facts(
-        enabled=properties.fencing_enabled(document),
+        enabled=settings.option("fencing-enabled").is_true,
         monitor_ms=_monitors(document),
-        delayed=duration_ms(properties.option(document, "priority-fencing-delay"), 0) > 0,
+        delayed=settings.option("priority-fencing-delay").ms > 0,
     )
 
 

@@ -28,7 +28,6 @@ from crm.api.errors import ApiError
 from crm.cib import xml
 from crm.cib.inventory import Inventory
 from crm.controller import properties
-from crm.controller.durations import duration_ms
 from crm.controller.effects import Fence
 from crm.daemon.clock import epoch_s, now_ms
 from crm.daemon.fencing.agents import CURIOSITY_S, FenceAgents
@@ -40,7 +39,7 @@ from crm.daemon.fencing.storage import Storage
 from crm.daemon.fencing.watchdogs import SelfFencing
 from crm.daemon.peers import Peers
 from crm.daemon.tasks import Tasks
-from fencing.budget import DEFAULT_SHOTS, DEFAULT_WINDOW_MS, Budget
+from fencing.budget import Budget
 from fencing.cluster.configuration import FenceConfiguration, read_configuration, where_running
 from fencing.cluster.registered import Registered
 from fencing.core import ENVIRONMENT, STATUS_OFF, STATUS_ON, Fencer
@@ -166,10 +165,9 @@ class Fencing:
         """Use the configuration, when this process starts and after each change."""
         self._document = self.watchdogs.document = document
         self._inventory = inventory
-        reactions = (properties.option(document, name) for name in ("fencing-reaction", "fence-reaction"))
-        self.news.panics = next((value for value in reactions if value), "stop") == "panic"
+        self.news.panics = properties.setting(document, "fencing-reaction").word == "panic"
         able = self._agents.known
-        known = self.registered.beside(read_configuration(document, able, epoch_s(), inventory), able)
+        known = self.registered.beside(read_configuration(document, able, epoch_s(), inventory, agreed=True), able)
         for problem in known.problems:
             if problem not in self._known.problems:
                 _log.warning("fencing: %s", problem)
@@ -178,9 +176,8 @@ class Fencing:
         self._known = known
         self.core.configure(known.devices, known.levels, known.attributes)
         self.core.watchdog = known.watchdog
-        shots = properties.number(properties.option(document, "fencing-budget"), DEFAULT_SHOTS)
-        self.budget.shots = shots if shots >= 0 else DEFAULT_SHOTS
-        self.budget.window_ms = duration_ms(properties.option(document, "fencing-budget-window"), DEFAULT_WINDOW_MS)
+        self.budget.shots = properties.setting(document, "fencing-budget").number
+        self.budget.window_ms = properties.setting(document, "fencing-budget-window").ms
         if self._agents.want(known.agents):
             self._tasks.start(self._learn(CURIOSITY_S))
         self.storage.on_devices(known.devices)

@@ -19,6 +19,7 @@ from dataclasses import asdict, fields
 from typing import Any, Final
 
 from crm.api.errors import ApiError
+from crm.cib.settings import default_of
 from crm.daemon.clock import epoch_s, now_ms
 from crm.daemon.fencing.evidence import Evidence
 from crm.daemon.fencing.host import FencingHost, rest_of_group
@@ -51,7 +52,7 @@ class FenceNews:
         members: Callable[[], dict[str, int]],
         spawn: Callable[[Coroutine[Any, Any, None]], asyncio.Task[Any]],
     ) -> None:
-        self.budget = Budget()
+        self.budget = Budget(default_of("fencing-budget").number, default_of("fencing-budget-window").ms)
         self.panics = False
         """Whether this node resets itself when it learns that it was fenced. Otherwise it leaves the cluster."""
         self.lives: dict[str, tuple[int, int]] = {}

@@ -130,7 +130,7 @@ class SelfFencing:
     @property
     def is_stated(self) -> bool:
         """Whether the configuration has `have-watchdog=true`."""
-        return self.document is not None and properties.option(self.document, "have-watchdog") == "true"
+        return self.document is not None and properties.setting(self.document, "have-watchdog").is_true
 
     async def tell_policy(self) -> None:
         """Write `have-watchdog` to the configuration if this node, the DC, has a watchdog."""

@@ -44,7 +44,7 @@ def test_an_invalid_number_counts_as_absent(value: str) -> None:
     priority = parse_score(value) or 0  # as the policy engine reads it
     assert weight(root, ["d"]) == max(0, priority)
     known = read_configuration(root, {}, 0)
-    assert [device.priority for device in known.devices] == [0]
+    assert [device.priority for device in known.devices] == [priority]
     assert known.levels == ()
 
 

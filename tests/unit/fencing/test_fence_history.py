@@ -109,4 +109,4 @@ def test_a_budget_is_free_again_when_its_window_has_moved_on() -> None:
     assert refusal.startswith("n1 is alive and is not fenced: within 10 min n1, n2 had to be fenced though alive")
     assert "it goes on in 400 s" in refusal
     assert budget.refuses("n1", 600_000) == ""
-    assert Budget(shots=0).refuses("n1", 0) == ""
+    assert Budget(shots=0, window_ms=600_000).refuses("n1", 0) == ""
