@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Final, Self
+from typing import TYPE_CHECKING, ClassVar, Final, Self
 
 from crm.commands.command import Author, Command, Departure, at_once
+from crm.commands.forms import Form
 from crm.policy.values import truthy
 from crm.verbs import attributes, maintenance, moves, nodes, quorum, tickets
 from crm.verbs.target import read
@@ -27,6 +28,13 @@ _TICKET_VERBS: Final = {
 class BeginMaintenance(Command[str]):
     """Leaves the cluster, a resource or a node alone. The result is the end, or "" without a `lifetime`."""
 
+    forms: ClassVar = (
+        Form("maintenance on", "Pause the automatic start and stop of the cluster"),
+        Form("maintenance on NAME", "Pause the automatic start and stop of {name}"),
+        Form("maintenance on --for LIFETIME", "Leave the cluster alone for {lifetime}"),
+        Form("maintenance on NAME --for LIFETIME", "Leave {name} alone for {lifetime}"),
+    )
+
     name: str | None = None
     lifetime: str = ""
 
@@ -44,6 +52,11 @@ class BeginMaintenance(Command[str]):
 class EndMaintenance(Command[None]):
     """Manages the cluster, a resource or a node again. Nothing counts as named, because any stop is a surprise."""
 
+    forms: ClassVar = (
+        Form("maintenance off", "End the maintenance of the cluster"),
+        Form("maintenance off NAME", "End the maintenance of {name}"),
+    )
+
     name: str | None = None
 
     def run(self, target: Target, author: Author) -> None:
@@ -54,7 +67,7 @@ class EndMaintenance(Command[None]):
 
 @dataclass(frozen=True)
 class SetAttribute(Command[None]):
-    """Sets an attribute of a node, or an option of the cluster."""
+    """Sets an attribute of a node, or an option of the cluster, as Pacemaker's tools do. `crm` has no form for it."""
 
     place: attributes.Place
     value: str
@@ -78,6 +91,25 @@ class SetAttribute(Command[None]):
 class ChangeTicket(Command[None]):
     """Changes a ticket of this site. `action`: grant, revoke, standby or activate."""
 
+    forms: ClassVar = (
+        Form(
+            "site ticket grant TICKET",
+            "Grant the ticket {ticket} to this site",
+            {"action": "grant"},
+            danger=True,
+            caution=(
+                "Only if no other site has this ticket. If two sites have it, each changes its own copy of the data, "
+                "and the changes of one site are lost. The cluster cannot see the other sites. So type on a node of "
+                "each one: `crm site ticket show {ticket}`. None may say that the ticket is granted."
+            ),
+        ),
+        Form("site ticket revoke TICKET", "Revoke the ticket {ticket}", {"action": "revoke"}, danger=True),
+        Form(
+            "site ticket standby TICKET", "Stop what depends on the ticket {ticket}", {"action": "standby"}, danger=True
+        ),
+        Form("site ticket activate TICKET", "Use the ticket {ticket} again", {"action": "activate"}),
+    )
+
     action: str
     ticket: str
 
@@ -88,6 +120,18 @@ class ChangeTicket(Command[None]):
 @dataclass(frozen=True)
 class UnblockQuorum(Command[quorum.Quorum]):
     """Stops waiting for nodes that were never seen."""
+
+    forms: ClassVar = (
+        Form(
+            "cluster quorum unblock",
+            "Let services run without the missing nodes",
+            danger=True,
+            caution=(
+                "Only if the missing nodes are off: look at the machines. If they still run, "
+                "two nodes write the same data, and damage it."
+            ),
+        ),
+    )
 
     def run(self, target: Target, author: Author) -> quorum.Quorum:
         return quorum.unblock(target)

@@ -1,14 +1,15 @@
-"""Define what every command has. Most commands only need `named` and `run`."""
+"""Define what every command has. Most commands only need `forms`, `named` and `run`."""
 
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass, fields
 from enum import StrEnum
 from typing import TYPE_CHECKING, ClassVar, Final, Generic, Self, TypeVar
 
 from crm.commands.costs import Cost, Kind
+from crm.commands.forms import Form
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.target import edit
 
@@ -46,6 +47,25 @@ class Command(ABC, Generic[T_co]):
 
     data_loss: ClassVar[Kind | None] = Kind.DATA
     """Kind of the cost if this command loses data. None: it waits for the data by itself."""
+    forms: ClassVar[tuple[Form, ...]] = ()
+    """The ways to type this command. The first one that fits is printed."""
+
+    @classmethod
+    def of(cls, form: Form, texts: Mapping[str, str]) -> Self:
+        """Return the command for what `form` has read."""
+        several = {each.name for each in fields(cls) if str(each.type).startswith("tuple")}  # type: ignore[arg-type]
+        return cls(**form.fixed, **{name: (text,) if name in several else text for name, text in texts.items()})
+
+    @property
+    def line(self) -> str:
+        """The command as people type it. Raise ValueError if it has options that only other clients have."""
+        compared = [each for each in fields(self) if each.compare]  # type: ignore[arg-type]
+        values = {each.name: getattr(self, each.name) for each in compared}
+        defaults = {each.name: each.default for each in compared}
+        for form in self.forms:
+            if line := form.line(values, defaults):
+                return line
+        raise ValueError(f"crm has no command for {self!r}")
 
     @property
     def named(self) -> tuple[str, ...]:

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Self
+from typing import TYPE_CHECKING, Any, ClassVar, Self
 
 from crm.commands.command import Author, Command, Departure, at_once
+from crm.commands.forms import Form
 from crm.verbs import nodes
 
 if TYPE_CHECKING:
@@ -45,6 +46,11 @@ class OnNodes(Command[None]):
 class Standby(OnNodes):
     """Moves all resources off nodes. `lifetime`: forever or reboot."""
 
+    forms: ClassVar = (
+        Form("node standby NAMES...", "Move everything off {names}"),
+        Form("node standby NAMES... LIFETIME"),
+    )
+
     lifetime: str = "forever"
 
     @property
@@ -59,6 +65,8 @@ class Standby(OnNodes):
 class Online(OnNodes):
     """Ends the standby of nodes."""
 
+    forms: ClassVar = (Form("node online NAMES...", "Let {names} run services again"),)
+
     def run(self, target: Target, author: Author) -> None:
         self._end(target, author, nodes.online, "standby")
 
@@ -66,6 +74,11 @@ class Online(OnNodes):
 @dataclass(frozen=True)
 class Maintain(OnNodes):
     """Leaves all resources on nodes alone. `lifetime`: forever or reboot."""
+
+    forms: ClassVar = (
+        Form("node maintenance NAMES...", "Pause all automatic starts and stops on {names}"),
+        Form("node maintenance NAMES... LIFETIME"),
+    )
 
     lifetime: str = "forever"
 
@@ -77,6 +90,8 @@ class Maintain(OnNodes):
 class Ready(OnNodes):
     """Ends the maintenance of nodes."""
 
+    forms: ClassVar = (Form("node ready NAMES...", "Resume all automatic starts and stops on {names}"),)
+
     def run(self, target: Target, author: Author) -> None:
         self._end(target, author, nodes.ready, "maintenance")
 
@@ -86,6 +101,7 @@ class Leave(OnNodes):
     """Moves the resources off nodes, and ends their daemons.
 
     Any nodes can be reviewed. A daemon can only end itself, so `run` is for the target's own node.
+    `crm cluster stop` takes no names, so this command has no form.
     """
 
     @property
@@ -96,15 +112,18 @@ class Leave(OnNodes):
         target.call("shutdown")
 
     def assume(self, copy: DocumentTarget) -> None:
-        from crm.editing.review.leaving import configured
-
-        for name in configured(copy.load(), self.names):
+        for name in nodes.configured(copy.load(), self.names):
             nodes.standby(copy, name)
 
 
 @dataclass(frozen=True)
 class Fence(Command[None]):
     """Fences a node, and waits for the confirmation. `action`: reboot, off or on."""
+
+    forms: ClassVar = (
+        Form("node fence NODE", "Switch {node} off and on", danger=True, typed=True, previews=False),
+        Form("node fence NODE ACTION", previews=False),
+    )
 
     node: str
     action: str = "reboot"
@@ -132,17 +151,31 @@ class Fence(Command[None]):
         target.call("node.fence", **self.request)
 
     def assume(self, copy: DocumentTarget) -> None:
-        from crm.editing.review.leaving import configured
         from crm.policy import inject
 
         # A device may also fence a machine that is no node.
-        if self.departure and configured(copy.load(), self.named):
+        if self.departure and nodes.configured(copy.load(), self.named):
             inject.node_fail(copy.load(), self.node)
 
 
 @dataclass(frozen=True)
 class ConfirmOff(Command[None]):
     """Tells the cluster that a lost node is off."""
+
+    forms: ClassVar = (
+        Form(
+            "node clearstate NODE",
+            "Confirm that {node} is off",
+            danger=True,
+            typed=True,
+            previews=False,
+            caution=(
+                "Only if {node} has no power, or if you have switched it off by hand. Go there, or look at its remote "
+                "console: a machine that does not answer a ping may still run. If it still runs, "
+                "two nodes write the same data, and damage it."
+            ),
+        ),
+    )
 
     node: str
 

@@ -5,13 +5,14 @@ from __future__ import annotations
 import time
 from abc import abstractmethod
 from collections.abc import Callable, Iterator
-from dataclasses import KW_ONLY, dataclass, replace
+from dataclasses import KW_ONLY, dataclass, field, replace
 from typing import TYPE_CHECKING, ClassVar, Final, Self, TypeVar
 
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.commands.command import Author, Command, Stage, at_once
 from crm.commands.costs import Cost, Kind
+from crm.commands.forms import Form
 from crm.editing import move_leases
 from crm.policy.reasons.facts import BAN
 from crm.verbs import failures, hands_off, lifecycle, moves, nodes
@@ -27,9 +28,32 @@ FOREVER: Final = "forever"
 """Lifetime of a move or ban that only ends when it is cleared."""
 
 
+def _role(role: str) -> dict[str, str]:
+    return {"name": lifecycle.TARGET_ROLE, "value": role}
+
+
 @dataclass(frozen=True)
 class SetMeta(Command[dict[str, lifecycle.Set]]):
     """Sets a meta-attribute of resources, or of all resources of a tag. The result is by resource."""
+
+    forms: ClassVar = (
+        Form("resource start RESOURCES...", "Start {resources}", _role("Started")),
+        Form("resource stop RESOURCES...", "Stop {resources}", _role("Stopped"), danger=True),
+        Form("resource promote RESOURCES", "Promote {resources}", _role("Promoted")),
+        Form("resource demote RESOURCES", "Demote {resources}", _role("Unpromoted"), danger=True),
+        Form(
+            "resource manage RESOURCES...",
+            "Resume the automatic start and stop of {resources}",
+            {"name": "is-managed", "value": "true"},
+        ),
+        Form(
+            "resource unmanage RESOURCES...",
+            "Pause the automatic start and stop of {resources}",
+            {"name": "is-managed", "value": "false"},
+        ),
+        Form("resource maintenance RESOURCES on", "", {"name": "maintenance", "value": "true"}),
+        Form("resource maintenance RESOURCES off", "", {"name": "maintenance", "value": "false"}),
+    )
 
     resources: tuple[str, ...]
     name: str
@@ -70,6 +94,10 @@ def manage(*resources: str) -> SetMeta:
 
 def unmanage(*resources: str) -> SetMeta:
     return SetMeta(resources, "is-managed", "false")
+
+
+def end_maintenance(*resources: str) -> SetMeta:
+    return SetMeta(resources, "maintenance", "false")
 
 
 @dataclass(frozen=True)
@@ -134,6 +162,12 @@ class Move(Placement):
     error.
     """
 
+    forms: ClassVar = (
+        Form("resource move RESOURCE NODE [LIFETIME]", "Move {resource} to {node}"),
+        Form("resource move RESOURCE [NODE] [force] [--promoted]"),
+        Form("resource move RESOURCE [NODE] --for LIFETIME [force] [--promoted]"),
+    )
+
     force: bool = False
     may_stay: bool = True
 
@@ -146,6 +180,12 @@ class Move(Placement):
 class Ban(Placement):
     """Keeps a resource off a node. The default is its present node."""
 
+    forms: ClassVar = (
+        Form("resource ban RESOURCE NODE [LIFETIME]", "Keep {resource} off {node}"),
+        Form("resource ban RESOURCE [NODE] [--promoted]"),
+        Form("resource ban RESOURCE [NODE] --for LIFETIME [--promoted]"),
+    )
+
     def constrain(self, copy: DocumentTarget, until: str) -> moves.Moved:
         return moves.ban(copy, self.resource, self.node, until=until, promoted=self.promoted)
 
@@ -153,6 +193,11 @@ class Ban(Placement):
 @dataclass(frozen=True, kw_only=True)
 class Clear(OnResource[list[str]]):
     """Takes back moves and bans. `moves.clear` explains the options."""
+
+    forms: ClassVar = (
+        Form("resource clear RESOURCE", "Let the cluster choose the node of {resource} again"),
+        Form("resource clear RESOURCE NODE", "End the move or ban of {resource} on {node}"),
+    )
 
     promoted: bool = False
     expired: bool = False
@@ -167,7 +212,9 @@ class Clear(OnResource[list[str]]):
 class Restart(OnResource[list[str]]):
     """Stops a resource, waits, and starts it again. The result says where it runs then."""
 
-    limit_s: float = lifecycle.LIMIT_S
+    forms: ClassVar = (Form("resource restart RESOURCE", "Restart {resource}", danger=True),)
+
+    limit_s: float = field(default=lifecycle.LIMIT_S, compare=False)
 
     def run(self, target: Target, author: Author) -> list[str]:
         return lifecycle.restart(target, self.resource, self.node, self.limit_s, force=True)
@@ -194,6 +241,14 @@ class Cleanup(Command[int]):
 
     The resource does not count as named: an operator who cleans up does not expect a running service to move.
     """
+
+    forms: ClassVar = (
+        Form("resource cleanup RESOURCE [NODE]", "Forget the failures of {resource}, and try again"),
+        Form("resource cleanup"),
+        Form("resource refresh RESOURCE", "Look again where {resource} runs", {"refresh": True}),
+        Form("resource refresh RESOURCE NODE", "", {"refresh": True}),
+        Form("resource refresh", "", {"refresh": True}),
+    )
 
     data_loss: ClassVar[Kind] = Kind.DATA_BY_CLEANUP
 

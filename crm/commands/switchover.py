@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, ClassVar, Final
 
 from crm.commands.command import Author
 from crm.commands.costs import Cost, Kind
+from crm.commands.forms import Form
 from crm.commands.resources import OnResource
 from crm.policy.replicas.records import PGSQL
 
@@ -28,6 +29,11 @@ class Switchover(OnResource["Switch"]):
 
     The methods import the verb themselves, because it loads the policy engine.
     """
+
+    forms: ClassVar = (
+        Form("resource switchover RESOURCE [NODE]", "Switch the primary of {resource}"),
+        Form("resource switchover RESOURCE [NODE] --timeout LIMIT_S"),
+    )
 
     data_loss: ClassVar[Kind | None] = None
 

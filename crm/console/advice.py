@@ -1,8 +1,10 @@
-"""Find the commands in advice from `crm status` and `crm why`, so that pages can offer them as buttons.
+"""Turn the steps of `crm status` and `crm why` into sentences with buttons.
 
-Theory of operation. The shell names a command at the end of a hint, in parentheses or between backticks. The console
-offers the same command as a button. If a value is missing, it adds a field. If a page has the answer, it offers a link.
-A command that the console cannot run is shown with the remark that it is typed on a node.
+Theory of operation. A `Step` has its command as a value. The console offers it as a button. If a value is missing, it
+adds a field. If a page has the answer, it offers a link. A command that the console cannot run is shown with the node
+on which it is typed.
+
+A text of an agent or of a daemon has no such value. There, a pattern finds the commands.
 """
 
 from __future__ import annotations
@@ -13,7 +15,9 @@ from typing import Final
 from urllib.parse import quote
 
 from crm.console.commands import Command, understood
+from crm.verbs.status.remedy import Step, line_of
 
+_ANYWHERE: Final = "on a node of the cluster"
 _COMMAND: Final = re.compile(
     r"`(?P<quoted>crm [^`]+)`"
     r"|\((?P<inside>crm [^()]+)\)"
@@ -22,8 +26,6 @@ _COMMAND: Final = re.compile(
     r"|(?<=:  )(?P<typed>\S.*?)(?=[;,] then:|$)"
 )
 """Pattern for the commands in a sentence. After a colon and two spaces, the command may be of any program."""
-_ON_THAT_NODE: Final = re.compile(r"\btype on [^:]+:\s*$")
-"""Pattern for the text before a command whose answer depends on the machine. No page can stand for it."""
 _LEFT_OVER: Final = re.compile(r"[\s:]*[;,] then:\s*$")
 """Pattern for the text that remains between two commands after both were removed."""
 
@@ -44,32 +46,42 @@ class Offer:
 
 @dataclass(frozen=True, slots=True)
 class Advice:
-    """A piece of advice without its commands, and the commands (`offers`)."""
+    """A piece of advice without its commands, and the commands (`offers`).
+
+    `where`: where to type them; empty if the text ends with that.
+    """
 
     text: str
     offers: tuple[Offer, ...] = ()
-
-    @property
-    def where(self) -> str:
-        """Where to type the commands. Empty if the text ends with that."""
-        if re.search(r"\b(?:type|stop it) on [^:]+$|\bon any node$", self.text):
-            return ""
-        return "there" if self.text.startswith("On ") else "on a node of the cluster"
+    where: str = _ANYWHERE
 
 
 def advice(text: str) -> Advice:
-    """Separate the commands from a sentence. A command between backticks also stays in the sentence."""
+    """Separate the commands from a step, or from a text of an agent or of a daemon."""
+    if not isinstance(text, Step):
+        return _searched(text)
+    if not text.command:
+        return Advice(text.words)
+    line = line_of(text.command)
+    if not text.node:
+        return Advice(text.words, (offer_of(line),))
+    # The answer depends on the machine, so no button or page can stand for the command.
+    said = text.words.lower().endswith((f"on {text.node.lower()}", "there"))
+    return Advice(text.words, (Offer(line),), "" if said else f"on {text.node}")
+
+
+def _searched(text: str) -> Advice:
+    """Find the commands in a sentence. A command between backticks also stays in the sentence."""
     offers = []
     for found in _COMMAND.finditer(text):
         offer = offer_of(str(next(filter(None, found.groups()))).strip())
-        if _ON_THAT_NODE.search(text, 0, found.start()):
-            offer = Offer(offer.text)
         if not found["quoted"] or offer.command or offer.address:
             offers.append(offer)
     shorter = _COMMAND.sub(lambda found: found[0] if found["quoted"] else "", text) if offers else text
     if len(offers) > 1:
         shorter = _LEFT_OVER.sub("", shorter)
-    return Advice(re.sub(r"\s+(?=[.;]|$)|:\s*\.?$", "", shorter), tuple(dict.fromkeys(offers)))
+    where = "there" if text.startswith("On ") else _ANYWHERE
+    return Advice(re.sub(r"\s+(?=[.;]|$)|:\s*\.?$", "", shorter), tuple(dict.fromkeys(offers)), where)
 
 
 def offer_of(text: str) -> Offer:

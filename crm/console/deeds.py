@@ -19,8 +19,8 @@ from crm.policy.dates import parse_date
 from crm.policy.reasons.words import listed
 from crm.policy.values import truthy
 from crm.verbs import constraint_sentences
+from crm.verbs.bans import read_bans
 from crm.verbs.lifecycle import RESTART
-from crm.verbs.status.bans import read_bans
 from crm.verbs.status.model import Ban
 
 MAX_NAMED: Final = 4

@@ -90,8 +90,7 @@ class Rights:
         """Return whether the user may run this command line."""
 
         def attempt(trial: Target) -> None:
-            found = understand(text)
-            command = found.form.make(*found.arguments)
+            command = understand(text).permitted()
             if isinstance(command, Switchover):  # It would wait for the standby before it makes this change.
                 command = resources.Move(command.resource, command.node, "5min", promoted=True)
             command.run(trial, ANYBODY)

@@ -15,7 +15,7 @@ from lxml import etree
 
 from crm.editing.grammar import comments
 from crm.policy.reasons.facts import OWNER
-from crm.verbs.status.bans import read_bans
+from crm.verbs.bans import read_bans
 
 _NOBODY: Final = "somebody"
 

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING, TypeVar
 
 from agents.secrecy import shown
+from crm.commands.command import ANYBODY, Command
 from crm.shell.changes import change, current
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
@@ -22,15 +23,15 @@ T = TypeVar("T")
 class Values:
     """Functions that read and change one kind of values, such as the meta-attributes, of a resource or node.
 
-    Each function works on a target. `delete` returns the old values.
+    `put` and `delete` return the command for a name. The result of `delete` is true if there was a value.
 
     `scope`: name of the section in answers in the format of `crm_attribute`, which scripts read; "" for resources.
     """
 
     owner: str
     every: Callable[[Target], list[tuple[str, str]]]
-    put: Callable[[Target, str, str], object]
-    delete: Callable[[Target, str], object]
+    put: Callable[[str, str], Command[object]]
+    delete: Callable[[str], Command[object]]
     scope: str = ""
 
 
@@ -43,13 +44,17 @@ def _declared(shell: Shell, held: Values) -> frozenset[str]:
     return frozenset() if held.scope else Secrets(current(shell).root).declared(held.owner)
 
 
+def _change(shell: Shell, command: Command[object]) -> object:
+    return change(shell, lambda configuration: command.run(configuration.target, ANYBODY), named=command.named)
+
+
 def run_attribute(shell: Shell, held: Values, action: str, name: str | None, value: str | None) -> None:
     """Run `set NAME VALUE`, `show [NAME]` or `delete NAME` for a resource or a node."""
     if action == "set" and name and value is not None:
-        change(shell, lambda configuration: held.put(configuration.target, name, value), named=[held.owner])
+        _change(shell, held.put(name, value))
         shell.say(f"{held.owner}: {name}={shown(name, value, _declared(shell, held))}")
     elif action == "delete" and name and value is None:
-        found = change(shell, lambda configuration: held.delete(configuration.target, name), named=[held.owner])
+        found = _change(shell, held.delete(name))
         shell.say(f"{held.owner}: {name} deleted" if found else f"{held.owner} has no {name!r} of its own")
     elif action == "show" and value is None:
         pairs = held.every(current(shell).target)

@@ -24,6 +24,8 @@ from crm.verbs.target import local_node, query, read
 from crm.verbs.xmltext import elements, quoted
 
 if TYPE_CHECKING:
+    from collections.abc import Collection
+
     from lxml.etree import _Element
 
     from crm.verbs.target import Target
@@ -118,6 +120,12 @@ def unset_until_restart(target: Target, node: str, name: str) -> None:
     """Remove an attribute that would end with the node's restart."""
     if attributes.get(target, attributes.transient(node, name)) is not None:
         attributes.delete(target, attributes.transient(node, name))
+
+
+def configured(cib: _Element, names: Collection[str]) -> list[str]:
+    """Return those of the names that are nodes."""
+    known = {*(node.get("uname") for node in cib.iterfind("configuration/nodes/node")), *remote_nodes(cib)}
+    return [name for name in names if name in known]
 
 
 def for_pcs(cib: _Element) -> str:

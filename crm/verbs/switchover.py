@@ -25,10 +25,10 @@ from crm.policy.model import Bundle, Clone, ClusterState, Resource
 from crm.policy.replicas import copies, records
 from crm.policy.replicas.records import Progress
 from crm.verbs import catching_up, hands_off, lifecycle, moves
+from crm.verbs.bans import read_bans
 from crm.verbs.catching_up import Tell, at_rest
 from crm.verbs.problems import NOT_SO, UNSAFE, VerbError
 from crm.verbs.resources import find, find_node, state_in, state_of
-from crm.verbs.status.bans import read_bans
 from crm.verbs.target import read
 
 if TYPE_CHECKING:

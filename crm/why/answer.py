@@ -16,6 +16,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from lxml.etree import _Element
 
+from crm.commands.cluster import ChangeTicket, UnblockQuorum
+from crm.commands.resources import Cleanup
 from crm.policy.explain import Explanation, explain
 from crm.policy.model import INFINITY, Clone, ClusterState, Node, Primitive, Resource
 from crm.policy.reasons.facts import constraint_element, depends_on_circumstances
@@ -23,14 +25,17 @@ from crm.policy.reasons.hands_off import needs_connection
 from crm.policy.reasons.words import listed
 from crm.policy.related import related
 from crm.policy.replicas import copies, postgresql
-from crm.verbs import tickets
 from crm.verbs.hands_off import how_to_end
 from crm.verbs.status import spare, waiting
 from crm.verbs.status.copies import bans
-from crm.verbs.status.model import BETWEEN, MAKE_SURE, REPAIR_FENCING, decide_again
+from crm.verbs.status.model import BETWEEN, MAKE_SURE, REPAIR_FENCING
+from crm.verbs.status.remedy import Layout, Step
+from crm.verbs.status.steps import (
+    decide_again,
+)
 from crm.verbs.status.waiting import Waiting
 from crm.verbs.status.words import for_several, once
-from crm.why.candidates import Kind, Proposal, clean_up
+from crm.why.candidates import Kind, Proposal
 from crm.why.connected import MANY, connected
 from crm.why.later import next_time
 from crm.why.origin import origins
@@ -41,10 +46,10 @@ if TYPE_CHECKING:
     from crm.verbs.target import Target
 
 
-A_TICKET: Final = (
+A_TICKET: Final = Step(
     "A ticket is the permission to run a service at this site. If another site holds it, the service runs there."
 )
-A_QUORUM: Final = (
+A_QUORUM: Final = Step(
     "Quorum means more than half of the votes. Without it, nodes start nothing, because the others may still run it."
 )
 _OF_NODE: Final = re.compile(r"( +)(\S+): (.*)")
@@ -181,13 +186,13 @@ def _about_data(found: _Explained) -> Iterator[str]:
         if numbers.get(data.clone.id) != numbers.get(found.rsc.outermost.id):
             continue
         for notice in bans(data):
-            yield from (notice.text, notice.hint)
+            yield from (Step(notice.text), notice.hint)
         if not data.primaries and (entitled := postgresql.without_primary(data.state, data.name, data.running)):
-            yield f"{data.clone.id}: {entitled}"
+            yield Step(f"{data.clone.id}: {entitled}")
         if blocked := postgresql.blockade(data.name, data.primaries):
-            yield f"{data.clone.id}: {blocked}."
+            yield Step(f"{data.clone.id}: {blocked}.")
         if not data.primaries and data.last_primary is not None and data.last_primary not in data.running:
-            yield f"{data.clone.id}: {data.last_primary.name} was the last primary, so it has the newest data."
+            yield Step(f"{data.clone.id}: {data.last_primary.name} was the last primary, so it has the newest data.")
 
 
 def _removed(found: _Explained) -> Answer:
@@ -195,7 +200,7 @@ def _removed(found: _Explained) -> Answer:
     hints: tuple[str, ...] = ()
     service = needs_connection(found.state, found.rsc)
     if service is not None and (command := how_to_end(found.state, service.active_nodes[0], service)):
-        hints = (f"{found.rsc.id} ends after:  {command}",)
+        hints = (Step(f"{found.rsc.id} ends after", command),)
     return Answer(_for_nodes(found.lines(), found.state), hints=hints)
 
 
@@ -203,7 +208,7 @@ def _without_command(question: _Question, found: _Explained) -> Answer:
     """Return the answer for a resource that runs as requested, or that the cluster is going to start."""
     facts, hints = found.lines(), found.repairs(question.about) if broken(found.rsc) else ()
     if question.node is None and (lonely := spare.of_service(found.state, found.rsc)) is not None:
-        hints = (*hints, lonely.text, *lonely.hint.splitlines())
+        hints = (*hints, Step(lonely.text), *lonely.hint.splitlines())
     due = next((leaf for leaf in found.rsc.leaves() if found.explanation.to_start(leaf)), None)
     if due is not None and question.about:
         if (question.about.get("controller") or {}).get("state") != "S_IDLE":
@@ -215,7 +220,7 @@ def _without_command(question: _Question, found: _Explained) -> Answer:
             facts = [each.replace(" will run on ", " could run on ") for each in facts if each != starts]
             again = f"It decides again within {_recheck(question.cib)}."
             facts.append(f"The cluster is idle and has not started {due.id}. {again}")
-            hints = (*hints, f"To make it decide now:  crm resource refresh {due.config_id}")
+            hints = (*hints, Step("To make it decide now", Cleanup(due.config_id, refresh=True)))
     return Answer(_for_nodes(facts, found.state), (), (), question.node, hints)
 
 
@@ -227,14 +232,14 @@ def _with_commands(
     `ways`: the alternatives that help; None if no command does.
     """
     facts = found.lines()
-    waits: tuple[Waiting, ...] = ()
     promotable = question.node is None and isinstance(found.rsc, Clone) and found.rsc.promotable
     runs = promotable and all(leaf.active_nodes for leaf in found.rsc.leaves())
-    if ways and (waits := _fencing_after(question, ways[0])):
+    waits = _fencing_after(question, ways[0]) if ways else ()
+    if ways and (waits or len(ways) == 1):
+        facts += _next_obstacles(question, facts, ways[0])
+    if ways and waits:
         # The resource was active on a lost node: no command brings it back before that one is known to be off.
         ways = (replace(ways[0], proposals=(*ways[0].proposals, *_to_end(waits))),)
-    if ways and len(ways) == 1:
-        facts += _next_obstacles(question, facts, ways[0])
     if ways is None and (undone := by_hand(question.part, question.now, question.resource)):
         # A person's setting may hide an obstacle that no command can remove.
         found = question.after(undone)
@@ -242,16 +247,16 @@ def _with_commands(
         facts += [f"After {commands}:", *(f"  {line}" for line in found.lines())]
     if question.about and not found.state.quorate:
         unseen = [
-            Way((Proposal(Kind.REPAIR, each.command, each.condition),))
+            Way((Proposal(Kind.REPAIR, each.does, each.condition),))
             for each in waiting.read(question.cib, found.state, question.about, quorate=False)
-            if each.command == waiting.UNBLOCK
+            if isinstance(each.does, UnblockQuorum)
         ]
         ways = (*(ways or ()), *unseen) or None
     proposals = [each for way in ways or () for each in way.proposals]
-    cleaned = [each.about for each in proposals if each.verb is clean_up]
+    cleaned = {(each.about[0], place) for each in proposals for place in each.failed_on}
     hints = (
         *_background(question, found.state, proposals),
-        *found.repairs(question.about, {(name, place) for name, *places in cleaned for place in places}),
+        *found.repairs(question.about, cleaned),
         *_by_itself(question, promoted=runs),
     )
     ways, changes = _with_origins(ways, _constraints(found.explanation, found.rsc), target)
@@ -264,7 +269,7 @@ def _background(question: _Question, state: ClusterState, proposals: Sequence[Pr
         yield A_QUORUM
         if question.about:
             yield BETWEEN
-    if any(each.verb is tickets.grant for each in proposals):
+    if any(isinstance(each.does, ChangeTicket) and each.does.action == "grant" for each in proposals):
         yield A_TICKET
     if any(waiting.SURE in each.condition for each in proposals):
         yield MAKE_SURE
@@ -284,7 +289,12 @@ def _after_fencing(
     devices = [
         each.config_id for each in state.all_resources if isinstance(each, Primitive) and each.standard == "stonith"
     ]
-    repair = f"{REPAIR_FENCING} Its settings: crm configure show {' '.join(devices[:_SHOWN])}"
+    repair = Step(
+        f"{REPAIR_FENCING.sentence} Its settings",
+        f"crm configure show {' '.join(devices[:_SHOWN])}",
+        condition=REPAIR_FENCING.condition,
+        layout=Layout.CLOSE,
+    )
     sure = (MAKE_SURE,) if any(waiting.SURE in each.condition for each in waits) else ()
     return Answer((after,), (Way(_to_end(waits)),), waits, question.node, (*((repair,) if again else ()), *sure))
 
@@ -299,7 +309,7 @@ def _by_itself(question: _Question, *, promoted: bool) -> Iterator[str]:
     if moment is not None:
         where = f" on {node}" if node is not None else ""
         when = time.strftime("%Y-%m-%d %H:%M:%S", time.localtime(moment))
-        yield f"Without a command, it {'is promoted' if promoted else 'starts'}{where} at {when}."
+        yield Step(f"Without a command, it {'is promoted' if promoted else 'starts'}{where} at {when}.")
 
 
 def _taken_back(found: Mapping[str, str], proposal: Proposal) -> str:
@@ -361,7 +371,7 @@ def _alone(question: _Question, state: ClusterState) -> Answer:
 
 def _to_end(waits: Sequence[Waiting]) -> tuple[Proposal, ...]:
     """Return the commands that a person must type so that the cluster need not wait any longer."""
-    return tuple(dict.fromkeys(Proposal(Kind.REPAIR, each.command, each.condition) for each in waits))
+    return tuple(dict.fromkeys(Proposal(Kind.REPAIR, each.does, each.condition) for each in waits))
 
 
 def _fencing_after(question: _Question, way: Way) -> tuple[Waiting, ...]:
@@ -377,10 +387,10 @@ def _next_obstacles(question: _Question, facts: Sequence[str], way: Way) -> list
     found: list[str] = []
     said = "\n".join(facts)
     for number, following in enumerate(way.proposals[1:], 1):
-        if following.kind is Kind.MOVE or following.verb is None:
+        if following.kind is Kind.MOVE:
             # It could run there, and only prefers another node.
             break
-        if following.verb is way.proposals[number - 1].verb is clean_up:
+        if following.failed_on and way.proposals[number - 1].failed_on:
             continue
         lines = question.after(way.proposals[:number]).lines()
         if any(line.strip() not in said for line in lines):

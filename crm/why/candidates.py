@@ -1,5 +1,4 @@
-"""Lists the commands that could make a resource run where it is wanted. Each has a function that does the same to a
-copy of the CIB.
+"""Lists the commands that could make a resource run where it is wanted. Each can be tried on a copy of the CIB.
 
 Theory of operation. There is a candidate for everything that could keep a resource from running: its target role,
 failures, bans, a node's standby. `proposals` tries which of them help. Candidates also cover what the resource depends
@@ -16,11 +15,22 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from enum import IntEnum
-from typing import Final
+from functools import partial
 
 from lxml.etree import SubElement, _Element
 
 from crm.cib import xml
+from crm.commands import resources
+from crm.commands.cluster import ChangeTicket, EndMaintenance
+from crm.commands.command import Command
+from crm.commands.nodes import Online, Ready
+from crm.commands.resources import Cleanup, Clear
+from crm.commands.values import (
+    DeleteConstraint,
+    DeleteNodeValue,
+    DeleteValue,
+    SetOption,
+)
 from crm.policy import inject
 from crm.policy.model import INFINITY, ClusterState, Node, Primitive, Resource
 from crm.policy.options import health_colours
@@ -30,12 +40,14 @@ from crm.policy.replicas import drbd_bans
 from crm.policy.rules import Context, passes
 from crm.policy.settings import Settings
 from crm.policy.values import parse_score, truthy
-from crm.verbs import failures, lifecycle, maintenance, moves, nodes, tickets
+from crm.verbs import tickets
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.hands_off import services_on
-from crm.verbs.status.waiting import grant_condition
-from crm.verbs.target import edit
-from crm.verbs.values import CLIENT
+from crm.verbs.status.remedy import line_of
+from crm.verbs.status.steps import (
+    ADD_FENCE_DEVICE,
+)
+from crm.verbs.status.waiting import START_NODE, grant_condition
 
 
 class Kind(IntEnum):
@@ -55,16 +67,31 @@ class Proposal:
     """A command for a person. `condition`: what the person must check first; "" if nothing.
 
     `setting`: the id of the setting that the command removes. `origin`: its author and time. Both are "" if unknown.
-    `verb` does the same to a copy of the CIB, with the arguments `about`.
+    `does`: the command, as in a `Step`. `effect`: what it does to a copy of the CIB, if it is only a line. `failed_on`:
+    the nodes whose failures a clean-up is meant for.
     """
 
     kind: Kind
-    command: str
+    does: Command[object] | str
     condition: str = ""
     setting: str = ""
     origin: str = ""
-    verb: Callable[..., object] | None = field(default=None, compare=False, repr=False)
-    about: tuple[str, ...] = field(default=(), compare=False, repr=False)
+    effect: Callable[[DocumentTarget], object] | None = field(default=None, compare=False, repr=False)
+    failed_on: tuple[str, ...] = field(default=(), compare=False, repr=False)
+
+    @property
+    def command(self) -> str:
+        return line_of(self.does)
+
+    @property
+    def about(self) -> tuple[str, ...]:
+        """Return the resources and nodes that the command names."""
+        match self.does:
+            case Cleanup(resource=str(name)) | EndMaintenance(name=str(name)):
+                return (name,)
+            case Command():
+                return self.does.named
+        return ()
 
     @property
     def notes(self) -> str:
@@ -75,9 +102,11 @@ class Proposal:
         return f"{self.command}     ({self.notes})" if self.notes else self.command
 
     def make(self, target: DocumentTarget) -> None:
-        """Apply the command to a document. Raise VerbError if it is refused."""
-        if self.verb is not None:
-            self.verb(target, *self.about)
+        """Apply the command to a document. Raise ApiError if it is refused."""
+        if isinstance(self.does, Command):
+            self.does.assume(target)
+        elif self.effect is not None:
+            self.effect(target)
 
 
 def candidates(cib: _Element, state: ClusterState, rsc: Resource, node: str | None) -> Iterator[Proposal]:
@@ -95,8 +124,7 @@ def candidates(cib: _Element, state: ClusterState, rsc: Resource, node: str | No
     yield from _of_options(cib)
     yield from _of_tickets(cib)
     if state.options.fencing_enabled and not state.has_fence_device:
-        command = "crm configure primitive NAME stonith:AGENT params ..."
-        yield Proposal(Kind.REPAIR, command, verb=_add_fence_device)
+        yield Proposal(Kind.REPAIR, ADD_FENCE_DEVICE, effect=_add_fence_device)
     yield from _of_constraints(cib, state, names)
     yield from _moves(cib, state, rsc, family, node)
 
@@ -188,7 +216,7 @@ def _is_discouraged(cib: _Element, state: ClusterState, family: Sequence[Resourc
 
 
 def _move(name: str, node: str) -> Proposal:
-    return Proposal(Kind.MOVE, f"crm resource move {name} {node}", verb=moves.move, about=(name, node))
+    return Proposal(Kind.MOVE, resources.Move(name, node))
 
 
 def _top(rsc: Resource) -> str:
@@ -200,10 +228,10 @@ def _top(rsc: Resource) -> str:
 # --- resources --------------------------------------------------------------------------------------------------------
 
 
-def _undo(command: str, setting: _Element | None, verb: Callable[..., object], *about: str) -> Proposal:
+def _undo(command: Command[object], setting: _Element | None) -> Proposal:
     """Return the proposal to take back a setting of the configuration."""
     identity = str(setting.get("id") or "") if setting is not None else ""
-    return Proposal(Kind.UNDO, command, setting=identity, verb=verb, about=about)
+    return Proposal(Kind.UNDO, command, setting=identity)
 
 
 def _of_resources(elements: Sequence[_Element]) -> Iterator[Proposal]:
@@ -213,21 +241,16 @@ def _of_resources(elements: Sequence[_Element]) -> Iterator[Proposal]:
         pairs = {pair.get("name"): pair for pair in element.iterfind("meta_attributes/nvpair")}
         options = {key: pair.get("value") or "" for key, pair in pairs.items()}
         if options.get("target-role", "").lower() == "stopped":
-            yield _undo(f"crm resource start {name}", pairs["target-role"], lifecycle.start, name)
+            yield _undo(resources.start(name), pairs["target-role"])
         if options.get("target-role", "").lower() in ("unpromoted", "slave"):
-            yield _undo(f"crm resource promote {name}", pairs["target-role"], lifecycle.promote, name)
+            yield _undo(resources.promote(name), pairs["target-role"])
         if "is-managed" in options and not truthy(options["is-managed"]):
-            yield _undo(f"crm resource manage {name}", pairs["is-managed"], lifecycle.manage, name)
+            yield _undo(resources.manage(name), pairs["is-managed"])
         if truthy(options.get("maintenance")):
-            yield _undo(f"crm maintenance off {name}", pairs["maintenance"], maintenance.off, name)
+            yield _undo(EndMaintenance(name), pairs["maintenance"])
         for limit in ("clone-max", "clone-node-max", "promoted-max", "promoted-node-max"):
             if options.get(limit, "").strip() == "0":
-                command = f"crm resource meta {name} delete {limit}"
-                yield Proposal(Kind.CHANGE, command, verb=_delete_meta, about=(name, limit))
-
-
-def _delete_meta(target: DocumentTarget, name: str, option: str) -> None:
-    edit(target, lambda cib: lifecycle.set_one(cib, name, option, None), CLIENT)
+                yield Proposal(Kind.CHANGE, DeleteValue(name, "meta", limit))
 
 
 def _of_defaults(state: ClusterState, family: Sequence[Resource]) -> Iterator[Proposal]:
@@ -235,16 +258,16 @@ def _of_defaults(state: ClusterState, family: Sequence[Resource]) -> Iterator[Pr
     resource itself.
     """
     known = {_id(each) for each in state.all_resources}
-    seen: set[str] = set()
+    seen: set[Command[object]] = set()
     for leaf in family:
         if not isinstance(leaf, Primitive):
             continue
         role = leaf.meta.get("target-role", "").lower()
-        for name, off, command, verb in (
-            ("target-role", role == "stopped", "resource start {}", lifecycle.start),
-            ("target-role", role in ("unpromoted", "slave"), "resource promote {}", lifecycle.promote),
-            ("is-managed", not truthy(leaf.meta.get("is-managed", "true")), "resource manage {}", lifecycle.manage),
-            ("maintenance", truthy(leaf.meta.get("maintenance")), "resource maintenance {} off", _end_maintenance),
+        for name, off, make in (
+            ("target-role", role == "stopped", resources.start),
+            ("target-role", role in ("unpromoted", "slave"), resources.promote),
+            ("is-managed", not truthy(leaf.meta.get("is-managed", "true")), resources.manage),
+            ("maintenance", truthy(leaf.meta.get("maintenance")), resources.end_maintenance),
         ):
             where = where_set(state, leaf, name) if off else ""
             if not off or where in known:
@@ -253,14 +276,9 @@ def _of_defaults(state: ClusterState, family: Sequence[Resource]) -> Iterator[Pr
             setting = str(default.get("id")) if default is not None and where == "rsc_defaults" else ""
             # A value of the whole group prevails over rsc_defaults, and not over the template of a member.
             for own in dict.fromkeys((_top(leaf), leaf.config_id)):
-                text = f"crm {command.format(own)}"
-                if text not in seen:
-                    seen.add(text)
-                    yield Proposal(Kind.UNDO, text, setting=setting, verb=verb, about=(own,))
-
-
-def _end_maintenance(target: DocumentTarget, name: str) -> None:
-    lifecycle.set_meta(target, (name,), "maintenance", "false")
+                if (command := make(own)) not in seen:
+                    seen.add(command)
+                    yield Proposal(Kind.UNDO, command, setting=setting)
 
 
 # --- failures ---------------------------------------------------------------------------------------------------------
@@ -290,23 +308,14 @@ def _of_failures(
                 places_of.setdefault(name, []).append(where)
     for name, there in sorted(places_of.items()):
         condition = "once the cause is repaired" if any(_words(state, name, where) for where in there) else ""
-        command = f"crm resource cleanup {name}{f' {there[0]}' if len(there) == 1 else ''}"
-        yield Proposal(Kind.REPAIR, command, condition, verb=clean_up, about=(name, *there))
+        command = Cleanup(name, there[0] if len(there) == 1 else None)
+        yield Proposal(Kind.REPAIR, command, condition, failed_on=tuple(there))
 
 
 def _words(state: ClusterState, name: str, node: str) -> str:
     leaves = [rsc for rsc in state.all_resources if isinstance(rsc, Primitive) and rsc.config_id == name]
     where = state.nodes_by_name.get(node.lower())
     return last_words(state, leaves[0], where) if leaves and where is not None else ""
-
-
-def clean_up(target: DocumentTarget, name: str, *places: str) -> None:
-    """Delete the failures of a resource on some nodes in a document.
-
-    No probe can follow in a document, so the resource counts as stopped.
-    """
-    for node in places:
-        failures.forget_in(target.load(), name, node)
 
 
 # --- nodes, options, tickets ------------------------------------------------------------------------------------------
@@ -322,23 +331,23 @@ def _of_nodes(cib: _Element, state: ClusterState, node: str | None, places: set[
         if each.is_guest:
             continue
         if truthy(each.attributes.get("maintenance")) and (node in (None, name) or name in places):
-            yield _undo(f"crm node ready {name}", _attribute(cib, name, "maintenance"), nodes.ready, name)
+            yield _undo(Ready((name,)), _attribute(cib, name, "maintenance"))
         if (not each.online or each.shutdown) and not each.is_remote and (node in (None, name) or not state.quorate):
             off = f"if {name} is off, switch it on"
             begin = f"when {name} has shut down, switch it on again" if each.online else off
             condition = f"{begin}; if it does not join within a minute, type this there"
-            yield Proposal(Kind.REPAIR, "crm cluster start", condition, verb=_bring_back, about=(name,))
+            yield Proposal(Kind.REPAIR, START_NODE, condition, effect=partial(_bring_back, name=name))
         if node not in (None, name):
             continue
         if truthy(each.attributes.get("standby")):
-            undone = _undo(f"crm node online {name}", _attribute(cib, name, "standby"), nodes.online, name)
+            undone = _undo(Online((name,)), _attribute(cib, name, "standby"))
             yield replace(undone, condition=f"if nobody works on {name} any more")
         for attribute in sorted(each.attributes):
             # Do not propose to delete a value that an agent measures.
             if attribute.startswith("#health") and not attribute_setter(state, attribute):
-                command = f"crm node status-attr {name} delete '{attribute}'"
+                command = DeleteNodeValue(name, "status-attr", attribute)
                 condition = f"if {name} is healthy again"
-                yield Proposal(Kind.UNDO, command, condition, verb=_forget, about=(name, attribute))
+                yield Proposal(Kind.UNDO, command, condition)
 
 
 def _attribute(cib: _Element, node: str, name: str) -> _Element | None:
@@ -353,7 +362,7 @@ def _bring_back(target: DocumentTarget, name: str) -> None:
     """Add a node to the simulated cluster. The cluster has quorum if more than half of the members are online then."""
     cib = target.load()
     inject.node_up(cib, name)
-    _forget(target, name, "shutdown")
+    DeleteNodeValue(name, "status-attr", "shutdown").assume(target)
     members = [
         each.get("uname") for each in cib.iterfind("configuration/nodes/node") if each.get("type", "member") == "member"
     ]
@@ -366,44 +375,28 @@ def _bring_back(target: DocumentTarget, name: str) -> None:
         inject.quorum(cib, "true")
 
 
-def _forget(target: DocumentTarget, node: str, name: str) -> None:
-    """Delete a transient attribute of a node."""
-    for pair in list(inject.node_state(target.load(), node).iterfind("transient_attributes//nvpair")):
-        parent = pair.getparent()
-        if pair.get("name") == name and parent is not None:
-            parent.remove(pair)
-
-
 def _of_options(cib: _Element) -> Iterator[Proposal]:
     """Yield ways to undo temporary cluster options. Limits and protections stay."""
     pairs = Settings(cib).ranked(cib.iterfind("configuration/crm_config/cluster_property_set/nvpair"))
     options = {pair.get("name"): pair for pair in reversed(pairs)}
     if "maintenance-mode" in options and truthy(options["maintenance-mode"].get("value")):
-        yield _undo("crm maintenance off", options["maintenance-mode"], maintenance.off)
+        yield _undo(EndMaintenance(), options["maintenance-mode"])
     if "stop-all-resources" in options and truthy(options["stop-all-resources"].get("value")):
-        command = "crm configure property stop-all-resources=false"
-        yield _undo(command, options["stop-all-resources"], set_option, "stop-all-resources", "false")
+        yield _undo(SetOption("stop-all-resources", "false"), options["stop-all-resources"])
 
 
 def _of_tickets(cib: _Element) -> Iterator[Proposal]:
     for ticket in tickets.tickets_in(cib):
         if not ticket.granted:
-            command = f"crm site ticket grant {ticket.id}"
-            yield Proposal(Kind.UNDO, command, grant_condition(ticket.id), verb=tickets.grant, about=(ticket.id,))
+            yield Proposal(Kind.UNDO, ChangeTicket("grant", ticket.id), grant_condition(ticket.id))
         if ticket.standby:
-            yield _undo(f"crm site ticket activate {ticket.id}", None, tickets.activate, ticket.id)
+            yield _undo(ChangeTicket("activate", ticket.id), None)
 
 
 def _add_fence_device(target: DocumentTarget) -> None:
     """Add a fence device with the placeholder AGENT. Only the owner of the machines knows its agent and parameters."""
     device = {"id": "fence-device", "class": "stonith", "type": "AGENT"}
     SubElement(xml.ensure_section(target.load(), "resources"), "primitive", device)
-
-
-def set_option(target: DocumentTarget, name: str, value: str) -> None:
-    for pair in target.load().iterfind("configuration/crm_config/cluster_property_set/nvpair"):
-        if pair.get("name") == name:
-            pair.set("value", value)
 
 
 # --- constraints ------------------------------------------------------------------------------------------------------
@@ -419,11 +412,10 @@ def _of_constraints(cib: _Element, state: ClusterState, names: set[str]) -> Iter
         if identity.startswith((PREFER, BAN)):
             if about not in cleared:
                 cleared.add(about)
-                yield _undo(f"crm resource clear {about}", constraint, moves.clear, about)
+                yield _undo(Clear(about), constraint)
         elif constraint.get("resource-discovery", "always") == "always" and not depends_on_circumstances(constraint):
             condition = f"only if the reason for {identity} no longer holds"
-            command = f"crm configure delete {identity}"
-            yield Proposal(Kind.CHANGE, command, condition, verb=_delete, about=(identity,))
+            yield Proposal(Kind.CHANGE, DeleteConstraint(identity), condition)
 
 
 def _touches(constraint: _Element, state: ClusterState, names: set[str]) -> bool:
@@ -437,16 +429,3 @@ def _touches(constraint: _Element, state: ClusterState, names: set[str]) -> bool
         return pattern is not None and any(re.search(pattern, name) for name in names)
     except re.error:
         return False
-
-
-def _delete(target: DocumentTarget, identity: str) -> None:
-    for constraint in list(target.load().iterfind("configuration/constraints/*")):
-        parent = constraint.getparent()
-        if constraint.get("id") == identity and parent is not None:
-            parent.remove(constraint)
-
-
-OF_NODES: Final = (nodes.ready, nodes.online, set_option)
-"""Functions that undo what a person has set for a whole node or for the whole cluster."""
-SETTINGS: Final = (lifecycle.start, lifecycle.manage, maintenance.off, _end_maintenance, *OF_NODES)
-"""Functions that undo what a person has set to stop a resource, or to make the cluster leave it alone."""

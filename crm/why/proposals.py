@@ -16,15 +16,19 @@ from typing import Final
 
 from lxml.etree import _Element
 
+from crm.api.errors import ApiError
+from crm.commands.cluster import EndMaintenance
+from crm.commands.nodes import Online, Ready
+from crm.commands.resources import Cleanup, SetMeta
+from crm.commands.values import SetOption
 from crm.policy.model import Bundle, Clone, ClusterState, Primitive, Resource
 from crm.policy.reasons.facts import find_resource
 from crm.policy.replicas import copies
 from crm.policy.state import unpack
 from crm.rehearsal.play import Place, Placement, rest
-from crm.verbs import data_loss, moves
+from crm.verbs import data_loss
 from crm.verbs.documents import DocumentTarget
-from crm.verbs.problems import VerbError
-from crm.why.candidates import OF_NODES, SETTINGS, Kind, Proposal, candidates, clean_up
+from crm.why.candidates import Kind, Proposal, candidates
 
 MAX_CANDIDATES: Final = 60
 """Maximum number of candidates that are tried, the first kinds first.
@@ -115,7 +119,7 @@ def ways_out(cib: _Element, now: int, resource: str, node: str | None) -> tuple[
         if attempt(fewer) is not None:
             needed = fewer
     # A move comes last: it is refused while something else forbids the place.
-    needed.sort(key=lambda change: change.verb is moves.move)
+    needed.sort(key=lambda change: change.kind is Kind.MOVE)
     way = attempt(needed)
     return (way,) if way is not None else None
 
@@ -152,11 +156,19 @@ def by_hand(cib: _Element, now: int, resource: str) -> tuple[Proposal, ...]:
     state = unpack(deepcopy(cib), now, masked=False)
     rsc = find_resource(state, resource)
     names = {rsc.id, rsc.outermost.id, *(leaf.config_id for leaf in rsc.leaves())}
-    return tuple(
-        each
-        for each in candidates(cib, state, rsc, None)
-        if each.verb in SETTINGS and (not each.about or each.about[0] in names or each.verb in OF_NODES)
-    )
+    return tuple(each for each in candidates(cib, state, rsc, None) if _releases(each, names))
+
+
+def _releases(proposal: Proposal, names: set[str]) -> bool:
+    """Return whether a command undoes what stops one of these resources, or makes the cluster leave it alone."""
+    match proposal.does:
+        case Online() | Ready() | SetOption() | EndMaintenance(name=None):
+            return True
+        case SetMeta(value="Promoted"):
+            return False
+        case SetMeta() | EndMaintenance():
+            return proposal.about[0] in names
+    return False
 
 
 def failed_unmanaged(leaf: Resource) -> bool:
@@ -176,7 +188,7 @@ def after(cib: _Element, now: int, chosen: Sequence[Proposal], *, internal: bool
     start = changed(cib, chosen)
     # When a node is in maintenance, the cluster also ends the monitors that would find a failure again.
     # A clean-up does not repair such a resource either.
-    repairing = [each for each in chosen if each.verb is not clean_up]
+    repairing = [each for each in chosen if not isinstance(each.does, Cleanup)]
     failed = _failed_unmanaged(changed(cib, repairing), now) if internal else {}
     stage = rest(start, now, frozenset())
     if not internal:
@@ -204,7 +216,7 @@ def changed(cib: _Element, chosen: Sequence[Proposal]) -> _Element:
     target = DocumentTarget(copy, check=False)
     for change in chosen:
         # Skip a change that an earlier one has made impossible, such as a move to a banned node.
-        with suppress(VerbError):
+        with suppress(ApiError):
             change.make(target)
     return copy
 

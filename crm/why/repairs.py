@@ -10,11 +10,14 @@ from typing import Final
 from lxml.etree import _Element
 
 from agents.ports import port_in
+from crm.commands.resources import Cleanup
+from crm.commands.values import SetNodeValue, SetValue
 from crm.policy.explain import Explanation
 from crm.policy.model import INFINITY, ClusterState, Group, Node, NodeKind, Primitive, Resource
 from crm.policy.reasons.facts import constraint_element, locations_of, pinging, setter_of
 from crm.policy.reasons.words import listed
 from crm.verbs.status.read import failure_hint
+from crm.verbs.status.remedy import Layout, Step, on_nodes
 from crm.verbs.status.words import where_mounted
 from crm.why import port_user
 from crm.why.needed import needed
@@ -58,17 +61,21 @@ def _capacity(explanation: Explanation, rsc: Primitive, node: Node | None, lacki
         need = sum(leaf.utilization.get(name, 0) for leaf in together.leaves())
         most = max(each.utilization.get(name, 0) for each in places)
         without = [each.name for each in places if name not in each.utilization]
-        lower = f"lower what {rsc.id} needs (crm resource utilization {rsc.id} set {name} NUMBER)"
+        lower = f"lower what {rsc.id} needs"
+        need_less = SetValue(rsc.id, "utilization", name, "NUMBER")
         if without:
-            yield (
+            yield Step(
                 f"{listed(without)} {'has' if len(without) == 1 else 'have'} no {name} in the configuration, "
-                f"which counts as 0: "
-                f"crm node utilization {without[0]} set {name} NUMBER"
+                "which counts as 0",
+                SetNodeValue(without[0], "utilization", name, "NUMBER"),
+                layout=Layout.CLOSE,
             )
         if most < need and len(without) < len(places):
-            yield f"{together.id} needs {need} {name}, and no node has more than {most}: add capacity, or {lower}."
+            text = f"{together.id} needs {need} {name}, and no node has more than {most}: add capacity, or {lower}"
+            yield Step(text, need_less, layout=Layout.ASIDE)
         elif most >= need:
-            yield f"Free capacity: stop or move something on these nodes, add capacity, or {lower}."
+            text = f"Free capacity: stop or move something on these nodes, add capacity, or {lower}"
+            yield Step(text, need_less, layout=Layout.ASIDE)
 
 
 def _attributes(
@@ -97,34 +104,41 @@ def _attributes(
             continue
         running = {each.name for leaf in setter.top.leaves() for each in leaf.active_nodes}
         if idle := [each for each in missing if each not in running]:
-            yield (
-                f"{name} is set by {setter.config_id}, which does not run on {listed(idle)}. To see why: "
-                f"crm why {setter.config_id}"
+            yield Step(
+                f"{name} is set by {setter.config_id}, which does not run on {listed(idle)}. To see why",
+                f"crm why {setter.config_id}",
+                layout=Layout.CLOSE,
             )
         else:
             yield from _network(state, name)
 
 
-def _not_set(name: str, expression: _Element, missing: list[str]) -> str:
+def _not_set(name: str, expression: _Element, missing: list[str]) -> Step:
     """Return how to set an attribute that no agent sets."""
     if name == "pingd":
-        return "No resource sets pingd. An ocf:pacemaker:ping resource in a clone does: crm ra info ocf:pacemaker:ping"
+        return Step(
+            "No resource sets pingd. An ocf:pacemaker:ping resource in a clone does",
+            "crm ra info ocf:pacemaker:ping",
+            layout=Layout.CLOSE,
+        )
     literal = expression.get("operation") in ("eq", "ne") and expression.get("value-source", "literal") == "literal"
     value = expression.get("value") if literal else None
-    return (
-        f"{name} is not set on {listed(missing)}. If {f'it is {value} there' if value else 'that was forgotten'}: "
-        f"crm node attribute {missing[0]} set {name} {value or 'VALUE'}"
+    return Step(
+        f"{name} is not set on {listed(missing)}. If {f'it is {value} there' if value else 'that was forgotten'}",
+        SetNodeValue(missing[0], "attribute", name, value or "VALUE"),
+        layout=Layout.CLOSE,
     )
 
 
 def _network(state: ClusterState, attribute: str) -> Iterator[str]:
     """Yield the repair if no ping target answers."""
     for name, hosts in pinging(state, (attribute,)):
-        yield (
+        yield Step(
             f"Repair the network to {listed(hosts.split())}; ping and ip route show what is wrong. "
             f"No command has to follow: the cluster notices "
-            "that the ping works. If the address is wrong (it should always answer, as the router does): "
-            f"crm resource param {name} set host_list ADDRESS"
+            "that the ping works. If the address is wrong (it should always answer, as the router does)",
+            SetValue(name, "param", "host_list", "ADDRESS"),
+            layout=Layout.CLOSE,
         )
 
 
@@ -133,10 +147,12 @@ def _several(rsc: Resource) -> Iterator[str]:
     for leaf in rsc.leaves():
         if isinstance(leaf, Primitive) and leaf.blocked and len(leaf.active_nodes) > 1 and not leaf.failed:
             places = [each.name for each in leaf.active_nodes]
-            yield (
+            yield Step(
                 f"Find out on which of {listed(places)} the data of {leaf.config_id} is right, "
                 f"and stop it on the others without "
-                f"the cluster. Then: crm resource cleanup {leaf.config_id}"
+                "the cluster. Then",
+                Cleanup(leaf.config_id),
+                layout=Layout.CLOSE,
             )
 
 
@@ -164,13 +180,21 @@ def _failures(
         port = _port(failed.resource, failed.entry.xml.get("exit-reason") or "")
         user = port_user.user_of(port) if port and place == here else None
         if user is not None:
-            yield f"Port {port} of {here} is used by {user.words}. If nobody needs it, stop it on {here}:  {user.stop}"
+            yield Step(
+                f"Port {port} of {here} is used by {user.words}. If nobody needs it, stop it on {here}",
+                user.stop,
+                node=here,
+            )
         elif port and place != here:
-            yield f"Another program uses port {port} of {place}. To see which one, type on {place}:  crm why {rsc.id}"
+            yield Step(
+                f"Another program uses port {port} of {place}. To see which one, type on {place}",
+                f"crm why {rsc.id}",
+                node=place,
+            )
         elif (hint := failure_hint(failed.entry.xml)) and not hint.startswith(REPORTED):
             alike.setdefault(hint, []).append(place)
         elif found := where_to_look(failed.resource):
-            alike.setdefault(f"look for the cause in {found}", []).append(place)
+            alike.setdefault(Step(f"look for the cause in {found}"), []).append(place)
         elif hint:
             alike.setdefault(hint, []).append(place)
     disks = {
@@ -182,7 +206,7 @@ def _failures(
         for place in each.active_nodes
     }
     for hint, places in alike.items():
-        yield f"On {where_mounted(sorted(set(places)), disks)}: {hint}"
+        yield on_nodes(where_mounted(sorted(set(places)), disks), hint)
 
 
 def _port(rsc: Primitive, words: str) -> str:

@@ -32,8 +32,8 @@ from crm.cib import updates, windows, xml
 from crm.lab import cluster
 from crm.lab.configuration import timers_for
 from crm.verbs import moves
+from crm.verbs.bans import read_bans
 from crm.verbs.resources import find, state_in
-from crm.verbs.status.bans import read_bans
 from crm.verbs.target import edit
 
 pytestmark = [pytest.mark.integration, browsing.NEEDS]

@@ -15,6 +15,10 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 
+REVIEW = ("crm.editing.review", "crm.commands.review", "crm.commands.apply", "crm.commands.departure")
+"""What judges a command. It rehearses, so it lies above the status, whose remedies are commands."""
+CLIENT = ("crm.commands", "crm.verbs.status", *REVIEW)
+
 # part -> the parts of ours that it may import (itself always)
 ALLOWED: dict[str, set[str]] = {
     "agents.dataclass_cache": set(),
@@ -39,7 +43,7 @@ ALLOWED: dict[str, set[str]] = {
     "crm.gateway.proto": set(),
     "crm.gateway.faults": {"crm.api", "crm.gateway.proto"},
     "crm.gateway": {
-        "crm.commands",
+        *CLIENT,
         *(
             "crm.gateway.proto",
             "crm.gateway.faults",
@@ -53,7 +57,7 @@ ALLOWED: dict[str, set[str]] = {
     },
     "crm.console": {
         "crm.wizards",
-        "crm.commands",
+        *CLIENT,
         *("crm.api", "crm.cib", "crm.editing", "crm.events", "crm.policy", "crm.rehearsal", "crm.verbs"),
         *("crm.why", "agents", "agents.durations"),
     },
@@ -63,10 +67,10 @@ ALLOWED: dict[str, set[str]] = {
     "crm.availability": {"crm.cib", "crm.controller", "crm.events", "crm.policy"},
     "crm.warm": {"agents.dataclass_cache", "agents.output"},
     "crm.alerts": {"agents.exit_codes", "crm.cib", "crm.policy"},
-    "crm.metrics": {"crm.cib", "crm.policy", "crm.verbs"},
+    "crm.metrics": {"crm.cib", "crm.policy", "crm.verbs", "crm.verbs.status"},
     "crm.policy": {"crm.cib", "agents.postgresql.record", "agents.durations", "agents.exit_codes"},
     "crm.interlock": set(),
-    "crm.rehearsal": {"crm.cib", "crm.controller", "crm.policy", "crm.verbs", "messaging"},
+    "crm.rehearsal": {"crm.cib", "crm.controller", "crm.policy", "crm.verbs", "crm.verbs.status", "messaging"},
     "crm.controller": {"crm.attributes", "crm.cib", "crm.policy", "crm.events", "crm.interlock", "messaging"},
     "crm.executor": {"crm.cib", "agents", "agents.syscalls"},
     "crm.attributes": {"crm.cib"},
@@ -89,7 +93,7 @@ ALLOWED: dict[str, set[str]] = {
         "crm.warm",
     },
     "crm.simulator": {
-        *("crm.commands", "crm.editing", "crm.rehearsal", "crm.verbs"),
+        *(*CLIENT, "crm.editing", "crm.rehearsal", "crm.verbs"),
         *("messaging", "agents", "fencing", "crm.config", "crm.cib", "crm.policy"),
         *(
             "crm.remote",
@@ -116,27 +120,42 @@ ALLOWED: dict[str, set[str]] = {
         "crm.resolved",
         "messaging",
     },
+    "crm.verbs.status": {
+        *("crm.commands", "crm.verbs", "crm.api", "crm.cib", "crm.controller", "crm.events", "crm.policy"),
+        *("crm.availability", "crm.config", "agents", "agents.durations", "fencing", "fencing.cluster", "messaging"),
+    },
     "crm.verbs": {
         *("crm.availability", "crm.events"),
         *("crm.api", "crm.cib", "crm.policy", "crm.config", "crm.controller", "fencing.cluster"),
         *("messaging", "agents", "agents.durations", "fencing", "fencing.poison"),
     },
-    "crm.why": {"agents", "crm.api", "crm.cib", "crm.events", "crm.policy", "crm.rehearsal", "crm.verbs"},
-    "crm.editing": {"crm.cib", "crm.policy", "crm.rehearsal", "crm.verbs", "agents", "agents.durations"},
+    "crm.why": {
+        *("agents", "crm.api", "crm.cib", "crm.commands", "crm.events", "crm.policy", "crm.rehearsal"),
+        *("crm.verbs", "crm.verbs.status"),
+    },
+    "crm.editing.review": {
+        *("crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.rehearsal", "crm.verbs"),
+        *("agents", "agents.durations"),
+    },
+    "crm.editing": {"crm.cib", "crm.policy", "crm.verbs", "agents", "agents.durations"},
+    **{
+        part: {"crm.api", "crm.cib", "crm.commands", "crm.editing", "crm.policy", "crm.verbs", *REVIEW}
+        for part in REVIEW[1:]
+    },
     "crm.commands": {"crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.verbs"},
     "crm.wizards": {
         *("agents.postgresql", "agents.postgresql.record", "agents.preparation.job"),
         *("crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.verbs"),
     },
     "crm.tools": {
-        "crm.commands",
+        *CLIENT,
         *("crm.verbs", "crm.editing", "crm.api", "crm.cib", "crm.policy", "crm.config"),
         *("agents", "agents.durations"),
     },
     "crm.shell": {
         "crm.availability",
         "crm.wizards",
-        "crm.commands",
+        *CLIENT,
         *(
             "crm.api",
             "crm.certificates",

@@ -7,10 +7,13 @@ from dataclasses import replace
 from functools import lru_cache
 from typing import TYPE_CHECKING, Final
 
+from crm.commands.nodes import Online
+from crm.commands.resources import start
 from crm.console.pages import grid, holds
 from crm.console.rights import Rights
 from crm.verbs.status.findings import Code, Finding, Health
 from crm.verbs.status.headline import Headline
+from crm.verbs.status.remedy import Step
 from crm.verbs.status.services import FENCING, everything, health, leaves
 from crm.verbs.status.standby import AFTER_A_FAILURE
 from crm.verbs.status.updating import DOING
@@ -38,8 +41,6 @@ MAX_STOPPED: Final = 3
 MAX_FINDINGS: Final = 12
 """Maximum number of findings below the headline. The others are counted."""
 _ELSEWHERE: Final = frozenset((Code.SERVICE_CHANGING, Code.SERVICE_DISABLED, Code.FENCE_DEVICE_DISABLED))
-_CONDITIONS: Final = ("If ", "Only if ", "Once ")
-"""Beginnings of steps that are alternatives to each other."""
 
 
 def lately(status: ClusterStatus) -> tuple[Fencing, ...]:
@@ -48,14 +49,14 @@ def lately(status: ClusterStatus) -> tuple[Fencing, ...]:
     return tuple(each for each in found.values() if each.ended > status.now - LATELY_S)
 
 
-def out_of_service(status: ClusterStatus) -> list[str]:
+def out_of_service(status: ClusterStatus) -> list[Step]:
     """Return the nodes and resources that a person has taken out of service, each with the command that ends it.
 
     The person may have forgotten them.
     """
     updated = status.update.held if status.update else ()
     found = [
-        f"{node.name} is in standby, so no service may run there:  crm node online {node.name}"
+        Step(f"{node.name} is in standby, so no service may run there", Online((node.name,)))
         for node in status.nodes
         if node.state == "standby" and AFTER_A_FAILURE not in node.notes and node.name not in updated
     ]
@@ -63,7 +64,7 @@ def out_of_service(status: ClusterStatus) -> list[str]:
     for each in stopped[:MAX_STOPPED]:
         device = all(leaf.agent.startswith(FENCING) for leaf in leaves(each))
         effect = "is stopped on purpose" + (", so it cannot switch off a node that is lost" if device else "")
-        found.append(f"{each.id} {effect}:  crm resource start {each.id}")
+        found.append(Step(f"{each.id} {effect}", start(each.id)))
     return found
 
 
@@ -86,7 +87,7 @@ def explained(*texts: str) -> tuple[str, ...]:
 
 def ordered(steps: Sequence[str]) -> bool:
     """Return whether the steps have to be done in this order. Steps with conditions are alternatives."""
-    return not any(step.startswith(_CONDITIONS) for step in steps)
+    return not any(isinstance(step, Step) and step.condition for step in steps)
 
 
 @lru_cache(grid.MAX_REMEMBERED)

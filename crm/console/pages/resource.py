@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import quote
 
 from crm.api.errors import ApiError
+from crm.commands.resources import Cleanup
 from crm.console import log_book, plain_events
 from crm.console.changes import Change, Changes
 from crm.console.deeds import CLUSTER
@@ -22,8 +23,11 @@ from crm.policy.model import ClusterState, Primitive
 from crm.policy.related import related
 from crm.verbs import constraint_sentences
 from crm.verbs.resources import Record, history, state_in
-from crm.verbs.status.headline import LATER, Health, health, leaves
+from crm.verbs.status.headline import Health, health, leaves
 from crm.verbs.status.model import State
+from crm.verbs.status.steps import (
+    without_cleanup,
+)
 from crm.verbs.status.words import once
 from crm.verbs.target import read as whole
 from crm.why.answer import answer as why
@@ -80,7 +84,7 @@ def answer(cib: etree._Element, name: str, target: Target | None = None) -> Answ
     found = why(cib, int(time.time()), name, None, about, target)
     lines = [*(f"{each.text}." for each in found.waiting), *map(once, found.facts)]
     ways = None if found.ways is None else together([way.proposals for way in found.ways], repaired=bool(found.hints))
-    repairs = tuple(LATER.sub("", each.rstrip(".")) if ways else each for each in found.hints)
+    repairs = tuple(without_cleanup(each) if ways else each for each in found.hints)
     return Answer(facts(lines), repairs, ways or (() if repairs else ways))
 
 
@@ -90,12 +94,11 @@ def together(ways: Sequence[tuple[Proposal, ...]], *, repaired: bool = False) ->
     One button then clears all of them. `repaired`: an earlier step already asks for the repair.
     """
     after = "" if repaired else "once you have repaired the cause"
-    alone = [way[0].command.split() for way in ways if len(way) == 1]
-    if len(ways) < 2 or len(alone) < len(ways) or {tuple(words[:-1]) for words in alone} != {tuple(alone[0][:-1])}:
+    alone = [way[0].does for way in ways if len(way) == 1]
+    failed = [each.resource for each in alone if isinstance(each, Cleanup) and each.node]
+    if len(ways) < 2 or len(failed) < len(ways) or len(set(failed)) > 1:
         return tuple(ways)
-    if alone[0][:3] != ["crm", "resource", "cleanup"] or len(alone[0]) != 5:
-        return tuple(ways)
-    return ((replace(ways[0][0], command=" ".join(alone[0][:-1]), condition=after),),)
+    return ((replace(ways[0][0], does=Cleanup(failed[0]), condition=after),),)
 
 
 def facts(lines: Iterable[str]) -> tuple[Fact, ...]:

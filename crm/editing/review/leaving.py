@@ -11,12 +11,12 @@ from collections.abc import Collection
 from copy import deepcopy
 from typing import TYPE_CHECKING, Final
 
-from crm.cib import connections
 from crm.editing.review import plan, unwatched
 from crm.editing.review.unwatched import MAX_NAMED
 from crm.policy.reasons.words import listed
 from crm.verbs import fence_reach, hands_off, nodes
 from crm.verbs.documents import DocumentTarget
+from crm.verbs.nodes import configured
 from crm.verbs.resources import state_in
 
 if TYPE_CHECKING:
@@ -50,12 +50,6 @@ def as_standby(cib: etree._Element, leaving: Collection[str]) -> plan.Plan | Non
     for name in configured(cib, leaving):
         nodes.standby(DocumentTarget(left, check=False), name)
     return plan.of(cib, left, limit=None)
-
-
-def configured(cib: etree._Element, names: Collection[str]) -> list[str]:
-    """Return those of the names that are nodes."""
-    known = {*(node.get("uname") for node in cib.iterfind("configuration/nodes/node")), *connections.remote_nodes(cib)}
-    return [name for name in names if name in known]
 
 
 def lost_services(

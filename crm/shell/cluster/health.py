@@ -19,6 +19,10 @@ from crm.verbs.agents import node_paths
 from crm.verbs.status.findings import Code, Finding, Level, Verdict
 from crm.verbs.status.model import ClusterStatus
 from crm.verbs.status.read import read
+from crm.verbs.status.remedy import Step
+from crm.verbs.status.steps import (
+    CHECK_FENCING,
+)
 from messaging.silent_links import silent_links
 
 _IN_THE_STATUS: Final = frozenset(("disabled", "no-devices", "not-running"))
@@ -83,16 +87,24 @@ def _of_this_machine(shell: Shell, status: ClusterStatus) -> Iterator[Finding]:
         yield from _fencing(shell, {name for notice in status.notices for name in notice.about})
     if lack_vigild(shell.run_dir):
         cause = "There is no vigild, so a shutdown would get this node fenced."
-        yield Finding(Code.DAEMON_DOWN, Level.ERROR, "vigild", cause, f"Start it:  {program()} cluster start")
+        yield Finding(
+            Code.DAEMON_DOWN,
+            Level.ERROR,
+            "vigild",
+            cause,
+            Step("Start it", f"{program()} cluster start", node=status.here),
+        )
     for text in wrong_files(shell):
-        yield Finding(Code.LOCAL_FILES, Level.WARNING, status.here, text, "Correct it before this node restarts.")
+        yield Finding(Code.LOCAL_FILES, Level.WARNING, status.here, text, Step("Correct it before this node restarts."))
     commands = callers.commands_folder(shell.run_dir)
     configured = callers.of_cluster(shell.live.query_cib(), node_paths(shell.run_dir), (commands,))
     calls = {f"{xml.describe(element)}: {call}": call for element, call in configured}
     for text, call in (calls | {str(call): call for call in callers.of_machine((commands,))}).items():
-        yield Finding(Code.LOCAL_FILES, Level.WARNING, status.here, text, call.cure)
+        yield Finding(Code.LOCAL_FILES, Level.WARNING, status.here, text, Step(call.cure))
     for text in drbd_handlers.problems(commands):
-        yield Finding(Code.LOCAL_FILES, Level.WARNING, status.here, text, "It needs no restart: docs/recipes/drbd.md")
+        yield Finding(
+            Code.LOCAL_FILES, Level.WARNING, status.here, text, Step("It needs no restart: docs/recipes/drbd.md")
+        )
 
 
 def _fencing(shell: Shell, named: set[str]) -> Iterator[Finding]:
@@ -100,14 +112,15 @@ def _fencing(shell: Shell, named: set[str]) -> Iterator[Finding]:
 
     `named`: the subjects that notices of the status are about.
     """
-    remedy = "The devices, and what is wrong:  crm fencing check"
     try:
         findings = fencing.check(shell.live.target).findings
     except ApiError as error:
         # A user may see the status without the right to ask devices.
         if error.code != PERMISSION_DENIED:
-            yield Finding(Code.NO_ANSWER, Level.WARNING, "", f"Fencing was not checked: {error.message}.", remedy)
+            yield Finding(
+                Code.NO_ANSWER, Level.WARNING, "", f"Fencing was not checked: {error.message}.", CHECK_FENCING
+            )
         return
     for each in findings:
         if each.severity == "error" and each.code not in _IN_THE_STATUS and each.subject not in named:
-            yield Finding(Code.FENCING_CHECK, Level.ERROR, each.subject, f"Fencing: {each.text}.", remedy)
+            yield Finding(Code.FENCING_CHECK, Level.ERROR, each.subject, f"Fencing: {each.text}.", CHECK_FENCING)

@@ -105,7 +105,11 @@ def _unblock(shell: Shell) -> list[str]:
     The cluster waits because of `wait_for_all`. It also waits if one half fences nobody because its own network is
     down.
     """
+    from crm.commands.apply import apply
+    from crm.commands.cluster import UnblockQuorum
+    from crm.commands.costs import EVERYTHING
     from crm.shell.cluster import quorum as words
+    from crm.verbs import quorum as votes
 
     answer: dict[str, Any] = shell.live.call("messaging.query", name="quorum")
     absent = words.away(answer)
@@ -130,13 +134,13 @@ def _unblock(shell: Shell) -> list[str]:
         f"{'Is' if len(absent) == 1 else 'Are'} {names} off, and shall this part go on without {them}?"
     ):
         raise ShellError("nothing was changed")
-    after = shell.live.call("quorum.change", action="unblock")
+    after = apply(UnblockQuorum(), shell.live, EVERYTHING)
     deadline = time.monotonic() + AGREED_S
-    while not after.get("quorate") and time.monotonic() < deadline:  # The members first have to agree on a new view.
+    while not after.quorate and time.monotonic() < deadline:  # The members first have to agree on a new view.
         time.sleep(POLL_S)
-        after = shell.live.call("messaging.query", name="quorum")
+        after = votes.state(shell.live)
     _confirm_off(shell, absent)
-    return [f"{'quorate' if after.get('quorate') else 'NOT quorate'}: {after.get('reason')}"]
+    return [f"{'quorate' if after.quorate else 'NOT quorate'}: {after.reason}"]
 
 
 def _say_newest_state(shell: Shell, answer: dict[str, Any]) -> None:

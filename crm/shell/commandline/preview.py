@@ -1,7 +1,7 @@
 """Keep every command from writing under `--preview`.
 
-Theory of operation. A command only runs under `--preview` if `ALLOWED` lists it. So a new command refuses until
-somebody lists it. A listed command may write only through the shell's sessions, and these are read-only meanwhile.
+Theory of operation. A command only runs under `--preview` if `ALLOWED` or a form of `crm.commands` lists it.
+Any other command refuses. A listed command may write only through the shell's sessions, which are read-only meanwhile.
 Every command also accepts `--preview` at its end, since some of them would ignore it as an unknown option.
 """
 
@@ -22,24 +22,22 @@ ALLOWED: Final[Mapping[str, str]] = {
         "rsc_defaults op_defaults alert role acl_target user acl_group xml"
     ),
     "resource": (
-        "start stop promote demote restart manage unmanage maintenance move migrate ban clear unmove unmigrate unban "
-        "locate status show list scores operations constraints cleanup refresh reprobe failcount trace untrace param "
-        "meta utilization secret switchover"
+        "migrate unmove unmigrate unban locate status show list scores operations constraints reprobe failcount trace "
+        "untrace secret"
     ),
-    "node": "standby online maintenance ready list show server attribute utilization status-attr delete",
+    "node": "list show server delete",
     "fencing": "check history",
-    "maintenance": "on off check",
+    "maintenance": "check",
     "cluster": "check wait wait_for_startup status health metrics links quorum",
     "history": "latest transitions transition resource node log info events peinputs show diff wdiff",
     "ra": "classes providers list info meta",
     "cib": "use list diff history rollback commit version",
     "cibstatus": "load origin node op quorum ticket run simulate show",
-    "site": "ticket",
     "template": "list load show apply",
     "script": "list show verify run",
     "assist": "template weak-bond",
 }
-"""Names of the commands that only read or that can preview, by their level."""
+"""Names of the other commands that only read or that can preview, by their level."""
 _WRITES_A_FILE: Final[Mapping[str, Callable[[Mapping[str, Any]], object]]] = {
     "status": lambda given: any(word.startswith("-") for word in given["words"] or ()),  # options of crm_mon
     "availability": lambda given: given["page"],
@@ -54,7 +52,10 @@ _WRITES_A_FILE: Final[Mapping[str, Callable[[Mapping[str, Any]], object]]] = {
 
 
 def is_listed(level: str, name: str) -> bool:
-    return name in ALLOWED.get(level, "").split()
+    from crm.commands.catalogue import FORMS  # Only a preview needs all commands.
+
+    declared = (form.words.split()[:2] for _, form in FORMS if form.previews)
+    return name in ALLOWED.get(level, "").split() or [level, name] in declared
 
 
 def guard(command: Any) -> None:

@@ -19,6 +19,7 @@ from lxml import etree
 from agents.secrecy import shown
 from crm.cib import options, xml
 from crm.cib import schema as schemas
+from crm.commands.values import SetByPath
 from crm.editing import difference, single_values
 from crm.editing.configuration import Configuration, ConfigurationError, Mode
 from crm.editing.grammar.lexer import XML, Statement, Word, given_word, rejoined
@@ -419,7 +420,7 @@ def set_value(
 ) -> None:
     """Change the value of an attribute. It must have one already, except the attributes of operations."""
     shell = shell_of(context)
-    before = changes.change(shell, lambda configuration: single_values.set_value(configuration, path, value))
+    before = changes.change(shell, SetByPath(path, value).edit)
     owner, _, name = path.rpartition(".")
     declared = Secrets(changes.current(shell).root).declared(owner)
     value, before = (shown(name, each, declared) for each in (value, before))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
@@ -16,8 +17,8 @@ from crm.api.node_names import spelled
 from crm.cib import connections, xml
 from crm.commands import nodes as commands
 from crm.commands.apply import apply
-from crm.commands.command import Edit
 from crm.commands.costs import EVERYTHING
+from crm.commands.values import DeleteNodeValue, SetNodeValue
 from crm.editing.grammar.words import attribute as pair_text
 from crm.shell.changes import carry_out, change, grave
 from crm.shell.commandline.level import make_level
@@ -247,8 +248,8 @@ def _attribute_command(kind: str, what: str) -> Callable[..., None]:
         held = Values(
             node,
             lambda target: attributes.every(target, place(verbs.name_of(target, node), "")),
-            lambda target, key, text: attributes.put(target, place(verbs.name_of(target, node), key), text),
-            lambda target, key: attributes.delete(target, place(verbs.name_of(target, node), key)),
+            partial(SetNodeValue, node, kind),
+            partial(DeleteNodeValue, node, kind),
             scope="nodes",
         )
         run_attribute(shell_of(context), held, action, name, value)
@@ -257,7 +258,7 @@ def _attribute_command(kind: str, what: str) -> Callable[..., None]:
     return command
 
 
-app.command("attribute")(_attribute_command("param", "permanent attributes"))
+app.command("attribute")(_attribute_command("attribute", "permanent attributes"))
 app.command("utilization")(_attribute_command("utilization", "the capacity"))
 
 
@@ -278,10 +279,10 @@ def status_attribute(
             raise ShellError(f"{node} has no {name!r}")
         shell.say(as_queried("status", name, found))
     elif action == "set" and value is not None:
-        carry_out(shell, Edit(lambda target: attributes.put(target, place, value), (node,)))
+        carry_out(shell, SetNodeValue(node, "status-attr", name, value))
         shell.say(f"{node}: {name}={value}")
     elif action == "delete":
-        carry_out(shell, Edit(lambda target: attributes.delete(target, place), (node,)))
+        carry_out(shell, DeleteNodeValue(node, "status-attr", name))
         shell.say(f"{node}: {name} deleted")
     else:
         raise ShellError("expected set NAME VALUE, show NAME or delete NAME")

@@ -6,6 +6,7 @@ import sys
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import replace
+from functools import partial
 from typing import Annotated, Final
 
 import typer
@@ -17,6 +18,7 @@ from crm.cib.connections import remote_nodes
 from crm.commands import resources as commands
 from crm.commands.command import Edit
 from crm.commands.switchover import LIMIT_S, Switchover
+from crm.commands.values import DeleteValue, SetValue
 from crm.editing import tracing
 from crm.editing.configuration import Configuration
 from crm.shell import run_tool
@@ -580,8 +582,8 @@ def _attribute_command(kind: str, what: str) -> Callable[..., None]:
         held = Values(
             resource,
             lambda target: values.every(target, resource, kind),
-            lambda target, key, text: values.put(target, resource, key, text, kind, everywhere=True),
-            lambda target, key: values.delete(target, resource, key, kind),
+            partial(SetValue, resource, kind),
+            partial(DeleteValue, resource, kind),
         )
         run_attribute(shell_of(context), held, action, name, value)
 

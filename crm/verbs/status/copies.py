@@ -14,6 +14,7 @@ from crm.verbs import replication
 from crm.verbs.replication import Progress, Standby
 from crm.verbs.status.findings import Code
 from crm.verbs.status.model import Level, Notice
+from crm.verbs.status.remedy import Remedy, Step
 
 _GUIDE: Final = "docs/guide/replication.md"
 
@@ -31,7 +32,7 @@ def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
                 yield _unsafe(data, each)
         if len(data.running) == 1 and not data.standbys and data.clone.clone_max > 1:
             reason = f"only one copy is left, on {next(iter(data.running)).name}. No standby gets its changes"
-            yield _notice(data, Code.LAST_COPY, reason, f"To see why no standby runs:  crm why {data.clone.id}")
+            yield _notice(data, Code.LAST_COPY, reason, Step("To see why no standby runs", f"crm why {data.clone.id}"))
 
 
 def bans(data: Copies) -> Iterator[Notice]:
@@ -43,7 +44,7 @@ def bans(data: Copies) -> Iterator[Notice]:
         )
         if _split(data):
             repair = "Resolve the split brain, as crm status describes"
-        remedy = f"{repair}. DRBD removes the constraint by itself when all nodes have the data."
+        remedy = Step(f"{repair}. DRBD removes the constraint by itself when all nodes have the data.")
         yield _notice(data, Code.REPLICA_BANNED, str(ban), remedy)
 
 
@@ -63,27 +64,39 @@ def _split_brain(data: Copies) -> Iterator[Notice]:
     kept, victim = (*primaries, *others) if len(primaries) == len(others) == 1 else ("one node", "the other node")
     device = _device(data)
     reason = f"DRBD has a split brain on {', '.join(nodes)}. The copies have different changes, and are not replicated"
-    remedy = (
-        f"One side has to lose its changes ({_GUIDE}).\n"
-        f"To keep those of {kept}, first back up the disk of {victim}.\n"
-        f"Then, on {victim}:  drbdadm disconnect {device}; drbdadm connect --discard-my-data {device}\n"
-        f"Then, on {kept}:  drbdadm adjust {device}"
+    remedy = Remedy(
+        Step(f"One side has to lose its changes ({_GUIDE})."),
+        Step(f"To keep those of {kept}, first back up the disk of {victim}."),
+        Step(
+            f"Then, on {victim}",
+            f"drbdadm disconnect {device}; drbdadm connect --discard-my-data {device}",
+            node=victim,
+        ),
+        Step(f"Then, on {kept}", f"drbdadm adjust {device}", node=kept),
     )
     yield _notice(data, Code.SPLIT_BRAIN, reason, remedy, Level.ERROR)
 
 
 def _suspended(data: Copies) -> Iterator[Notice]:
     if blocked := postgresql.blockade(data.name, data.primaries):
-        remedy = "Bring a standby back. Without replication=strict, check the fencing and the disks of all members."
+        remedy = Step(
+            "Bring a standby back. Without replication=strict, check the fencing and the disks of all members."
+        )
         yield _notice(data, Code.WRITES_SUSPENDED, blocked, remedy, Level.ERROR)
     for node in data.primaries:
         if data.drbd_state(node) == State.SUSPENDED:
-            remedy = (
-                "After the loss of its peer, DRBD waits for its fence-peer handler. If this lasts, repair the link.\n"
-                f"To find the cause, on {node.name}:  drbdadm status {_device(data)}; vigil cluster health"
+            steps = Remedy(
+                Step(
+                    "After the loss of its peer, DRBD waits for its fence-peer handler. If this lasts, repair the link."
+                ),
+                Step(
+                    f"To find the cause, on {node.name}",
+                    f"drbdadm status {_device(data)}; vigil cluster health",
+                    node=node.name,
+                ),
             )
             reason = f"DRBD holds back all writes on {node.name}"
-            yield _notice(data, Code.WRITES_SUSPENDED, reason, remedy, Level.ERROR)
+            yield _notice(data, Code.WRITES_SUSPENDED, reason, steps, Level.ERROR)
 
 
 def _device(data: Copies) -> str:
@@ -94,17 +107,23 @@ def _unsafe(data: Copies, standby: Standby) -> Notice:
     state = f"{standby.node} {standby.text}"
     if standby.progress is Progress.BEHIND:
         reason = f"{state}. It cannot replace {standby.primary} without a loss"
-        remedy = f"If it does not catch up, check the connection and the log of {data.name} on {standby.node}."
+        remedy = Step(
+            f"check the connection and the log of {data.name} on {standby.node}.", condition="If it does not catch up"
+        )
         return _notice(data, Code.REPLICA_BEHIND, reason, remedy)
     if data.meters:
-        remedy = f"If this lasts, check socket, user and password:  crm configure show {data.meters[0].config_id}"
+        remedy = Step(
+            "check socket, user and password",
+            f"crm configure show {data.meters[0].config_id}",
+            condition="If this lasts",
+        )
     elif data.agent in records.SILENT:
-        remedy = f"Add a clone of {records.METER} ({_GUIDE})."
+        remedy = Step(f"Add a clone of {records.METER} ({_GUIDE}).")
     else:
-        remedy = f"Ask {data.name} itself before a switch ({_GUIDE})."
+        remedy = Step(f"Ask {data.name} itself before a switch ({_GUIDE}).")
     return _notice(data, Code.REPLICA_UNKNOWN, f"{state}. It may lack data of {standby.primary}", remedy)
 
 
-def _notice(data: Copies, code: Code, reason: str, remedy: str, level: Level = Level.WARNING) -> Notice:
+def _notice(data: Copies, code: Code, reason: str, remedy: Remedy, level: Level = Level.WARNING) -> Notice:
     name = data.clone.id
     return Notice(level, f"{name}: {reason}.", remedy, about=(name,), reason=reason, code=code)

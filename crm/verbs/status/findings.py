@@ -109,7 +109,7 @@ class Finding:
     """One fact about the health of one subject.
 
     `subject`: a resource, a node or a daemon; "" for the whole cluster. `cause`: what is wrong and why, in sentences.
-    `remedy`: what to do, one step in each line.
+    `remedy`: what to do, as a `Remedy`.
     """
 
     code: Code

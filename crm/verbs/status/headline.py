@@ -23,7 +23,6 @@ from crm.verbs.status.model import (
     State,
 )
 from crm.verbs.status.outages import (
-    LATER,
     Headline,
     failed_before,
     failures_of,
@@ -32,6 +31,7 @@ from crm.verbs.status.outages import (
     steps_of,
     waits_for,
 )
+from crm.verbs.status.remedy import Remedy
 from crm.verbs.status.services import (
     FENCING,
     MAX_NAMED,
@@ -42,12 +42,14 @@ from crm.verbs.status.services import (
     names_of,
     services,
 )
-from crm.verbs.status.verdict import absent, bring_back, judge, switched_off, why, why_absent
+from crm.verbs.status.steps import (
+    why,
+)
+from crm.verbs.status.verdict import absent, bring_back, judge, switched_off, why_absent
 from crm.verbs.status.words import ended
 
 __all__ = [
     "FENCING",
-    "LATER",
     "Headline",
     "Health",
     "headline",
@@ -114,7 +116,7 @@ def stopped_service(status: ClusterStatus) -> Notice | None:
         elif worst.reason.startswith(TO_START) or len(hints) == len(down) == 1:
             hint = list(worst.steps)
     commands = [why(first_down(each)) for each in (down or lost)[:MAX_NAMED]]
-    return Notice(Level.ERROR, " ".join(texts), "\n".join([*hint, *commands]), code=Code.SERVICE_DOWN)
+    return Notice(Level.ERROR, " ".join(texts), Remedy(*hint, *commands), code=Code.SERVICE_DOWN)
 
 
 def _starting(status: ClusterStatus, found: Sequence[ResourceStatus]) -> Notice | None:

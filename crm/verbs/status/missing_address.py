@@ -7,6 +7,9 @@ from typing import Final
 
 from lxml import etree
 
+from crm.commands.values import SetValue
+from crm.verbs.status.remedy import Layout, Step
+
 _NOT_HERE: Final = "cannot assign requested address"
 _NO_NETWORK: Final = "unable to find nic"
 _ADDRESS: Final = re.compile(r"(?<![\d.])((?:\d{1,3}\.){3}\d{1,3})(?![\d.])|\[([0-9a-f:]*:[0-9a-f:]+)\]", re.IGNORECASE)
@@ -37,8 +40,8 @@ def missing_address(entry: etree._Element) -> str:
     members = [str(each.get("id")) for each in setter.itersiblings("primitive", preceding=False)]
     group = setter.getparent()
     if group is not None and group.tag == "group" and name in members:
-        return f"{setter.get('id')} sets {address}: ip address shows whether it is there"
-    return f"let {name} start after {setter.get('id')}, which sets {address} (group, order)"
+        return Step(f"{setter.get('id')} sets {address}: ip address shows whether it is there")
+    return Step(f"let {name} start after {setter.get('id')}, which sets {address} (group, order)")
 
 
 def _in_no_network(entry: etree._Element, name: str) -> str:
@@ -48,10 +51,12 @@ def _in_no_network(entry: etree._Element, name: str) -> str:
     mask = given.get("cidr_netmask")
     if not given.get("ip") or not mask:
         return ""
-    return (
+    return Step(
         f"no interface there has the network of {given['ip'].partition('/')[0]}/{mask}: "
         f"compare it with the output of ip address. "
-        f"If the netmask is wrong: crm resource param {name} set cidr_netmask NUMBER"
+        "If the netmask is wrong",
+        SetValue(name, "param", "cidr_netmask", "NUMBER"),
+        layout=Layout.CLOSE,
     )
 
 
@@ -65,7 +70,7 @@ def _sets(primitive: etree._Element) -> str:
 
 def _set_by_none(name: str, address: str, setters: dict[str, etree._Element]) -> str:
     have = " and ".join(f"{setter.get('id')} has {value}" for value, setter in list(setters.items())[:2])
-    return (
+    return Step(
         f"no resource sets {address or 'this address'}{f'; {have}' if have else ''}: "
         f"compare the address in the settings of {name}, "
         "and its name in /etc/hosts"

@@ -7,9 +7,11 @@ from enum import StrEnum
 from typing import Any, Final
 
 from crm.cib.updates import Update
+from crm.verbs.bans import Ban as Ban
 from crm.verbs.replication import Standby
 from crm.verbs.status.findings import Code, Health, Verdict
 from crm.verbs.status.findings import Level as Level
+from crm.verbs.status.remedy import Step
 
 ON_LOST_NODE: Final = "on a lost node"
 """Flag of a resource on a lost node, where it may still run."""
@@ -22,35 +24,28 @@ SINCE: Final = "since "
 WAITS: Final = "The cluster waits: "
 """Beginning of a notice about a wait that only a person can end. The waiting resources or nodes follow."""
 
-BETWEEN: Final = "If all nodes are on, a cable, the network or a firewall is the cause. To find it:  crm cluster doctor"
+BETWEEN: Final = Step(
+    "a cable, the network or a firewall is the cause. To find it", "crm cluster doctor", condition="If all nodes are on"
+)
 """Advice for nodes that are on, but have lost the connection to each other."""
-REJOINING: Final = (
+REJOINING: Final = Step(
     "When the nodes hear each other again, the cluster may switch the lost ones off and on: do not work on them then."
 )
-
-REPAIR_FENCING: Final = (
-    "If you can repair the fence device (the power switch, or whatever else switches the node off), do that: "
-    "the cluster tries again by itself."
+REPAIR_FENCING: Final = Step(
+    "do that: the cluster tries again by itself.",
+    condition="If you can repair the fence device (the power switch, or whatever else switches the node off)",
 )
 """First advice after failed fencing. The last one is to declare the node off."""
-
-
-MAKE_SURE: Final = (
+MAKE_SURE: Final = Step(
     "To make sure that a machine is off, go there or ask somebody there. A ping without answer proves nothing."
 )
 """Advice before a command that tells the cluster that a node is off. If that is wrong, data are damaged."""
-
 
 TO_START: Final = "it is to start on "
 """Beginning of the reason of a resource that the cluster can start, but has not started yet."""
 
 
 _NOT_JUDGED: Final = Verdict(Health.UNKNOWN)
-
-
-def decide_again(resource: str) -> str:
-    """Return what to do if the cluster does not start a resource that it can start."""
-    return f"If it does not start within a minute, let the cluster decide again:  crm resource refresh {resource}"
 
 
 class State(StrEnum):
@@ -81,7 +76,7 @@ class Effect(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Notice:
-    """An important message about the cluster. `hint`: what to do about it.
+    """An important message about the cluster. `hint`: what to do about it, as a `Remedy`.
 
     `about`: the resources or nodes concerned. `reason`: why these resources do not run, if the notice says that.
     """
@@ -130,21 +125,6 @@ class ResourceStatus:
     children: tuple[ResourceStatus, ...] = ()
     since: int = 0
     """When a stopped resource was stopped, in seconds since 1970; 0 if unknown."""
-
-
-@dataclass(frozen=True, slots=True)
-class Ban:
-    """A move or a ban from an administrator's command. `until` is empty if it has no end."""
-
-    constraint: str
-    resource: str
-    node: str
-    prefers: bool
-    until: str = ""
-    expired: bool = False
-    role: str = ""
-    owner: str = ""
-    """The user who made it, and the node: `alice on n1`. Empty when that is not known."""
 
 
 @dataclass(frozen=True, slots=True)

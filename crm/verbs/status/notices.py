@@ -9,6 +9,10 @@ from typing import Any
 from crm.cib import slow_stops
 from crm.cib.member_names import misnamed
 from crm.cib.windows import Scope, windows
+from crm.commands.cluster import EndMaintenance
+from crm.commands.nodes import ConfirmOff, Online, Ready
+from crm.commands.resources import Cleanup
+from crm.commands.values import SetByPath, SetOption
 from crm.policy.history.fencing import awaits_member
 from crm.policy.model import ClusterState, Kind, Primitive
 from crm.policy.reasons.facts import last_words
@@ -19,6 +23,13 @@ from crm.verbs.status import copies, spare, updating, waiting
 from crm.verbs.status.findings import Code
 from crm.verbs.status.given_reason import earlier_reasons, given_reason
 from crm.verbs.status.model import BETWEEN, MAKE_SURE, REJOINING, REPAIR_FENCING, WAITS, Effect, Level, Notice
+from crm.verbs.status.remedy import Remedy, Step
+from crm.verbs.status.steps import (
+    ADD_FENCE_DEVICE,
+    CHECK_FENCING,
+    LOG,
+    look_if_it_lasts,
+)
 from crm.verbs.status.waiting import QUORUM, SURE, TICKET, Waiting
 from crm.verbs.times import moment
 
@@ -88,15 +99,17 @@ def _versions(controller: Mapping[str, Any], releases: Mapping[str, str]) -> lis
             Notice(
                 Level.NOTICE,
                 f"Mixed versions: an upgrade is under way (feature sets: {each}).",
-                "During the upgrade, the cluster uses only the features of the oldest node. After it, "
-                "nodes with an older version cannot rejoin.",
+                Step(
+                    "During the upgrade, the cluster uses only the features of the oldest node. After it, "
+                    "nodes with an older version cannot rejoin."
+                ),
                 code=Code.MIXED_VERSIONS,
             )
         )
     elif len(set(releases.values())) > 1:
         each = ", ".join(f"{name} has {release or 'an earlier one'}" for name, release in releases.items())
         text = f"Mixed versions: an upgrade is under way ({each})."
-        found.append(Notice(Level.NOTICE, text, "Upgrade the other nodes soon.", code=Code.MIXED_VERSIONS))
+        found.append(Notice(Level.NOTICE, text, Step("Upgrade the other nodes soon."), code=Code.MIXED_VERSIONS))
     return found
 
 
@@ -108,9 +121,13 @@ def _cib(about: Mapping[str, Any]) -> list[Notice]:
                 Level.ERROR,
                 f"Nothing is decided: every copy of the configuration on {', '.join(lost)} is damaged, "
                 f"and no other node has one.",
-                "Start a node that has it. Or, on each of them: put a good copy at "
-                f"{about.get('folder')}/cib.xml\nand restart vigild; to begin with an empty configuration, "
-                f"remove the folder instead.",
+                Remedy(
+                    Step(
+                        "Start a node that has it. Or, on each of them: put a good copy at "
+                        f"{about.get('folder')}/cib.xml"
+                    ),
+                    Step("and restart vigild; to begin with an empty configuration, remove the folder instead."),
+                ),
                 Effect.NOTHING_STARTS,
                 code=Code.CIB_LOST,
             )
@@ -148,7 +165,7 @@ def _fencing(state: ClusterState) -> list[Notice]:
         Notice(
             Level.ERROR,
             "Nothing is started: fencing-enabled is true, and no fencing device is configured.",
-            "Add a device:  crm configure primitive NAME stonith:AGENT params ...",
+            Step("Add a device", ADD_FENCE_DEVICE),
             Effect.NOTHING_STARTS,
             code=Code.NO_FENCE_DEVICE,
         )
@@ -159,19 +176,19 @@ def _waiting(wait: Waiting) -> Notice:
     """Return a notice about a wait that only a person can end, with its beginning and the command that ends it."""
     since = time.strftime(" (since %Y-%m-%d %H:%M)", time.localtime(wait.since)) if wait.since else ""
     level, code = (Level.WARNING, Code.TICKET_MISSING) if wait.kind == TICKET else (Level.ERROR, Code.FENCING_WAITS)
-    settings = f"Its settings:  crm resource param {wait.device} show\n" if wait.device else ""
-    first = f"{REPAIR_FENCING}\n{settings}" if wait.kind == "fencing" and wait.since else ""
+    settings = Step("Its settings", f"crm resource param {wait.device} show") if wait.device else ""
+    first = Remedy(REPAIR_FENCING, settings) if wait.kind == "fencing" and wait.since else ""
     about = wait.resources or wait.nodes
     return Notice(
-        level, f"{WAITS}{wait.text}{since}.", first + hint_of(wait), Effect.WAITS, about, wait.reason, code=code
+        level, f"{WAITS}{wait.text}{since}.", Remedy(first, hint_of(wait)), Effect.WAITS, about, wait.reason, code=code
     )
 
 
-def hint_of(wait: Waiting) -> str:
+def hint_of(wait: Waiting) -> Remedy:
     """Return the hint for a wait: the condition that a person must check first, then the command that ends the wait."""
-    condition = wait.condition or "To end it"
-    first = f"{MAKE_SURE}\n" if SURE in condition else ""
-    return f"{first}{condition[0].upper()}{condition[1:]}:  {wait.command}"
+    condition = f"{wait.condition[:1].upper()}{wait.condition[1:]}"
+    step = Step("" if condition else "To end it", wait.does, condition=condition, node=wait.typed_on)
+    return Remedy(MAKE_SURE if SURE in condition else "", step)
 
 
 def _quorum(state: ClusterState, about: Mapping[str, Any], waits: Sequence[Waiting], *, quorate: bool) -> list[Notice]:
@@ -188,7 +205,7 @@ def _quorum(state: ClusterState, about: Mapping[str, Any], waits: Sequence[Waiti
     policy = state.options.no_quorum_policy
     reason = str((about.get("quorum") or {}).get("reason") or "")
     text = f"No quorum{': ' + reason if reason else ''}. no-quorum-policy={policy}: {effects.get(policy, policy)}."
-    hint = next((hint_of(each) for each in waits if each.kind == QUORUM), "")
+    hint = next((hint_of(each) for each in waits if each.kind == QUORUM), Remedy())
     if trouble := about.get("own_network"):
         here = str(about.get("node"))
         text = f"{here} has no network: {trouble['text']}. {text}"
@@ -197,11 +214,11 @@ def _quorum(state: ClusterState, about: Mapping[str, Any], waits: Sequence[Waiti
     if hint and len((about.get("view") or {}).get("members") or ()) == 1:
         # A node without network cannot tell its own fault from the loss of all others.
         here = about.get("node") or "this node"
-        hint = f"{here} reaches no other node. {BETWEEN}\n{hint}"
+        hint = Remedy(Step(f"{here} reaches no other node. {BETWEEN.words}", BETWEEN.command), hint)
     elif hint and lost:
-        hint = f"{BETWEEN}\n{hint}"
+        hint = Remedy(BETWEEN, hint)
     if hint and lost and state.options.fencing_enabled and state.has_fence_device:
-        hint += f"\n{REJOINING}"
+        hint = Remedy(hint, REJOINING)
     if policy == "ignore":
         return [Notice(Level.WARNING, text, hint, code=Code.NO_QUORUM)]
     return [Notice(Level.ERROR, text, hint, Effect.NOTHING_STARTS, code=Code.NO_QUORUM)]
@@ -238,14 +255,14 @@ def _silence(about: Mapping[str, Any]) -> list[Notice]:
 
 def _crashing(node: str) -> Notice:
     text = f"A crm keeps crashing on {node}, so failures of its services may go unnoticed."
-    return Notice(Level.ERROR, text, f"Look on {node}:  journalctl -u vigild", about=(node,), code=Code.CRM_CRASHING)
+    return Notice(Level.ERROR, text, Step(f"Look on {node}", LOG, node=node), about=(node,), code=Code.CRM_CRASHING)
 
 
 def _dlm_waits(node: str) -> Notice:
     text = f"DLM waits for the fencing of {node}. Until then, GFS2 and shared volume groups hang."
-    hint = (
-        "Whether it is fenced:  crm fencing history\n"
-        "If it is, and DLM still waits:  journalctl -t dlm_controld -t vigil-dlm-fence"
+    hint = Remedy(
+        Step("Whether it is fenced", "crm fencing history"),
+        Step("", "journalctl -t dlm_controld -t vigil-dlm-fence", condition="If it is, and DLM still waits"),
     )
     return Notice(Level.ERROR, text, hint, about=(node,), code=Code.DLM_WAITS)
 
@@ -261,7 +278,10 @@ def _never_joined(state: ClusterState, about: Mapping[str, Any]) -> list[Notice]
         Notice(
             Level.ERROR,
             f"{name} is listed in vigil.toml and has never joined.",
-            f"Let it join:  crm cluster invite {name}\nOr take it off the list:  crm cluster remove {name}",
+            Remedy(
+                Step("Let it join", f"crm cluster invite {name}"),
+                Step("Or take it off the list", f"crm cluster remove {name}"),
+            ),
             about=(name,),
             code=Code.NODE_NEVER_JOINED,
         )
@@ -278,7 +298,7 @@ def _without_crm(about: Mapping[str, Any]) -> list[Notice]:
         Notice(
             Level.NOTICE,
             f"{name} is on and has its vote, but gets no services until its crm has joined.",
-            f"If that lasts, look on {name}:  journalctl -u vigild",
+            look_if_it_lasts(name),
             about=(name,),
             code=Code.NODE_WITHOUT_CRM,
         )
@@ -306,12 +326,13 @@ def _misnamed(state: ClusterState, about: Mapping[str, Any]) -> list[Notice]:
     return found
 
 
-def _correction(name: str, member: str, *, renamed: bool) -> str:
+def _correction(name: str, member: str, *, renamed: bool) -> Remedy:
     """Return the commands that correct the entry `name` of a member. `renamed`: only its name is wrong, not its id."""
     if renamed:
-        return f"To correct it, on another node:  crm cluster rename {name} {member}"
-    return (
-        "Save the entries:  cibadmin -Q -o nodes > nodes.xml\nCorrect the ids, then:  cibadmin -R -o nodes -x nodes.xml"
+        return Step("To correct it, on another node", f"crm cluster rename {name} {member}", node="another node")
+    return Remedy(
+        Step("Save the entries", "cibadmin -Q -o nodes > nodes.xml"),
+        Step("Correct the ids, then", "cibadmin -R -o nodes -x nodes.xml"),
     )
 
 
@@ -322,7 +343,10 @@ def _nodes(state: ClusterState, waits: Sequence[Waiting], *, quorate: bool) -> l
     for node in state.nodes:
         if node.unclean and quorate and awaits_member(state, node):
             text = f"No member may connect to {node.name}: all are in standby or in maintenance."
-            hint = "Its services run on, unwatched.\nTo end it:  crm node online NODE, or crm node ready NODE"
+            hint = Remedy(
+                Step("Its services run on, unwatched."),
+                Step("To end it", f"{Online(('NODE',)).line}, or {Ready(('NODE',)).line}"),
+            )
             found.append(Notice(Level.WARNING, text, hint, about=(node.name,), code=Code.REMOTE_UNWATCHED))
         elif node.unclean and not node.online and node.name not in named:
             text = (
@@ -334,7 +358,7 @@ def _nodes(state: ClusterState, waits: Sequence[Waiting], *, quorate: bool) -> l
                     Notice(Level.ERROR, f"{text} Fencing needs quorum.", about=(node.name,), code=Code.NODE_LOST)
                 )
                 continue
-            hint = f"{MAKE_SURE}\nOnly if you {SURE} that it is off:  crm node clearstate {node.name}"
+            hint = Remedy(MAKE_SURE, Step("", ConfirmOff(node.name), condition=f"Only if you {SURE} that it is off"))
             found.append(Notice(Level.ERROR, text, hint, about=(node.name,), code=Code.NODE_LOST))
     return found
 
@@ -357,7 +381,7 @@ def _fence_devices(state: ClusterState) -> list[Notice]:
             Notice(
                 Level.WARNING,
                 text,
-                f"Once it is repaired:  crm resource cleanup {name}",
+                Step("", Cleanup(name), condition="Once it is repaired"),
                 about=(name,),
                 code=Code.FENCE_DEVICE_FAILED,
             )
@@ -381,7 +405,7 @@ def _not_fenceable(state: ClusterState) -> list[Notice]:
         Notice(
             Level.WARNING,
             text,
-            "The devices, and what is wrong:  crm fencing check",
+            CHECK_FENCING,
             about=tuple(found),
             code=Code.NODE_NOT_FENCEABLE,
         )
@@ -401,9 +425,10 @@ def _slow_stops(state: ClusterState) -> list[Notice]:
                 f"The last stop of {name} on {node} took {took_ms / 1000:.1f} s of the "
                 f"{limit_ms / 1000:g} s that it may take."
             )
-            hint = (
-                f"If it takes longer, {node} is fenced. Give it more time:  crm configure set {name}.stop.timeout "
-                f"{round(took_ms / 500)}s"
+            hint = Step(
+                f"{node} is fenced. Give it more time",
+                SetByPath(f"{name}.stop.timeout", f"{round(took_ms / 500)}s"),
+                condition="If it takes longer",
             )
             found.append(Notice(Level.WARNING, took, hint, about=(name,), code=Code.SLOW_STOP))
     return found
@@ -424,7 +449,7 @@ def _held_up(state: ClusterState) -> list[Notice]:
         Notice(
             Level.WARNING,
             f"The {'shutdown' if emptied[each.node].shutdown else 'standby'} of {each.node} waits. {each}",
-            f"Let the cluster manage it again, or stop it by hand and type:  crm resource refresh {each.holder}",
+            Step("Let the cluster manage it again, or stop it by hand and type", Cleanup(each.holder, refresh=True)),
             about=(each.node,),
             code=Code.NODE_HELD_UP,
         )
@@ -447,9 +472,7 @@ def _switched_off(state: ClusterState) -> list[Notice]:
             Notice(
                 Level.WARNING,
                 f"Maintenance mode{_until(state)}: the cluster starts, stops and recovers nothing.",
-                "End it:  crm maintenance off"
-                if _until(state)
-                else "End it:  crm configure property maintenance-mode=false",
+                Step("End it", EndMaintenance() if _until(state) else SetOption("maintenance-mode", "false")),
                 code=Code.MAINTENANCE_MODE,
             )
         )
@@ -458,7 +481,7 @@ def _switched_off(state: ClusterState) -> list[Notice]:
             Notice(
                 Level.WARNING,
                 "All resources are to be stopped (stop-all-resources=true).",
-                "End it:  crm configure property stop-all-resources=false",
+                Step("End it", SetOption("stop-all-resources", "false")),
                 Effect.ALL_STOPPED,
                 code=Code.ALL_STOPPED,
             )

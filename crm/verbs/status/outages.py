@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from agents.hints import reported_error
+from crm.commands.resources import Cleanup, Clear
 from crm.policy.reasons.words import listed
 from crm.verbs.status.findings import Code, Health
 from crm.verbs.status.model import (
@@ -21,8 +22,8 @@ from crm.verbs.status.model import (
     Notice,
     ResourceStatus,
     State,
-    decide_again,
 )
+from crm.verbs.status.remedy import Step, on_nodes
 from crm.verbs.status.services import (
     first_down,
     leaves,
@@ -30,12 +31,14 @@ from crm.verbs.status.services import (
     reason_of,
     states_of,
 )
+from crm.verbs.status.steps import (
+    decide_again,
+    without_cleanup,
+)
 from crm.verbs.status.words import short, where_mounted
 
 MOUNTS: Final = ":Filesystem"
 _CANNOT: Final = {"start": "cannot start it", "stop": "cannot stop it", "promote": "cannot promote it"}
-LATER: Final = re.compile(r",? then: crm resource cleanup \S+$")
-"""Clean-up command at the end of a hint. The headline shows it as a separate step."""
 _FAILED: Final = re.compile(r"(?:\S+ )?failed (?:too often )?on ")
 """Beginning of a reason that only repeats a failed operation."""
 _NO_AGENT: Final = re.compile(r"agent (\S+) is not installed")
@@ -48,8 +51,7 @@ AWAY: Final = frozenset(("offline", "UNCLEAN"))
 class Headline:
     """The first sentence of a status. `about`: the resource or node that needs attention.
 
-    `since` is in seconds since 1970; 0 if unknown. `steps`: what to do, in order. A command is at the end of a step,
-    after a colon and two spaces.
+    `since` is in seconds since 1970; 0 if unknown. `steps`: what to do, in order, each a `Step` or an agent's hint.
     """
 
     health: Health
@@ -81,7 +83,10 @@ def outage(status: ClusterStatus, down: Sequence[ResourceStatus]) -> Headline:
             more = "services may run only where more than half of the votes are"
             reason = f"{names} {'is' if len(lost) == 1 else 'are'} lost, and {more}. {reason}"
             if not any("switch " in each for each in steps):
-                steps = (f"Switch {names} on, or repair the network to {'it' if len(lost) == 1 else 'them'}.", *steps)
+                steps = (
+                    Step(f"Switch {names} on, or repair the network to {'it' if len(lost) == 1 else 'them'}."),
+                    *steps,
+                )
     elif unknown:
         names = listed(sorted(unknown))
         reason = (
@@ -97,7 +102,7 @@ def outage(status: ClusterStatus, down: Sequence[ResourceStatus]) -> Headline:
     banned = [ban for ban in status.bans if ban.resource in parts and not ban.prefers and not ban.expired]
     if not steps and banned:
         where = listed(sorted({ban.node for ban in banned}))
-        steps = (f"Somebody has kept it off {where}. Allow it there again:  crm resource clear {banned[0].resource}",)
+        steps = (Step(f"Somebody has kept it off {where}. Allow it there again", Clear(banned[0].resource)),)
     if not reason:
         reason = reason_of(first)
     if not steps and reason.startswith(TO_START):
@@ -162,16 +167,13 @@ def _repairs(status: ClusterStatus, failures: Sequence[Failure], read: ResourceS
     alike: dict[str, set[str]] = {}
     for each in failures:
         if each.hint:
-            alike.setdefault(LATER.sub("", each.hint), set()).add(each.node)
+            alike.setdefault(without_cleanup(each.hint), set()).add(each.node)
     for hint, nodes in alike.items():
-        yield f"On {where_mounted(sorted(nodes), disks)}: {hint}"
+        yield on_nodes(where_mounted(sorted(nodes), disks), hint)
     blocked = sorted(parts & {count.resource for count in status.fail_counts if count.banned})
     blocked += sorted({each.resource for each in failures if not blocked and each.operation == "stop"})
     if blocked:
-        yield (
-            f"{'Then' if alike else 'When the cause is repaired, let the cluster try again'}:  crm resource "
-            f"cleanup {blocked[0]}"
-        )
+        yield Step("Then" if alike else "When the cause is repaired, let the cluster try again", Cleanup(blocked[0]))
 
 
 def steps_of(notice: Notice | None) -> tuple[str, ...]:

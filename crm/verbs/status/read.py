@@ -24,8 +24,8 @@ from crm.policy.reasons.outcomes import outcome
 from crm.policy.state import unpack
 from crm.policy.values import parse_score, show_score
 from crm.verbs import replication
+from crm.verbs.bans import read_bans
 from crm.verbs.status import notices, standby, updating
-from crm.verbs.status.bans import read_bans
 from crm.verbs.status.findings import Health
 from crm.verbs.status.missing_address import missing_address
 from crm.verbs.status.model import (

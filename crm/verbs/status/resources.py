@@ -6,6 +6,8 @@ from dataclasses import replace
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
+from crm.commands.nodes import Ready
+from crm.commands.resources import Cleanup
 from crm.policy.history.activity import current_node
 from crm.policy.model import (
     Bundle,
@@ -282,7 +284,7 @@ class Resources:
         failing = {node: count for node, count in rsc.fail_counts.items() if count >= rsc.migration_threshold}
         if failing and all(node in failing for node in usable):
             where = ", ".join(sorted(node.name for node in failing))
-            return f"failed too often on {where}; crm resource cleanup {rsc.config_id or rsc.id} allows it again"
+            return f"failed too often on {where}; {Cleanup(rsc.config_id or rsc.id).line} allows it again"
         broken = [failed for failed in self._state.failed_ops if failed.resource is rsc and not failed.ignored]
         # An old failure on one node is not the cause if something else keeps the resource off the others.
         others = self._obstacles(rsc) if failing or not broken else ""
@@ -315,9 +317,9 @@ def _closed(state: ClusterState) -> str:
     found = []
     for node in state.nodes:
         if node.online and node.standby and not node.is_remote:
-            found.append(f"{node.name} is in standby (end it: {command_to_end(node)})")
+            found.append(f"{node.name} is in standby (end it: {command_to_end(node).line})")
         elif node.online and node.maintenance and not node.is_remote:
-            found.append(f"{node.name} is in maintenance (end it: crm node ready {node.name})")
+            found.append(f"{node.name} is in maintenance (end it: {Ready((node.name,)).line})")
     return ", and ".join(found[:_MAX_REASONS]) if found else "no node may run resources"
 
 

@@ -9,13 +9,15 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from crm.commands.resources import Cleanup, Clear
 from crm.policy.failed_actions import finds_no_software
 from crm.policy.model import Clone, ClusterState, Group, Node, Primitive, Resource
 from crm.policy.reasons.words import listed
+from crm.verbs.bans import read_bans
 from crm.verbs.hands_off import services_on
-from crm.verbs.status.bans import read_bans
 from crm.verbs.status.findings import Code
 from crm.verbs.status.model import Ban, Level, Notice
+from crm.verbs.status.remedy import Remedy, Step
 from crm.verbs.status.standby import command_to_end
 
 MAX_NAMED: Final = 6
@@ -48,7 +50,9 @@ def _last_node(state: ClusterState) -> Iterator[Notice]:
         are = "is" if len(resting) == 1 else "are"
         names = listed([node.name for node in resting], MAX_NAMED)
         text = f"No other node can take over from {working[0].name}: {names} {are} on standby."
-        yield Notice(Level.WARNING, text, f"To end the standby:  {command_to_end(resting[0])}", code=Code.NO_SPARE_NODE)
+        yield Notice(
+            Level.WARNING, text, Step("To end the standby", command_to_end(resting[0])), code=Code.NO_SPARE_NODE
+        )
 
 
 def _bans(state: ClusterState) -> list[Ban]:
@@ -83,23 +87,25 @@ def _about(state: ClusterState, rsc: Resource, bans: Sequence[Ban]) -> Notice | 
     return Notice(
         Level.NOTICE,
         f"{rsc.id} can run{' as primary' if promotable else ''} on {here.name} only: {reasons}.",
-        "\n".join(commands),
+        Remedy(*commands),
         about=(rsc.id,),
         code=Code.NO_SPARE_NODE,
     )
 
 
-def _missing_software(state: ClusterState, leaves: Sequence[Primitive], node: Node) -> tuple[str, str] | None:
+def _missing_software(state: ClusterState, leaves: Sequence[Primitive], node: Node) -> tuple[str, Step] | None:
     """Return the probe that has not found a service's software on a node, with the command that repeats it, or None."""
     for failed in state.failed_ops:
         if failed.node is node and failed.resource in leaves and finds_no_software(failed):
             name = failed.resource.config_id
-            command = f"If it is to run there, install them. Then:  crm resource refresh {name} {node.name}"
+            command = Step(
+                "install them. Then", Cleanup(name, node.name, refresh=True), condition="If it is to run there"
+            )
             return f"{node.name} lacks the software or settings of {name}", command
     return None
 
 
-def _obstacle(rsc: Resource, leaves: Sequence[Primitive], node: Node, bans: Sequence[Ban]) -> tuple[str, str] | None:
+def _obstacle(rsc: Resource, leaves: Sequence[Primitive], node: Node, bans: Sequence[Ban]) -> tuple[str, Step] | None:
     """Return the ban or failure that keeps a service off a node, with the command that removes it, or None."""
     names = {rsc.id, *(leaf.config_id for leaf in leaves)}
     for ban in bans:
@@ -107,10 +113,10 @@ def _obstacle(rsc: Resource, leaves: Sequence[Primitive], node: Node, bans: Sequ
             maker = f" by {ban.owner}" if ban.owner else ""
             return (
                 f"it was banned from {node.name}{maker}",
-                f"To allow it there again:  crm resource clear {ban.resource}",
+                Step("To allow it there again", Clear(ban.resource)),
             )
     for leaf in leaves:
         if leaf.fail_counts.get(node, 0) >= leaf.migration_threshold:
-            command = f"crm resource cleanup {leaf.config_id} {node.name}"
-            return f"{leaf.config_id} failed on {node.name}", f"Once it is repaired on {node.name}:  {command}"
+            step = Step("", Cleanup(leaf.config_id, node.name), condition=f"Once it is repaired on {node.name}")
+            return f"{leaf.config_id} failed on {node.name}", step
     return None

@@ -7,6 +7,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from crm.commands.command import Command
+from crm.commands.nodes import Online
+from crm.commands.resources import Cleanup
 from crm.policy.model import Node
 from crm.policy.values import truthy
 
@@ -19,8 +22,8 @@ def is_after_a_failure(node: Node) -> bool:
     return node.standby_on_fail and not truthy(node.attributes.get("standby"))
 
 
-def command_to_end(node: Node) -> str:
+def command_to_end(node: Node) -> Command[object]:
     """Return the command that ends the standby of a node."""
     if is_after_a_failure(node):
-        return f"crm resource cleanup {node.standby_cause} {node.name}"
-    return f"crm node online {node.name}"
+        return Cleanup(node.standby_cause, node.name)
+    return Online((node.name,))

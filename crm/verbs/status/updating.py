@@ -8,6 +8,8 @@ from typing import TYPE_CHECKING, Any, Final
 
 from crm.cib import updates
 from crm.cib.updates import Step, Update
+from crm.commands.nodes import Online
+from crm.verbs.status import remedy
 from crm.verbs.status.findings import UNCERTAIN, Code, Finding, Level
 from crm.verbs.status.model import ClusterStatus, Notice
 
@@ -48,15 +50,15 @@ def notices(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
     place = f"{node} ({len(found.done)} of {len(found.nodes)} nodes done)"
     if not found.problem:
         text = f"A rolling update is at {place}: {DOING[found.step]}."
-        yield Notice(Level.NOTICE, text, f"Its output is on {found.driver}.", code=Code.UPDATE_RUNNING)
+        yield Notice(Level.NOTICE, text, remedy.Step(f"Its output is on {found.driver}."), code=Code.UPDATE_RUNNING)
         return
     steps = [
-        "To go on, on any node:  crm cluster update --resume",
-        "To give up:  crm cluster update --cancel",
-        *(f"To let {each} run services as it is:  crm node online {each}" for each in found.held),
+        remedy.Step("To go on, on any node", "crm cluster update --resume", node=remedy.ANY_NODE),
+        remedy.Step("To give up", "crm cluster update --cancel"),
+        *(remedy.Step(f"To let {each} run services as it is", Online((each,))) for each in found.held),
     ]
     text = f"A rolling update has stopped at {place}: {found.problem}."
-    yield Notice(Level.WARNING if found.held else Level.NOTICE, text, "\n".join(steps), code=Code.UPDATE_STOPPED)
+    yield Notice(Level.WARNING if found.held else Level.NOTICE, text, remedy.Remedy(*steps), code=Code.UPDATE_STOPPED)
 
 
 def obstacles(status: ClusterStatus) -> list[Finding]:

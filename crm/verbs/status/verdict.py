@@ -11,6 +11,8 @@ from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from crm.commands.resources import Cleanup, start
+from crm.commands.values import SetOption
 from crm.policy.model import NodeKind
 from crm.policy.reasons.words import listed
 from crm.verbs.status.findings import Code, Finding, Health, Verdict
@@ -24,12 +26,12 @@ from crm.verbs.status.model import (
 )
 from crm.verbs.status.outages import (
     AWAY,
-    LATER,
     failed_before,
     outage,
     steps_of,
     waits_for,
 )
+from crm.verbs.status.remedy import Remedy, Step
 from crm.verbs.status.services import (
     MAX_NAMED,
     doing,
@@ -39,23 +41,30 @@ from crm.verbs.status.services import (
     names_of,
     services,
 )
+from crm.verbs.status.steps import (
+    LOG,
+    look_if_it_lasts,
+    why,
+    without_cleanup,
+)
 from crm.verbs.status.words import ended, short
 
 _MADE_BY_RESOURCES: Final = frozenset(kind.value for kind in NodeKind if kind is not NodeKind.CLUSTER)
-_LOG: Final = "The log has the details:  journalctl -u vigild"
-_DOCTOR: Final = "To find the cause:  crm cluster doctor"
+_LOG: Final = Step("The log has the details", LOG)
+_DOCTOR: Final = Step("To find the cause", "crm cluster doctor")
+_ENABLE_FENCING: Final = Step("Add a fence device, then", SetOption("fencing-enabled", "true"))
 _REMEDIES: Final = {
-    Code.RESTRICTED: "Ask a user who may read the whole configuration and status.",
-    Code.FENCING_DISABLED: "Add a fence device, then:  crm configure property fencing-enabled=true",
-    Code.FENCING_REQUIRED: "Add a fence device, then:  crm configure property fencing-enabled=true",
-    Code.TICKET_RISK: "Check the constraints of the ticket:  crm configure verify",
-    Code.REPLICA_BEHIND: "Repair the replication. Do not move the primary until the standby has caught up.",
-    Code.CIB_KEPT_ASIDE: "Take from the file what you need, then delete it.",
+    Code.RESTRICTED: Step("Ask a user who may read the whole configuration and status."),
+    Code.FENCING_DISABLED: _ENABLE_FENCING,
+    Code.FENCING_REQUIRED: _ENABLE_FENCING,
+    Code.TICKET_RISK: Step("Check the constraints of the ticket", "crm configure verify"),
+    Code.REPLICA_BEHIND: Step("Repair the replication. Do not move the primary until the standby has caught up."),
+    Code.CIB_KEPT_ASIDE: Step("Take from the file what you need, then delete it."),
     Code.NO_QUORUM: _DOCTOR,
     Code.NODE_LOST: _DOCTOR,
     Code.NEXT_FAULT_RISK: _DOCTOR,
     Code.LINK_SILENT: _DOCTOR,
-    Code.LAST_CHANGE: "",
+    Code.LAST_CHANGE: Remedy(),
 }
 """Remedies for notices without a hint of their own."""
 
@@ -77,22 +86,17 @@ def judge(status: ClusterStatus) -> Verdict:
     )
 
 
-def why(resource: str) -> str:
-    """Return the step that explains the state of a resource."""
-    return f"The cause, and what helps:  crm why {resource}"
-
-
 def _services(status: ClusterStatus) -> Iterator[Finding]:
     """Yield a finding for each service that should run, and does not run completely."""
     for each in services(status):
         how = health(each)
         if how is Health.DOWN:
             found = outage(status, [each])
-            remedy = "\n".join((*found.steps, why(first_down(each))))
+            remedy = Remedy(*found.steps, why(first_down(each)))
             yield Finding(Code.SERVICE_DOWN, Level.ERROR, each.id, _because(found.text, found.reason), remedy)
         elif how is Health.BUSY:
             cause = _because(doing([each]), failed_before(status, [each]))
-            yield Finding(Code.SERVICE_CHANGING, Level.WARNING, each.id, cause, "Wait for it:  crm cluster wait")
+            yield Finding(Code.SERVICE_CHANGING, Level.WARNING, each.id, cause, Step("Wait for it", "crm cluster wait"))
         elif how is Health.WARNING:
             cause = f"Only some instances of {each.id} run."
             yield Finding(Code.SERVICE_DEGRADED, Level.WARNING, each.id, cause, why(each.id))
@@ -128,9 +132,9 @@ def _failures(status: ClusterStatus) -> Iterator[Finding]:
         cause = _because(
             f"The {each.operation} of {each.resource} failed on {each.node}", short(each.reason or each.text)
         )
-        steps = (LATER.sub("", each.hint), f"Once it is repaired:  crm resource cleanup {each.resource}")
+        remedy = Remedy(without_cleanup(each.hint), Step("", Cleanup(each.resource), condition="Once it is repaired"))
         level = Level.NOTICE if each.ignored else Level.WARNING
-        yield Finding(Code.OPERATION_FAILED, level, each.resource, cause, "\n".join(filter(None, steps)))
+        yield Finding(Code.OPERATION_FAILED, level, each.resource, cause, remedy)
 
 
 def _nodes(status: ClusterStatus) -> Iterator[Finding]:
@@ -141,12 +145,10 @@ def _nodes(status: ClusterStatus) -> Iterator[Finding]:
             code, level = (
                 (Code.NODE_LOST, Level.ERROR) if node.state == "UNCLEAN" else (Code.NODE_OFFLINE, Level.WARNING)
             )
-            yield Finding(
-                code, level, node.name, ended(why_absent(status, node)), "\n".join(bring_back(status, [node]))
-            )
+            yield Finding(code, level, node.name, ended(why_absent(status, node)), Remedy(*bring_back(status, [node])))
     for node in status.nodes:
         if node.state == "pending":
-            remedy = f"If that lasts, look on {node.name}:  journalctl -u vigild"
+            remedy = look_if_it_lasts(node.name)
             yield Finding(Code.NODE_JOINING, Level.WARNING, node.name, f"{node.name} has not joined yet.", remedy)
 
 
@@ -170,7 +172,7 @@ def bring_back(status: ClusterStatus, away: Sequence[NodeStatus]) -> tuple[str, 
     """Return the steps that end the absence of nodes."""
     names = [node.name for node in away]
     return steps_of(waits_for(status, set(names))) or (
-        f"Repair {listed(names)}, and switch the machine on. Then it joins by itself.",
+        Step(f"Repair {listed(names)}, and switch the machine on. Then it joins by itself."),
     )
 
 
@@ -203,12 +205,12 @@ def switched_off(status: ClusterStatus) -> Iterator[Notice]:
         one = len(names) == 1
         text = f"{names_of(names)} {'is' if one else 'are'} stopped on purpose (target-role=Stopped)"
         text += f", so {'it fences' if one else 'they fence'} no node." if devices else "."
-        command = f"crm resource start {' '.join(each.id for each in names[:MAX_NAMED])}"
+        command = start(*(each.id for each in names[:MAX_NAMED]))
         code = Code.FENCE_DEVICE_DISABLED if devices else Code.SERVICE_DISABLED
         yield Notice(
             Level.WARNING if devices else Level.NOTICE,
             text,
-            f"To start {'it' if one else 'them'}:  {command}",
+            Step(f"To start {'it' if one else 'them'}", command),
             about=tuple(each.id for each in names),
             code=code,
         )

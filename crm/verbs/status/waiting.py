@@ -16,10 +16,15 @@ from typing import Any, Final
 
 from lxml import etree
 
+from crm.commands.cluster import ChangeTicket, UnblockQuorum
+from crm.commands.command import Command
+from crm.commands.nodes import ConfirmOff
+from crm.commands.resources import start
 from crm.policy.history.fencing import awaits_member
 from crm.policy.model import ClusterState, Node, Primitive
 from crm.verbs import lifecycle
 from crm.verbs.fence_reach import devices_in_words
+from crm.verbs.status.remedy import line_of
 from crm.verbs.tickets import tickets_in
 from fencing.cluster.configuration import FenceConfiguration, read_configuration
 from fencing.cluster.review import PERSON, out_of_reach
@@ -31,7 +36,7 @@ DONE: Final = "done"
 _PROGRAM_ERROR: Final = re.compile(
     r"\b(?:Key|Type|Value|Attribute|Index|Name|JSONDecode|Assertion)Error\b.*", re.DOTALL
 )
-UNBLOCK: Final = "crm cluster quorum unblock"
+START_NODE: Final = "crm cluster start"
 SURE: Final = "have made sure"
 """Words in each condition about a node that must be off."""
 QUORUM: Final = "quorum"
@@ -47,7 +52,8 @@ class Waiting:
 
     kind: str
     text: str
-    command: str
+    does: Command[object] | str
+    """The command that ends the wait, as in a `Step`."""
     condition: str = ""
     nodes: tuple[str, ...] = ()
     since: int = 0
@@ -57,6 +63,12 @@ class Waiting:
     """Resources that wait for a ticket."""
     reason: str = ""
     """State of this ticket."""
+    typed_on: str = ""
+    """The nodes on which the command must be typed, if that matters."""
+
+    @property
+    def command(self) -> str:
+        return line_of(self.does)
 
 
 def read(cib: etree._Element, state: ClusterState, about: Mapping[str, Any], *, quorate: bool) -> tuple[Waiting, ...]:
@@ -83,7 +95,7 @@ def fencing(cib: etree._Element, state: ClusterState, about: Mapping[str, Any]) 
     for node in lost:
         if node.name in unreachable and (device := stopped_device(cib, state, node.name)):
             text = f"{node.name} must be fenced, and its device {device} is stopped (target-role)"
-            yield Waiting("fencing", text, f"crm resource start {device}", "", (node.name,))
+            yield Waiting("fencing", text, start(device), "", (node.name,))
             continue
         wait = _fencing_of(node, state, configuration, history, possible=node.name not in unreachable)
         if wait is not None:
@@ -113,7 +125,7 @@ def _fencing_of(
     possible: bool,
 ) -> Waiting | None:
     name = node.name
-    command, condition = f"crm node clearstate {name}", f"only if you {SURE} that {name} is off"
+    command, condition = ConfirmOff(name), f"only if you {SURE} that {name} is off"
     attempts = _since_success([each for each in history if each.get("target") == name])
     failed = [each for each in attempts if each.get("outcome") == FAILED]
     since = int(attempts[0].get("began") or 0) if attempts else 0
@@ -167,13 +179,14 @@ def _quorum(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Waiting]:
     if trouble := about.get("own_network"):
         # The other nodes look lost, but this node is the one that is cut off.
         here = str(about.get("node"))
-        yield Waiting(QUORUM, f"{here} has no network: {trouble['text']}", trouble["command"], f"on {here}", (here,))
+        text = f"{here} has no network: {trouble['text']}"
+        yield Waiting(QUORUM, text, trouble["command"], f"on {here}", (here,), typed_on=here)
         return
     if UNSEEN in reason or NO_NETWORK in reason:
         why = "not seen since this node has started (wait_for_all)" if UNSEEN in reason else "which may still run"
         text = f"quorum needs {names}, {why}"
         condition = f"only if you {SURE} that {names} {'is' if len(away) == 1 else 'are'} off"
-        yield Waiting(QUORUM, text, UNBLOCK, condition + _newest_state(about), away)
+        yield Waiting(QUORUM, text, UnblockQuorum(), condition + _newest_state(about), away)
     else:
         one = len(away) == 1
         words = "is off, switch it on; if it does" if one else "are off, switch them on; if they do"
@@ -182,9 +195,10 @@ def _quorum(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Waiting]:
         yield Waiting(
             QUORUM,
             f"quorum is lost: {names} {'is' if one else 'are'} away",
-            "crm cluster start",
+            START_NODE,
             f"if {names} {words} not join within a minute, type there",
             away,
+            typed_on=names,
         )
 
 
@@ -221,11 +235,13 @@ def _tickets(cib: etree._Element) -> Iterator[Waiting]:
                 condition = "only if it is to run here and not elsewhere"
                 yield _for_ticket(resources, text, f"booth grant -w {ticket.id}", condition)
                 continue
-            yield _for_ticket(resources, text, f"crm site ticket grant {ticket.id}", condition)
+            yield _for_ticket(resources, text, ChangeTicket("grant", ticket.id), condition)
         elif ticket.standby:
             text = f"ticket {ticket.id} is in standby"
-            yield _for_ticket(resources, text, f"crm site ticket activate {ticket.id}")
+            yield _for_ticket(resources, text, ChangeTicket("activate", ticket.id))
 
 
-def _for_ticket(resources: tuple[str, ...], reason: str, command: str, condition: str = "") -> Waiting:
+def _for_ticket(
+    resources: tuple[str, ...], reason: str, command: Command[object] | str, condition: str = ""
+) -> Waiting:
     return Waiting(TICKET, f"{', '.join(resources)}: {reason}", command, condition, resources=resources, reason=reason)

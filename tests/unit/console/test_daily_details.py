@@ -13,6 +13,7 @@ from crm.daemon.console_certificate import RENEW_S, Kept
 from crm.events import availability as report
 from crm.verbs.status.headline import headline
 from crm.verbs.status.model import ClusterStatus, Fencing, NodeStatus, ResourceStatus, State
+from crm.verbs.status.remedy import Step
 
 
 @pytest.mark.parametrize(
@@ -38,10 +39,10 @@ def test_a_certificate_is_kept_until_names_or_key_change_or_it_is_old() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "command"), [("To see which one, type on n1", "crm why web"), ("stop it on n2", "kill 4")]
+    ("text", "command"), [("To see which one, type on n1", "crm why web"), ("stop it on n1", "kill 4")]
 )
 def test_a_command_for_one_machine_stays_a_command(text: str, command: str) -> None:
-    found = advice(f"{text}:  {command}")
+    found = advice(Step(text, command, node="n1"))
     assert (found.text, found.where, found.offers) == (text, "", (Offer(command),))
 
 

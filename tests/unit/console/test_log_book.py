@@ -29,7 +29,7 @@ def versions(*commands: str) -> list[Any]:
     for text in commands:
         found.append(deepcopy(found[-1]))
         command = understand(text)
-        command.form.make(*command.arguments).assume(DocumentTarget(found[-1], check=False))
+        command.value.assume(DocumentTarget(found[-1], check=False))
     return found
 
 

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 
 from crm.cib import xml
+from crm.commands.nodes import ConfirmOff
 from crm.console.advice import advice
 from crm.console.commands import understand
 from crm.console.html import Html, code
@@ -21,6 +22,7 @@ from crm.console.pages.resource import alike
 from crm.console.plain_events import sentence
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.status.model import ClusterStatus, Failure, Fencing, NodeStatus, Notice, ResourceStatus, State
+from crm.verbs.status.remedy import Step
 
 
 def record(event: str, **more: Any) -> dict[str, Any]:
@@ -138,7 +140,7 @@ def test_a_healthy_cluster_shows_recently_fenced_nodes() -> None:
 
 def test_steps_with_conditions_are_alternatives() -> None:
     assert ordered(("On n1: free the port", "Then:  crm resource cleanup web"))
-    assert not ordered(("If you can repair it, do that.", "Only if n1 is off:  crm node clearstate n1"))
+    assert not ordered((Step("Wait."), Step("", ConfirmOff("n1"), condition="Only if n1 is off")))
 
 
 def test_terms_are_explained_where_they_appear() -> None:

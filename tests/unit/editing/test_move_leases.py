@@ -15,7 +15,7 @@ from crm.policy.explain import explain_text
 from crm.rehearsal import assumed
 from crm.shell.commandline import tree
 from crm.shell.shell import Shell
-from crm.verbs.status.bans import read_bans
+from crm.verbs.bans import read_bans
 
 
 @pytest.fixture

@@ -45,8 +45,8 @@ from crm.policy.simulate import execute
 from crm.shell.commandline import tree
 from crm.shell.shell import Shell
 from crm.verbs import attributes, moves
+from crm.verbs.bans import read_bans
 from crm.verbs.documents import DocumentTarget
-from crm.verbs.status.bans import read_bans
 from crm.verbs.target import Cluster
 from messaging import forecast as votes
 from messaging.quorum import Rules

@@ -12,6 +12,7 @@ from test_shell_preview import CIB
 
 from crm.api.client import Client
 from crm.cib import xml
+from crm.commands.catalogue import FORMS
 from crm.shell import main, run_tool
 from crm.shell.commandline import preview, tree
 from crm.shell.prompt.walker import Walker, resolve
@@ -93,7 +94,8 @@ def test_a_command_that_is_not_listed_does_not_even_begin(
 @pytest.mark.long
 def test_every_listed_command_exists_and_writes_nothing(machine: Machine) -> None:
     before = machine.state()
-    for level, names in preview.ALLOWED.items():
+    declared = {" ".join(form.words.split()[:2]) for _, form in FORMS if form.previews}
+    for level, names in (*preview.ALLOWED.items(), *map(str.split, sorted(declared))):
         for name in names.split():
             command = resolve((*level.split(), name))
             assert command.name == name

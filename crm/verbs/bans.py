@@ -3,13 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import dataclass
 
 from lxml import etree
 
 from crm.cib import xml
 from crm.policy.dates import parse_date
 from crm.policy.reasons.facts import BAN, OWNER, PREFER
-from crm.verbs.status.model import Ban
+
+
+@dataclass(frozen=True, slots=True)
+class Ban:
+    """A move or a ban from an administrator's command. `until` is empty if it has no end."""
+
+    constraint: str
+    resource: str
+    node: str
+    prefers: bool
+    until: str = ""
+    expired: bool = False
+    role: str = ""
+    owner: str = ""
+    """The user who made it, and the node: `alice on n1`. Empty when that is not known."""
 
 
 def read_bans(cib: etree._Element, now: int) -> Iterator[Ban]:
