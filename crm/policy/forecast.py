@@ -1,8 +1,8 @@
 """Computes the transitions that a DC would carry out until the cluster is idle, if every action succeeds.
 
 Theory of operation. `rounds` is the only loop of this kind. Plans of commands, rehearsals and the proposals of
-`crm why` all use it. A forecast knows the attributes that agents have set so far, but not those that they will set.
-`left_to_agents` names the resources for which that matters.
+`crm why` all use it. After each transition, the CIB gets the attributes and promotion scores that the agents set
+(`crm.policy.agent_values`). `doubts.of` and `left_to_agents` name the values that are only assumed.
 """
 
 from __future__ import annotations
@@ -15,6 +15,7 @@ from typing import Final
 from lxml.etree import _Element
 
 from crm.policy.actions.model import PSEUDO, Action
+from crm.policy.agent_values.effects import Effects
 from crm.policy.model import Clone, NodeKind, Primitive
 from crm.policy.rounds import MAX_ROUNDS as MAX_ROUNDS
 from crm.policy.rounds import Rounds
@@ -34,16 +35,26 @@ class Round:
 
 
 def rounds(
-    cib: _Element, now: int, *, first: Transition | None = None, masked: bool = True, unfenceable: Collection[str] = ()
+    cib: _Element,
+    now: int,
+    *,
+    first: Transition | None = None,
+    masked: bool = True,
+    unfenceable: Collection[str] = (),
+    earlier: _Element | None = None,
+    lost: Collection[str] = (),
+    hopeful: bool = True,
 ) -> Iterator[Round]:
     """Decide and execute until nothing changes, and yield each round. Changes the given CIB.
 
     The caller may change the CIB between two rounds. `first`: a decision that the caller has made already, perhaps
-    before such a change. `masked`: see `schedule`. `unfenceable`: nodes whose fencing never ends.
+    before such a change. `masked`: see `schedule`. `unfenceable`: nodes whose fencing never ends. `Effects` explains
+    `earlier`, `lost` and `hopeful`.
     """
-    limit = Rounds()
+    limit, agents = Rounds(), None
     while True:
         transition = first or schedule(cib, now, masked=masked)
+        agents = agents or Effects(transition.state, earlier, lost, hopeful=hopeful)
         real = (each for each in transition.synapses if not each.flags & PSEUDO or each.task == "stonith")
         plan = frozenset((each.key, each.node and each.node.name) for each in real)
         if plan and not limit.admit(plan):  # The DC would drop this plan, too.
@@ -51,7 +62,8 @@ def rounds(
             return
         execution = execute(cib, transition, now, realistic=True, unfenceable=unfenceable)
         _keep_off(cib, execution.executed, now)
-        at_rest = first is None and not execution.had_effect
+        came_late = agents.follow(cib, transition, execution.executed)
+        at_rest = first is None and not (execution.had_effect or came_late)
         yield Round(transition, execution.executed, at_rest)
         if at_rest:
             return
@@ -66,9 +78,11 @@ def _keep_off(cib: _Element, executed: Iterable[Action], now: int) -> None:
             StatusSection(cib, now).set_attributes(node.name, node.id, {"standby": "on"})
 
 
-def until_idle(cib: _Element, first: Transition, now: int, *, masked: bool = True) -> Iterator[Transition]:
+def until_idle(
+    cib: _Element, first: Transition, now: int, *, masked: bool = True, earlier: _Element | None = None
+) -> Iterator[Transition]:
     """Yield the transitions with actions that follow the first one. Changes the given CIB."""
-    later = islice(rounds(cib, now, first=first, masked=masked), 1, None)
+    later = islice(rounds(cib, now, first=first, masked=masked, earlier=earlier), 1, None)
     return (each.transition for each in later if each.executed)
 
 

@@ -340,11 +340,15 @@ class StatusSection:
                 history.set("shutdown-lock", str(since))
                 self._resources_of(state).append(history)
 
-    def set_attributes(self, name: str, identity: str, values: Mapping[str, str]) -> None:
-        """Set transient attributes of a node."""
+    def set_attributes(self, name: str, identity: str, values: Mapping[str, str | None]) -> None:
+        """Set transient attributes of a node. None deletes one."""
         holder = child(self.node_state(name, identity), "transient_attributes", id=identity)
         pairs = {pair.get("name"): pair for pair in holder.iter("nvpair")}
         for key, value in values.items():
+            if value is None:
+                if key in pairs and (parent := pairs[key].getparent()) is not None:
+                    parent.remove(pairs[key])
+                continue
             if key not in pairs:
                 block = child(holder, "instance_attributes", id=f"status-{identity}")
                 pairs[key] = SubElement(block, "nvpair", id=f"status-{identity}-{key.replace('#', '.')}", name=key)

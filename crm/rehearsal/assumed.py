@@ -8,6 +8,7 @@ from typing import Final
 from lxml.etree import _Element
 
 from crm.policy import inject
+from crm.policy.agent_values import setters
 from crm.policy.inject import OperationSpec
 from crm.policy.model import Primitive
 from crm.policy.state import unpack
@@ -30,10 +31,11 @@ def all_is_well(cib: _Element) -> None:
             inject.node_up(cib, node.get("uname", ""))
 
 
-def agents_are_content(cib: _Element) -> tuple[str, ...]:
+def agents_are_content(cib: _Element, now: int | None = None) -> tuple[str, ...]:
     """Assume the values that the agents of new resources will set: promotion scores, and attributes that rules ask for.
 
     Return the names of these attributes. Without a new resource, a missing attribute stays missing. Changes the CIB.
+    `now`: the time of a forecast that follows. It sets the attributes of the agents that it knows by itself.
     """
     new_ones_can_be_promoted(cib)
     services = (each for each in cib.iterfind("configuration/resources//primitive") if each.get("class") != "stonith")
@@ -42,6 +44,8 @@ def agents_are_content(cib: _Element) -> tuple[str, ...]:
     awaited: set[str] = set()
     known = {pair.get("name") for pair in cib.iterfind("configuration/nodes/node/instance_attributes/nvpair")}
     known |= {pair.get("name") for pair in cib.iterfind("status/node_state/transient_attributes//nvpair")}
+    if now is not None and cib.find("configuration/constraints//expression") is not None:
+        known |= {setting.name for _, setting in setters.known(unpack(cib, now))}
     for constraint in cib.findall("configuration/constraints/rsc_location"):
         asked = {each.get("attribute") or "" for each in constraint.iter("expression")}
         parent = constraint.getparent()

@@ -100,9 +100,12 @@ def successors(cib: _Element, change: Change) -> list[tuple[Copies, list[Node]]]
 
 
 def at_rest(cib: _Element, change: Change) -> ClusterState:
-    """Return the state in which the cluster is idle after a change. Changes the given CIB."""
+    """Return the state in which the cluster is idle after a change. Changes the given CIB.
+
+    Its callers guard data, so they count on no promotion score that an agent only may give.
+    """
     change(DocumentTarget(cib, check=False))
-    *_, last = rounds(cib, int(time.time()), masked=False)
+    *_, last = rounds(cib, int(time.time()), masked=False, hopeful=False)
     return last.transition.state
 
 

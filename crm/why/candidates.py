@@ -48,6 +48,7 @@ from crm.verbs.status.steps import (
     ADD_FENCE_DEVICE,
 )
 from crm.verbs.status.waiting import START_NODE, grant_condition
+from crm.why.needed import setters_for
 
 
 class Kind(IntEnum):
@@ -140,6 +141,8 @@ def _kin(cib: _Element, state: ClusterState, own: set[str]) -> list[_Element]:
     numbers = related(cib)
     hosts = {_id(host) for node in state.nodes if (host := _host_of(node)) is not None}
     wanted = {numbers[name] for name in own | hosts if name in numbers}
+    tied = {name for name, number in numbers.items() if number in wanted}
+    wanted |= {numbers[name] for name in setters_for(cib, state.now, tied) if name in numbers}
     return [each for each in cib.iterfind("configuration/resources//*") if numbers.get(str(each.get("id"))) in wanted]
 
 

@@ -12,9 +12,11 @@ from typing import Final
 
 from lxml.etree import Element, SubElement, _Element
 
+from crm.policy.excerpt import excerpt
 from crm.policy.model import Primitive
 from crm.policy.related import meters, related
 from crm.policy.state import unpack
+from crm.why.needed import setters_for
 
 LARGE: Final = 500
 """Number of primitives above which only a part of the cluster is examined."""
@@ -25,8 +27,8 @@ _USERS: Final = 4
 
 
 def connected(cib: _Element, resource: str, now: int, above: int = LARGE) -> _Element:
-    """Return a copy of the CIB with the resources that a structure or a constraint connects with this one, the largest
-    users of capacity, and the fence devices.
+    """Return a copy of the CIB with the resources that a structure or a constraint connects with this one, the agents
+    of attributes that they read, the largest users of capacity, and the fence devices.
 
     A CIB with no more primitives than `above` is returned as a whole, and so is one without such a resource.
     """
@@ -37,18 +39,12 @@ def connected(cib: _Element, resource: str, now: int, above: int = LARGE) -> _El
     if number is None:
         return cib
     wanted = {number, *(numbers[meter] for meter, measured in meters(cib) if numbers.get(measured) == number)}
+    own = [name for name, each in numbers.items() if each in wanted]
+    wanted |= {numbers[name] for name in setters_for(cib, now, own) if name in numbers}
     kept = {name for name, each in numbers.items() if each in wanted}
     kept |= {str(each.get("id")) for each in cib.iterfind("configuration/resources//primitive[@class='stonith']")}
     used = _used(cib, now, kept) if _limits_capacity(cib) else {}
-    # Only what is kept is copied: the rest may be a hundred times as much.
-    copy = _without_content(cib)
-    for section in cib:
-        if section.tag == "configuration":
-            copy.append(_configuration(section, kept))
-        elif section.tag == "status":
-            copy.append(_status(section, kept))
-        else:
-            copy.append(deepcopy(section))
+    copy = excerpt(cib, kept)
     for node in copy.iterfind("configuration/nodes/node"):
         for pair in node.iterfind("utilization/nvpair"):
             taken = used.get((node.get("uname"), pair.get("name")), 0)
@@ -92,45 +88,3 @@ def _used(cib: _Element, now: int, kept: set[str]) -> dict[tuple[str | None, str
             for what, amount in each.utilization.items():
                 found[name, what] = found.get((name, what), 0) + amount
     return found
-
-
-def _configuration(configuration: _Element, kept: set[str]) -> _Element:
-    copy = _without_content(configuration)
-    for section in configuration:
-        if section.tag != "resources":
-            copy.append(deepcopy(section))
-            continue
-        resources = _without_content(section)
-        resources.extend(
-            deepcopy(each)
-            for each in section
-            if each.tag == "template" or any(part.get("id") in kept for part in (each, *each.iter("primitive")))
-        )
-        copy.append(resources)
-    return copy
-
-
-def _status(status: _Element, kept: set[str]) -> _Element:
-    """Copy the states of the nodes without the histories of other resources."""
-    copy = _without_content(status)
-    for state in status:
-        if state.tag != "node_state":
-            copy.append(deepcopy(state))
-            continue
-        node = _without_content(state)
-        for part in state:
-            if part.tag != "lrm":
-                node.append(deepcopy(part))
-                continue
-            lrm = _without_content(part)
-            for holder in part:
-                histories = _without_content(holder)
-                histories.extend(deepcopy(each) for each in holder if (each.get("id") or "").partition(":")[0] in kept)
-                lrm.append(histories)
-            node.append(lrm)
-        copy.append(node)
-    return copy
-
-
-def _without_content(element: _Element) -> _Element:
-    return Element(element.tag, {str(name): str(value) for name, value in element.attrib.items()})

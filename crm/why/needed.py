@@ -4,10 +4,23 @@ orderings.
 
 from __future__ import annotations
 
-from lxml.etree import _Element
+from collections.abc import Collection
+from typing import Final
 
+from lxml.etree import XPath, _Element
+
+from crm.policy.agent_values.readers import Readers
+from crm.policy.constraints.read import read_constraints
 from crm.policy.model import INFINITY, ClusterState, Primitive, Resource
+from crm.policy.state import unpack
 from crm.policy.values import parse_score
+
+_MAY_READ: Final = XPath(
+    "boolean(configuration//expression[not(starts-with(@attribute, '#uname'))] | configuration//rule[@score-attribute]"
+    " | configuration/constraints/*[@node-attribute]"
+    " | configuration/resources//primitive[starts-with(@type, 'Health')])"
+)
+"""Saves most large clusters the time to read their state."""
 
 
 def needed(cib: _Element, state: ClusterState, rsc: Resource) -> list[Resource]:
@@ -25,6 +38,15 @@ def needed(cib: _Element, state: ClusterState, rsc: Resource) -> list[Resource]:
         wanted = {name for dependents, primaries in relations if dependents & names for name in primaries}
         todo += [each.outermost for each in state.all_resources if _id(each) in wanted]
     return list(found)
+
+
+def setters_for(cib: _Element, now: int, names: Collection[str]) -> set[str]:
+    """Return the top-level resources whose agents set an attribute that one of these reads, or may do so."""
+    if not _MAY_READ(cib):
+        return set()
+    state = unpack(cib, now, masked=False)
+    readers = Readers(state, read_constraints(state))
+    return {rsc.outermost.id for rsc, name in readers.sources() if not readers.of(name).isdisjoint(names)}
 
 
 def _relation(constraint: _Element, state: ClusterState) -> tuple[set[str], set[str]]:

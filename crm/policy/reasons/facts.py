@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 from lxml.etree import Comment, Element
 
 from crm.cib.history import is_pending
+from crm.policy.agent_values import setters
 from crm.policy.dates import DAY, ahead_of_utc
 from crm.policy.model import Assignment, Clone, ClusterState, Node, Primitive, Resource
 from crm.policy.rules import Context, passes
@@ -29,13 +30,6 @@ PREFER: Final = "cli-prefer-"
 """The beginning of the id of the constraint that `crm resource move NODE` creates."""
 BAN: Final = "cli-ban-"
 """The beginning of the id of the constraint that `crm resource ban` creates, and `move` without a node."""
-_AGENT_ATTRIBUTES: Final = {
-    "ping": "pingd",
-    "pingd": "pingd",
-    "HealthCPU": "#health-cpu",
-    "HealthSMART": "#health-smart",
-}
-"""Agents that set a node attribute, with its default name. The parameter `name` of the resource can change it."""
 _COMPARED: Final = {"lt": "below", "lte": "not above", "gt": "above", "gte": "not below"}
 _MAX_FACTS: Final = 4
 _MAX_USERS: Final = 4
@@ -210,39 +204,28 @@ def attribute_setter(state: ClusterState, name: str) -> str:
     rsc = setter_of(state, name)
     if rsc is None:
         return ""
-    hosts = _parameter(rsc, "host_list")
+    hosts = dict(pinging(state, (name,))).get(rsc.config_id)
     return f"set by {rsc.config_id}" + (f", which pings {hosts}" if hosts else "")
 
 
 def setter_of(state: ClusterState, name: str) -> Primitive | None:
-    """Return a resource whose agent sets a node attribute; an active instance if there is one."""
-    found = [rsc for rsc in _primitives(state) if _sets(rsc, name)]
+    """Return a resource whose agent sets a node attribute; an active instance if there is one.
+
+    For an agent that is not known, the parameter `name` tells.
+    """
+    found = [rsc for rsc, setting in setters.known(state) if setting.name == name]
+    found = found or [rsc for rsc in _primitives(state) if state.operations.parameters(rsc, None).get("name") == name]
     return next((rsc for rsc in found if rsc.active_nodes), found[0] if found else None)
 
 
 def pinging(state: ClusterState, attributes: Collection[str]) -> list[tuple[str, str]]:
     """Return each resource that sets one of these node attributes, with the hosts that it pings."""
-    found = {
-        rsc.config_id: _parameter(rsc, "host_list")
-        for rsc in _primitives(state)
-        for name in attributes
-        if _sets(rsc, name)
-    }
-    return [(name, hosts) for name, hosts in found.items() if hosts]
+    counting = ((rsc, each) for rsc, each in setters.known(state) if each.name in attributes and each.each)
+    return list({rsc.config_id: " ".join(each.subject) for rsc, each in counting if each.subject}.items())
 
 
 def _primitives(state: ClusterState) -> Iterator[Primitive]:
     return (rsc for rsc in state.all_resources if isinstance(rsc, Primitive))
-
-
-def _sets(rsc: Primitive, attribute: str) -> bool:
-    own = _parameter(rsc, "name")
-    return own == attribute or (not own and _AGENT_ATTRIBUTES.get(rsc.agent.rpartition(":")[2]) == attribute)
-
-
-def _parameter(rsc: Primitive, name: str) -> str:
-    found = rsc.xml.find(f"instance_attributes/nvpair[@name='{name}']")
-    return found.get("value", "") if found is not None else ""
 
 
 # --- constraints that were made by hand -------------------------------------------------------------------------------

@@ -15,7 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
-from crm.policy.model import Node, Role
+from crm.policy.model import ClusterState, Node, Primitive, Role
 from crm.policy.replicas import copies, postgresql, records
 from crm.policy.replicas.copies import Copies
 
@@ -40,6 +40,20 @@ def scores_after(transition: Transition) -> Iterator[tuple[Node, str, str]]:
         places = [node for each in data.instances if (node := plan.node[each.index]) is not None]
         for node, score in _scores(data, places).items():
             yield node, f"master-{data.name}", str(score)
+
+
+def may_get_score(state: ClusterState, rsc: Primitive, node: Node) -> bool:
+    """Return whether an instance that starts may get a score, besides those of `scores_after`.
+
+    It does not if the records say that another node has newer data.
+    """
+    data = next((each for each in copies.read(state, rsc.top) if each.name == rsc.config_id), None)
+    if data is None:
+        return True
+    if data.agent in (records.REDIS, records.POSTGRESQL) or data.bans or data.primaries:
+        return False
+    behind = data.agent == records.PGSQL and data.on(node).progress is records.Progress.BEHIND
+    return not behind and data.last_primary in (None, node)
 
 
 def _scores(data: Copies, places: list[Node]) -> dict[Node, int]:
