@@ -65,6 +65,8 @@ _FAILURE: Final = re.compile(
     r"timed? ?out|unreachable|missing|problem|already in use|no space|no route|not permitted|unknown|exception)\b",
     re.IGNORECASE,
 )
+_GAVE_UP: Final = re.compile(r"\b(?:failed|failure|exited|unable to|could not|couldn't)\b", re.IGNORECASE)
+_ERROR_RANK: Final = 3
 _TRACE: Final = re.compile(r"\++ ")
 _CONTROL: Final = re.compile(r"\x1b\[[0-9;]*[A-Za-z]|[\x00-\x1f\x7f\ufffd]+")
 _AS_EXPECTED: Final = frozenset(
@@ -117,6 +119,21 @@ def last_words(said: Iterable[Line]) -> str:
     return best[2]
 
 
+def last_error(said: Iterable[Line], *, besides: str) -> str:
+    """Return the last error that does not only repeat the exit reason `besides`, or "" if there is none."""
+    errors = (line for line in said if _telling(line) == _ERROR_RANK)
+    return last_words(line for line in errors if line.text not in besides and besides not in line.text)
+
+
+def lacks_cause(reason: str) -> bool:
+    """Return whether an exit reason says that something failed, and no text after a colon says why.
+
+    Agents write `live migration to n2 failed: 1`, and leave the error of the program in their output.
+    """
+    found = _GAVE_UP.search(reason)
+    return found is not None and re.search(r"[:;] +[^\W\d]", reason[found.end() :]) is None
+
+
 def names_failure(text: str) -> bool:
     """Return whether a line reports a failure, not just the progress of the work."""
     return _FAILURE.search(text) is not None
@@ -128,7 +145,7 @@ def _telling(line: Line) -> int:
     An error gets 3, and so does a failure with its program's name.
     """
     if line.level == ERROR or (line.level == PLAIN and _PROGRAM.match(line.text) and _FAILURE.search(line.text)):
-        return 3
+        return _ERROR_RANK
     if line.level != INFO and _FAILURE.search(line.text):
         return 2
     return int(line.level != INFO)

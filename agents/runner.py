@@ -253,18 +253,15 @@ def _with_last_words(operation: Operation, result: OperationResult) -> Operation
     timeout, an error is the cause, so it is put before the reason. Any other line only shows how far the agent came.
     """
     cut_short = result.status is ExecStatus.TIMEOUT
-    general = command.is_general(result.exit_reason)
+    general = command.is_general(result.exit_reason) or (not cut_short and agent_output.lacks_cause(result.exit_reason))
     if (result.exit_reason and not cut_short and not general) or not agent_output.failed(operation, result):
         return result
     spoken = result.stderr or (result.stdout if operation.agent.standard in TALKATIVE else "")
-    hidden = (
-        {agent_output.WARNING, agent_output.INFO, agent_output.PLAIN}
-        if general
-        else {agent_output.INFO}
-        if cut_short
-        else set()
-    )
-    words = agent_output.last_words(line for line in agent_output.lines(spoken) if line.level not in hidden)
+    said = agent_output.lines(spoken)
+    if general:
+        words = agent_output.last_error(said, besides=result.exit_reason)
+    else:
+        words = agent_output.last_words(line for line in said if not (cut_short and line.level == agent_output.INFO))
     if words and cut_short and agent_output.names_failure(words):
         limit = f" ({result.exit_reason})"
         words = command.clean_reason(words, max(1, command.REASON_LIMIT - len(limit))) + limit

@@ -200,3 +200,24 @@ def test_the_agents_cause_comes_before_what_its_shell_library_says(tmp_path: Pat
 def test_a_remark_of_apache_does_not_hide_its_error() -> None:
     text = "ERROR: AH00558: apache2: Could not determine the name. Set it to suppress this message (28)No space left on device"
     assert agent_output.lines(text)[0].text == "(28)No space left on device"
+
+
+@pytest.mark.parametrize(
+    ("output", "reason", "added"),
+    [
+        (
+            "error: Unsafe migration: no shared storage",
+            "vm: live migration to n2 failed: 1",
+            "Unsafe migration: no shared storage",
+        ),
+        ("crun: file vigil-remote not found", "container exited after start", "crun: file vigil-remote not found"),
+        ("ERROR: an earlier attempt", "mount failed: no such device", ""),
+        ("ERROR: failed to pull image web", "failed to pull image web", ""),
+        ("INFO: the first attempt failed", "could not start", ""),
+    ],
+)
+def test_a_reason_without_a_cause_gets_the_error_of_the_program(
+    tmp_path: Path, output: str, reason: str, added: str
+) -> None:
+    script = f"echo '{output}' >&2; echo 'ocf-exit-reason:{reason}' >&2; exit 1"
+    assert result_of(tmp_path, script).exit_reason == ": ".join(filter(None, (reason, added)))
