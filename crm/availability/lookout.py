@@ -19,6 +19,7 @@ from crm.controller import membership, properties, status
 from crm.controller.status import reading
 from crm.events import words
 from crm.events.availability import Kind, Reasons, Why
+from crm.policy.related import related
 from crm.policy.values import truthy
 
 if TYPE_CHECKING:
@@ -58,6 +59,7 @@ class Lookout:
         self._losses: dict[str, Loss] = {}
         self._document: _Element | None = None
         self._names: dict[str, str] = {}
+        self._related: dict[str, int] | None = None
         self._changed_nodes: set[str] = set()
         self._changed: set[tuple[str, str]] = set()
         self._reconfigured = self._regrouped = True
@@ -161,7 +163,7 @@ class Lookout:
             self._document, self._reconfigured, self._reread = now.document, True, False
             self._changed_nodes.update(self._names, (each.get("id", "") for each in reading.node_states(now.document)))
         if self._reconfigured:
-            self._reconfigured, self._regrouped = False, True
+            self._reconfigured, self._regrouped, self._related = False, True, None
             self._sight.services, self._sight.remotes = services.read(now.document, now_s), now.remotes
         for node, instance, history in self._marked(now):
             if self._sight.note(node, instance, history):
@@ -217,10 +219,20 @@ class Lookout:
         if self._is_leaving(node):
             return Why(Kind.CHANGE, f"{node} was shut down", cause)
         why = self._reasons.of_stop(node, cause)
+        # One transition may handle several events, and its actions carry the cause of only one of them.
+        if (failed := self._reasons.failed_resource(cause)) and not self._are_related(failed, instance):
+            why = Why(Kind.OTHER, f"the cluster stopped it on {node}", cause)
         if truthy(self._attributes(node).get("standby")):
             change = f": {why.text}" if cause.startswith("cib-") else ""
             return Why(Kind.CHANGE, f"{node} was put on standby{change}", cause)
         return why
+
+    def _are_related(self, one: str, other: str) -> bool:
+        if self._related is None:
+            self._related = related(self._now().document)
+        return (
+            self._related.get(service_of(one), -1) == self._related.get(service_of(other)) or one in self._now().remotes
+        )
 
     def _is_leaving(self, node: str) -> bool:
         return self._attributes(node).get("shutdown", "0") != "0"

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 import threading
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property, lru_cache, partial
-from itertools import pairwise
+from itertools import islice, pairwise
 from typing import TYPE_CHECKING, Any, Final
 
 from crm.api.errors import ApiError
@@ -28,6 +28,8 @@ SOON_S: Final = 1800
 WRITING_S: Final = 2
 """Time in seconds by which a version may reach the disk later than its first consequence."""
 MAX_SUSPECTS: Final = 3
+MAX_TRIED: Final = 5
+"""Maximum number of changes to other objects that a page tries to undo on a copy."""
 MAX_SEARCHED: Final = 30
 """Maximum number of versions that a page with live updates looks through."""
 MAX_REMEMBERED: Final = 1000
@@ -130,14 +132,31 @@ class Changes:
         recent = self._each(self._steps[:MAX_SEARCHED])
         return next((each for each in recent if any(deed.holds == hold for deed in each.deeds)), None)
 
-    def suspects(self, names: Collection[str], failed: Collection[int], *, down: bool) -> list[Change]:
+    def suspects(
+        self,
+        names: Collection[str],
+        failed: Collection[int],
+        *,
+        down: bool,
+        concerns: Callable[[_Element, _Element], bool] | None = None,
+    ) -> list[Change]:
         """Return the changes to these objects that came soon before one of the times of a failure.
 
-        If the service is not `down` and was changed again afterwards, somebody has seen to it already.
+        If the service is not `down` and was changed again afterwards, somebody has seen to it already. `concerns` gets
+        the versions before and after a change to other objects, and tells whether that counts, too.
         """
         steps = [step for step in self._steps[:MAX_SEARCHED] if step[0]["written"] >= min(failed) - SOON_S]
-        found = [each for each in self._each(steps) if any(deed.about.intersection(names) for deed in each.deeds)]
-        if found and not down and found[0].written > max(failed):
+        recent = [each for each in self._each(steps) if each.can_be_undone]
+        own = [each for each in recent if any(deed.about.intersection(names) for deed in each.deeds)]
+        if own and not down and own[0].written > max(failed):
             return []
-        soon = (each for each in found if any(-WRITING_S <= at - each.written <= SOON_S for at in failed))
-        return list(soon)[:MAX_SUSPECTS]
+        soon = [each for each in recent if any(-WRITING_S <= at - each.written <= SOON_S for at in failed)]
+        others = [each for each in soon if each not in own][:MAX_TRIED]
+
+        def counts(change: Change) -> bool:
+            if concerns is not None and change in others:
+                with suppress(ApiError):
+                    return concerns(self._version(change.previous), self._version(change.serial))
+            return change in own
+
+        return list(islice(filter(counts, soon), MAX_SUSPECTS))

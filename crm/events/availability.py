@@ -153,13 +153,22 @@ class Reasons:
 
     def __init__(self) -> None:
         self._roots: dict[str, Why] = {}
+        self._failed: dict[str, str] = {}
+        """By cause: the resource whose failure has begun it."""
 
     def on_record(self, record: Record) -> None:
         cause = _cause(record)
         if cause and cause not in self._roots and (why := _root(record)):
             self._roots[cause] = why
+            if why.kind is Kind.FAILURE:
+                self._failed[cause] = str(record.get("resource", ""))
             if len(self._roots) > MAX_ROOTS:
+                self._failed.pop(next(iter(self._roots)), None)
                 del self._roots[next(iter(self._roots))]
+
+    def failed_resource(self, cause: str) -> str:
+        """Return the resource whose failure has begun a cause; "" for other causes."""
+        return self._failed.get(cause, "")
 
     def of_stop(self, node: str, cause: str) -> Why:
         """Return the reason of a stop or demotion. Without a record of its cause, the id tells the kind."""

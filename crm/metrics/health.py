@@ -18,7 +18,7 @@ from crm.verbs.tickets import tickets_in
 def with_cluster(document: etree._Element, overview: Mapping[str, Any] | None, epoch_s: int) -> list[Family]:
     """Return the metrics of the cluster and of its health. `overview`: the answer of the API's `status`."""
     state = unpack(document, epoch_s)
-    status = of_state(state, document, overview)
+    status = of_state(state, document, overview, causes=False)
     verdict = status.verdict
     health = gauge("vigil_health", "The verdict of health; 1 for the present state, 0 for the others")
     for each in Health:

@@ -22,7 +22,9 @@ def services_down(present: ClusterState, idle: ClusterState) -> tuple[str, ...]:
 
 
 def _subjects(state: ClusterState, *codes: Code) -> set[str]:
-    return {each.subject for each in of_state(state, state.cib, None).verdict.findings if each.code in codes}
+    return {
+        each.subject for each in of_state(state, state.cib, None, causes=False).verdict.findings if each.code in codes
+    }
 
 
 def handicaps(state: ClusterState, start: Stage, votes: Votes) -> Iterator[str]:

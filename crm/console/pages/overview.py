@@ -11,10 +11,11 @@ from crm.commands.nodes import Online
 from crm.commands.resources import start
 from crm.console.pages import grid, holds
 from crm.console.rights import Rights
+from crm.policy.reasons.words import listed
 from crm.verbs.status.findings import Code, Finding, Health
 from crm.verbs.status.headline import Headline
 from crm.verbs.status.remedy import Step
-from crm.verbs.status.services import FENCING, everything, health, leaves
+from crm.verbs.status.services import FENCING, MAX_NAMED, everything, health, leaves
 from crm.verbs.status.standby import AFTER_A_FAILURE
 from crm.verbs.status.updating import DOING
 from crm.verbs.status.verdict import judge
@@ -69,15 +70,37 @@ def out_of_service(status: ClusterStatus) -> list[Step]:
 
 
 def further(status: ClusterStatus, head: Headline) -> list[Finding]:
-    """Return the findings that neither the headline nor `out_of_service` shows, each text once."""
-    found = {each.cause.rstrip("."): each for each in judge(status).findings if each.code not in _ELSEWHERE}
-    covered = {part.id for top in status.resources if top.id == head.about for part in everything([top])}
-    return [
-        each
-        for text, each in found.items()
-        if not (head.reason and (head.reason in text or text in head.reason))
-        and not (each.code in (Code.SERVICE_DOWN, Code.OPERATION_FAILED) and each.subject in covered)
-    ]
+    """Return the findings that neither the headline nor `out_of_service` shows, one for each cause."""
+    findings = [each for each in judge(status).findings if each.code not in _ELSEWHERE]
+    down = {each.subject for each in findings if each.code is Code.SERVICE_DOWN}
+    # The card of a service that is down has the errors of its parts, and the grid shows what is down with it.
+    told = {part.id for top in status.resources if top.id in down for part in everything([top])}
+    told |= {each.resource for each in status.failures if each.service in down}
+    covered = {head.about, *(each.service for each in status.causes if down.intersection(each.services))}
+    alike: dict[tuple[object, ...], list[Finding]] = {}
+    for each in findings:
+        text = each.cause.rstrip(".")
+        if head.reason and (head.reason in text or text in head.reason):
+            continue
+        if each.code is Code.SERVICE_DOWN and each.subject not in covered:
+            alike.setdefault((each.code, text.partition(": ")[2] or text), []).append(each)
+        elif each.code is Code.OPERATION_FAILED and each.subject not in told:
+            alike.setdefault((each.code, each.subject, each.severity, text.partition(": ")[2]), []).append(each)
+        elif each.code not in (Code.SERVICE_DOWN, Code.OPERATION_FAILED):
+            alike.setdefault((text,), [each])
+    return [_as_one(status, same) for same in alike.values()]
+
+
+def _as_one(status: ClusterStatus, same: Sequence[Finding]) -> Finding:
+    """Return one finding for services that are down for the same reason, or for the same failure on several nodes."""
+    first, reason = same[0], same[0].cause.partition(": ")[2]
+    if len(same) == 1:
+        return first
+    if first.code is Code.SERVICE_DOWN:
+        return replace(first, cause=f"{listed([each.subject for each in same], MAX_NAMED)} are down: {reason}")
+    failed = (each for each in status.failures if each.resource == first.subject)
+    nodes = {each.node for each in failed if any(f" on {each.node}: " in one.cause for one in same)}
+    return replace(first, cause=f"{first.subject} failed on {listed(sorted(nodes), MAX_NAMED)}: {reason}")
 
 
 def explained(*texts: str) -> tuple[str, ...]:

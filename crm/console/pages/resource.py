@@ -12,7 +12,7 @@ from crm.api.errors import ApiError
 from crm.commands.resources import Cleanup
 from crm.console import log_book, plain_events
 from crm.console.changes import Change, Changes
-from crm.console.deeds import CLUSTER
+from crm.console.concerning import Trial
 from crm.console.pages import grid, holds, lookup, parameters
 from crm.console.pages.buttons import Button, delete_button, resource_buttons
 from crm.console.pages.history import differences
@@ -20,11 +20,11 @@ from crm.console.rights import Rights
 from crm.console.stories import TOGETHER_MS
 from crm.events import words
 from crm.policy.model import ClusterState, Primitive
-from crm.policy.related import related
 from crm.verbs import constraint_sentences
 from crm.verbs.resources import Record, history, state_in
 from crm.verbs.status.headline import Health, health, leaves
 from crm.verbs.status.model import State
+from crm.verbs.status.outages import cause_of, failures_of
 from crm.verbs.status.steps import (
     without_cleanup,
 )
@@ -126,7 +126,7 @@ class ResourcePage:
         top = lookup.top(status, self._name)
         view = self._html.parts("resource.parts.html")
         names = frozenset({self._name, top.id, *(leaf.id for leaf in leaves(read))})
-        failures = [each for each in status.failures if each.resource in names]
+        failures = [each for each in status.failures if each.resource in names or each.service == self._name]
         objects = {each.get("id"): each for each in cib.iterfind("configuration//*[@id]") if each.tag != "node"}
         own = [objects[self._name]] if self._name in objects else []
         element = own[0] if own and own[0].tag == "primitive" else None
@@ -173,15 +173,16 @@ class ResourcePage:
 def suspects(status: ClusterStatus, cib: etree._Element, top: ResourceStatus, changes: Changes) -> list[Change]:
     """Return the changes that came soon before a service failed.
 
-    For a service that is down, also those to what it is tied to, to nodes and to the whole cluster.
+    For a service that is down, also those to the services that keep it down, and others that a trial finds to matter.
     """
     down = health(top) is Health.DOWN
-    numbers = related(cib) if down else {}
-    tied = [each for each in status.resources if each is top or numbers.get(each.id, -1) == numbers.get(top.id)]
-    names = {each.id.partition(":")[0] for each in lookup.everything(tied)}
-    times = [each.when for each in status.failures if each.resource in names and not each.ignored]
-    times = list(filter(None, (*times, *(leaf.since for leaf in leaves(top) if down))))
-    return changes.suspects({*names, CLUSTER} if down else names, times, down=down) if times else []
+    services = {top.id, *cause_of(status, top.id).services}
+    tied = [each for each in status.resources if each.id in services]
+    failures = failures_of(status, tied)
+    names = {each.id.partition(":")[0] for each in lookup.everything(tied)} | {each.resource for each in failures}
+    times = list(filter(None, (*(each.when for each in failures), *(leaf.since for leaf in leaves(top) if down))))
+    concerns = Trial(cib, top.id, status.now).concerns if down else None
+    return changes.suspects(names, times, down=down, concerns=concerns) if times else []
 
 
 def alike(failures: Iterable[Failure]) -> list[tuple[Failure, tuple[str, ...]]]:

@@ -24,6 +24,7 @@ from crm.verbs.status.model import (
 )
 from crm.verbs.status.outages import (
     Headline,
+    causes_first,
     failed_before,
     failures_of,
     obstacle,
@@ -91,7 +92,7 @@ def stopped_service(status: ClusterStatus) -> Notice | None:
     """
     found = services(status)
     lost = [each for each in found if any(ON_LOST_NODE in leaf.flags for leaf in leaves(each))]
-    down = [each for each in found if health(each) is Health.DOWN and each not in lost]
+    down = causes_first(status, [each for each in found if health(each) is Health.DOWN and each not in lost])
     if not down and not lost:
         return _starting(status, found)
     texts, hint = [], []

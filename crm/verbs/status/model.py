@@ -142,6 +142,17 @@ class Failure:
     ignored: bool = False
     hint: str = ""
     """Probable repair."""
+    service: str = ""
+    """The top-level resource that `resource` belongs to."""
+
+
+@dataclass(frozen=True, slots=True)
+class Cause:
+    """What keeps a service down: it would run with these absent `nodes`, or after a repair of these `services`."""
+
+    service: str
+    nodes: tuple[str, ...] = ()
+    services: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -207,6 +218,7 @@ class ClusterStatus:
     standbys: tuple[Standby, ...] = ()
     verdict: Verdict = _NOT_JUDGED
     update: Update | None = None
+    causes: tuple[Cause, ...] = ()
 
     @property
     def good(self) -> bool:

@@ -1,4 +1,7 @@
-"""Explains a service that is down: since when, why, and which steps repair it."""
+"""Explains a service that is down: since when, why, and which steps repair it.
+
+An absent node or another service is named only if `crm.verbs.status.causes` has found it to be a cause.
+"""
 
 from __future__ import annotations
 
@@ -9,11 +12,13 @@ from typing import Final
 
 from agents.hints import reported_error
 from crm.commands.resources import Cleanup, Clear
+from crm.policy.model import NodeKind
 from crm.policy.reasons.words import listed
 from crm.verbs.status.findings import Code, Health
 from crm.verbs.status.model import (
     ON_LOST_NODE,
     TO_START,
+    Cause,
     ClusterStatus,
     Effect,
     Failure,
@@ -45,6 +50,7 @@ _NO_AGENT: Final = re.compile(r"agent (\S+) is not installed")
 RECOVERY_S: Final = 300
 """Time in seconds after a fencing within which a failure belongs to the same outage."""
 AWAY: Final = frozenset(("offline", "UNCLEAN"))
+MADE_BY_RESOURCES: Final = frozenset(kind.value for kind in NodeKind if kind is not NodeKind.CLUSTER)
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,21 +70,18 @@ class Headline:
 
 def outage(status: ClusterStatus, down: Sequence[ResourceStatus]) -> Headline:
     """Return the headline if services are down, with the reason of the first one and the steps that repair it."""
+    down = causes_first(status, down)
     first = down[0]
     parts = {leaf.id for leaf in leaves(first)} | {first.id}
-    failures = failures_of(status, [first])
-    # A remote node is away because its connection is down. Only after a failure is it the other way round.
-    lost = [node for node in status.nodes if node.state in AWAY and (failures or node.name not in parts)]
+    failures, cause = failures_of(status, [first]), cause_of(status, first.id)
     unknown = {node for leaf in leaves(first) if ON_LOST_NODE in leaf.flags for node in leaf.nodes}
-    failed = [each.when for each in failures if each.when]
-    own = min(failed or [leaf.since for leaf in leaves(first) if leaf.since], default=0)
-    times = list(filter(None, (own, *(_lost_since(status, node, own) for node in lost))))
-    if not failed:  # A stop may be that of an earlier move.
-        times = times[bool(own) :] or times
+    lost = [node for node in status.nodes if node.name in cause.nodes or node.name in unknown]
+    needs = [each for each in status.resources if each.id in cause.services] if cause.services else []
     waiting = waits_for(status, parts | unknown)
     if (error := obstacle(status)) is not None:
         reason, steps = error.text, steps_of(error)
-        if lost and not status.quorate and not error.about:
+        if not status.quorate and not error.about and (voters := _voters(status)):
+            lost = voters
             names = listed([node.name for node in lost])
             more = "services may run only where more than half of the votes are"
             reason = f"{names} {'is' if len(lost) == 1 else 'are'} lost, and {more}. {reason}"
@@ -96,6 +99,11 @@ def outage(status: ClusterStatus, down: Sequence[ResourceStatus]) -> Headline:
         steps = steps_of(waiting)
     elif waiting is not None and waiting.reason and (not failures or waiting.effect is Effect.WAITS):
         reason, steps = waiting.reason, steps_of(waiting)
+    elif needs and not failures:
+        theirs = failures_of(status, needs[:1])
+        needed = f"it needs {names_of(needs)}, which {'is' if len(needs) == 1 else 'are'} down"
+        said = _reasons(theirs, (), f"{needs[0].id} failed on {{}}")
+        reason, steps = ", and ".join([*_reasons((), lost), needed, *said]), tuple(_repairs(status, theirs, needs[0]))
     else:
         reasons = [*_other_reason(status, first, failures), *_reasons(failures, lost)]
         reason, steps = ", and ".join(reasons), tuple(_repairs(status, failures, first))
@@ -108,9 +116,33 @@ def outage(status: ClusterStatus, down: Sequence[ResourceStatus]) -> Headline:
     if not steps and reason.startswith(TO_START):
         steps = (decide_again(first_down(first)),)
     verb = "is" if len(down) == 1 else "are"
-    return Headline(
-        Health.DOWN, f"{names_of(down)} {verb} down", reason.rstrip("."), min(times, default=0), first.id, steps
-    )
+    since = _since(status, first, failures, lost)
+    return Headline(Health.DOWN, f"{names_of(down)} {verb} down", reason.rstrip("."), since, first.id, steps)
+
+
+def cause_of(status: ClusterStatus, service: str) -> Cause:
+    return next((each for each in status.causes if each.service == service), Cause(service))
+
+
+def causes_first(status: ClusterStatus, down: Sequence[ResourceStatus]) -> list[ResourceStatus]:
+    """Return services that are down: first those that keep others down, and last those others."""
+    victims = {each.service for each in status.causes if each.services}
+    causes = {name for each in status.causes for name in each.services}
+    return sorted(down, key=lambda each: (each.id in victims, each.id not in causes))
+
+
+def _voters(status: ClusterStatus) -> list[NodeStatus]:
+    """Return the members that are away."""
+    return [node for node in status.nodes if node.state in AWAY and node.kind not in MADE_BY_RESOURCES]
+
+
+def _since(status: ClusterStatus, read: ResourceStatus, failures: Sequence[Failure], lost: Sequence[NodeStatus]) -> int:
+    """Return when an outage began, in seconds since 1970; 0: unknown. `lost`: the nodes that are its cause."""
+    first = min((each for each in failures if each.when), key=lambda each: each.when, default=None)
+    own = first.when if first else min((leaf.since for leaf in leaves(read) if leaf.since), default=0)
+    loss = max((_lost_since(status, node, own) for node in lost), default=0)
+    # A start that fails soon after a loss was the failover. A stop or a failure before the loss was an earlier outage.
+    return loss if loss and first and first.operation in ("start", "promote") else max(own, loss)
 
 
 def _other_reason(status: ClusterStatus, read: ResourceStatus, failures: Sequence[Failure]) -> Iterator[str]:
@@ -124,7 +156,7 @@ def _other_reason(status: ClusterStatus, read: ResourceStatus, failures: Sequenc
 
 def failures_of(status: ClusterStatus, found: Sequence[ResourceStatus]) -> list[Failure]:
     parts = {leaf.id for each in found for leaf in leaves(each)} | {each.id for each in found}
-    return [each for each in status.failures if each.resource in parts and not each.ignored]
+    return [each for each in status.failures if (each.resource in parts or each.service in parts) and not each.ignored]
 
 
 def _lost_since(status: ClusterStatus, node: NodeStatus, down_s: int) -> int:
@@ -156,7 +188,7 @@ def waits_for(status: ClusterStatus, names: set[str]) -> Notice | None:
 
 def _repairs(status: ClusterStatus, failures: Sequence[Failure], read: ResourceStatus) -> Iterator[str]:
     """Yield the necessary repair on each node, and the command that comes afterwards."""
-    parts = {leaf.id for leaf in leaves(read)} | {read.id}
+    parts = {leaf.id for leaf in leaves(read)} | {read.id, *(each.resource for each in failures)}
     disks = {
         node: leaf.id
         for leaf in leaves(read)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping
+from collections.abc import Container, Mapping, Sequence
 from typing import Any
 
 from lxml import etree
@@ -29,6 +29,7 @@ from crm.verbs.status import notices, standby, updating
 from crm.verbs.status.findings import Health
 from crm.verbs.status.missing_address import missing_address
 from crm.verbs.status.model import (
+    Cause,
     ClusterStatus,
     Daemon,
     FailCount,
@@ -50,15 +51,22 @@ def read(cib: etree._Element, overview: Mapping[str, Any] | None, now: int) -> C
     return of_state(unpack(cib, now), cib, overview)
 
 
-def of_state(state: ClusterState, cib: etree._Element, overview: Mapping[str, Any] | None) -> ClusterStatus:
-    """Return the same as `read`, for a caller that has already unpacked the CIB."""
+def of_state(
+    state: ClusterState, cib: etree._Element, overview: Mapping[str, Any] | None, *, causes: bool = True
+) -> ClusterStatus:
+    """Return the same as `read`, for a caller that has already unpacked the CIB.
+
+    `causes`: False for a caller that needs no sentences. That saves the forecasts which find the cause of an outage.
+    """
     now, live = state.now, overview is not None
     about: Mapping[str, Any] = overview or {}
     quorum = about.get("quorum") or {}
     # A file without a status has no quorum attribute. That is no reason for alarm.
     quorate = bool(quorum.get("quorate")) if live else state.quorate or cib.get("have-quorum") is None
     dc = about.get("dc") if live else (state.dc_node.name if state.dc_node is not None else "")
-    resources = tuple(Resources(state, complete=not about.get("restricted")).read())
+    tree = Resources(state, complete=causes and not about.get("restricted"))
+    resources = tuple(tree.read())
+    down = [each.id for each in resources if health(each) is Health.DOWN]
     status = ClusterStatus(
         name=state.options.cluster_name or str(about.get("cluster") or ""),
         here=str(about.get("node") or ""),
@@ -74,14 +82,23 @@ def of_state(state: ClusterState, cib: etree._Element, overview: Mapping[str, An
         nodes=tuple(_node(state, node, about) for node in state.nodes),
         resources=resources,
         bans=tuple(read_bans(cib, now)),
-        failures=tuple(_failures(state, {each.id for each in resources if health(each) is Health.DOWN})),
+        failures=tuple(_failures(state, set(down))),
         fail_counts=tuple(_fail_counts(state)),
         fencing=tuple(_fencing(about)),
         update=updating.read(state, about),
         daemons=tuple(_daemons(about)),
         standbys=() if about.get("restricted") else tuple(replication.read(state, about)),
+        causes=_causes(state, tree, down) if causes and down and not about.get("restricted") else (),
     )
     return judged(status)
+
+
+def _causes(state: ClusterState, tree: Resources, down: Sequence[str]) -> tuple[Cause, ...]:
+    if (not state.failed_ops and all(node.online for node in state.nodes)) or tree.deciding is None:
+        return ()
+    from crm.verbs.status import causes  # It loads the whole policy engine.
+
+    return tuple(causes.of(unpack(tree.deciding, state.now, masked=False), down))
 
 
 def _by(cib: etree._Element) -> str:
@@ -177,9 +194,10 @@ def _failures(state: ClusterState, down: Container[str]) -> list[Failure]:
             max(0, failed.entry.last_rc_change),
             failed.ignored,
             failure_hint(failed.entry.xml),
+            failed.resource.outermost.id,
         )
         for failed in state.failed_ops
-        if not finds_no_software(failed) or failed.resource.top.id in down
+        if not finds_no_software(failed) or failed.resource.outermost.id in down
     ]
     return sorted(found, key=lambda item: item.when)
 

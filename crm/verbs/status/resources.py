@@ -25,11 +25,15 @@ from crm.policy.reasons.hands_off import own_setting
 from crm.policy.reasons.outcomes import outcome
 from crm.policy.resources.meta import is_promotable
 from crm.policy.values import name_key, parse_integer, parse_role
+from crm.verbs.status.findings import Health
 from crm.verbs.status.model import NONE_PROMOTED, ON_LOST_NODE, SEVERAL_NODES, SINCE, TO_START, ResourceStatus, State
+from crm.verbs.status.services import health
 from crm.verbs.status.standby import command_to_end
 from crm.verbs.status.words import for_several
 
 if TYPE_CHECKING:
+    from lxml.etree import _Element
+
     from crm.policy.explain import Explanation
 
 _PENDING: Final = {
@@ -56,7 +60,8 @@ def is_internal(rsc: Resource) -> bool:
 MAX_EXPLAINED: Final = 200
 """Maximum number of resources for which the policy engine is asked why one of them does not run.
 
-It needs less than 0.2 s for them.
+It needs less than 0.2 s for them. In a larger cluster, it is asked about those that decide about the services that are
+down.
 """
 _MAX_REASONS: Final = 2
 """Maximum number of reasons in a text."""
@@ -73,11 +78,32 @@ class Resources:
         self._complete = complete
 
     @cached_property
-    def _explanation(self) -> Explanation:
+    def _explanation(self) -> Explanation | None:
+        """The policy engine's explanation of the services that are down; None if the engine is not asked."""
+        if not self._complete:
+            return None
         # Most of the time everything runs, and the import would only delay the answer.
         from crm.policy.explain import Explanation
 
-        return Explanation.of(self._state.cib, self._state.now)
+        if len(self._state.all_resources) <= MAX_EXPLAINED:
+            return Explanation.of(self._state.cib, self._state.now)
+        return None if self.deciding is None else Explanation.of(self.deciding, self._state.now)
+
+    @cached_property
+    def deciding(self) -> _Element | None:
+        """A copy of the CIB with only what decides about the services that are down; None if that is too much."""
+        from crm.policy.constraints.read import read_constraints
+        from crm.policy.excerpt import of_resources
+        from crm.policy.ties import Ties
+
+        state = self._state
+        down = [each.id for each in Resources(state, complete=False).read() if health(each) is Health.DOWN]
+        if not down or len(down) > MAX_EXPLAINED:
+            return None
+        # The state belongs to the caller, and reading the constraints adds to these two lists.
+        tops = Ties(state, read_constraints(replace(state, problems=[], recheck_candidates=[]))).deciding(down)
+        size = sum(rsc.outermost.id in tops for rsc in state.all_resources)
+        return of_resources(state, tops) if size <= MAX_EXPLAINED else None
 
     def read(self) -> list[ResourceStatus]:
         shown = [
@@ -201,16 +227,11 @@ class Resources:
         promoted = [leaf for leaf in wanted if leaf.role is Role.PROMOTED and not leaf.failed]
         if not wanted or any(not _is_lost(node) for leaf in promoted for node in leaf.active_nodes):
             return read
-        same = self._explained(clone)
-        cause = None if same is None else self._explanation.placement.why_not_promoted(same)
+        engine = self._explanation
+        same = engine and engine.state.by_id.get(clone.id)
+        cause = engine.placement.why_not_promoted(same) if engine and same else None
         reason = f"no instance is promoted{f': {cause}' if cause else ''}"
         return replace(read, flags=(*read.flags, NONE_PROMOTED), reason=reason)
-
-    def _explained(self, rsc: Resource) -> Resource | None:
-        """Return a resource as the policy engine has placed it; None if the engine is not asked."""
-        if not self._complete or len(self._state.all_resources) > MAX_EXPLAINED:
-            return None
-        return self._explanation.state.by_id.get(rsc.id)
 
     def _free_nodes(self, clone: Clone, shown: list[ResourceStatus]) -> tuple[str, ...]:
         """Return nodes without an instance of the clone, at most as many as there are instances left."""
@@ -299,12 +320,14 @@ class Resources:
 
         Failures are left out, because the status lists them.
         """
-        same = self._explained(rsc)
-        if not isinstance(same, Primitive):
+        engine = self._explanation
+        same = engine and engine.state.by_id.get(rsc.id)
+        if engine is None or not isinstance(same, Primitive):
             return ""
-        if node := self._explanation.to_start(same):
-            return f"{TO_START}{node}"
-        every = [each for each in self._explanation.obstacles(same) if not each.startswith("failed ")]
+        if node := engine.to_start(same):
+            # The node may depend on the load of resources that the engine was not told about.
+            return f"{TO_START}{node}" if engine.state.cib is self._state.cib else ""
+        every = [each for each in engine.obstacles(same) if not each.startswith("failed ")]
         found = for_several(every, [node.name for node in self._state.nodes])
         more = len(found) - _MAX_REASONS
         return ", and ".join(

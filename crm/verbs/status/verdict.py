@@ -13,7 +13,6 @@ from typing import Final
 
 from crm.commands.resources import Cleanup, start
 from crm.commands.values import SetOption
-from crm.policy.model import NodeKind
 from crm.policy.reasons.words import listed
 from crm.verbs.status.findings import Code, Finding, Health, Verdict
 from crm.verbs.status.model import (
@@ -26,6 +25,7 @@ from crm.verbs.status.model import (
 )
 from crm.verbs.status.outages import (
     AWAY,
+    MADE_BY_RESOURCES,
     failed_before,
     outage,
     steps_of,
@@ -49,7 +49,6 @@ from crm.verbs.status.steps import (
 )
 from crm.verbs.status.words import ended, short
 
-_MADE_BY_RESOURCES: Final = frozenset(kind.value for kind in NodeKind if kind is not NodeKind.CLUSTER)
 _LOG: Final = Step("The log has the details", LOG)
 _DOCTOR: Final = Step("To find the cause", "crm cluster doctor")
 _ENABLE_FENCING: Final = Step("Add a fence device, then", SetOption("fencing-enabled", "true"))
@@ -165,7 +164,7 @@ def absent(status: ClusterStatus) -> list[NodeStatus]:
     A remote node or a guest is offline when its resource is stopped. The findings about that resource cover it.
     """
     away = (node for node in status.nodes if node.state in AWAY)
-    return [node for node in away if node.state == "UNCLEAN" or node.kind not in _MADE_BY_RESOURCES]
+    return [node for node in away if node.state == "UNCLEAN" or node.kind not in MADE_BY_RESOURCES]
 
 
 def bring_back(status: ClusterStatus, away: Sequence[NodeStatus]) -> tuple[str, ...]:

@@ -139,3 +139,12 @@ def test_a_deleted_service_is_not_down() -> None:
     member = on_n2()
     etree.strip_elements(member.cib, "group")
     assert member.event("cib_changed", sections=[]).step().do("n2", "stop").story() == "-UU--"
+
+
+@pytest.mark.parametrize(("failed", "blamed"), [("db", False), ("g", True)])
+def test_only_the_failure_of_a_related_resource_explains_a_stop(failed: str, blamed: bool) -> None:
+    member = Member().do("n1", "start").step()
+    member.event("action_result", resource=failed, operation="monitor", ok=False, rc=1, status=0, cause="op-n1.1")
+    member.event("action", resource="web", operation="stop", cause="op-n1.1").do("n1", "stop")
+    (text,) = {piece.why.text for piece in member.pieces() if piece.why.cause}
+    assert (f" {failed} " in text) is blamed

@@ -12,7 +12,7 @@ from crm.console.proxies import browser_address
 from crm.daemon.console_certificate import RENEW_S, Kept
 from crm.events import availability as report
 from crm.verbs.status.headline import headline
-from crm.verbs.status.model import ClusterStatus, Fencing, NodeStatus, ResourceStatus, State
+from crm.verbs.status.model import Cause, ClusterStatus, Fencing, NodeStatus, ResourceStatus, State
 from crm.verbs.status.remedy import Step
 
 
@@ -47,7 +47,8 @@ def test_a_command_for_one_machine_stays_a_command(text: str, command: str) -> N
 
 
 @pytest.mark.parametrize(
-    ("state", "stopped", "since"), [("UNCLEAN", 1100, 1100), ("offline", 1540, 1540), ("offline", 1005, 1000)]
+    ("state", "stopped", "since"),
+    [("UNCLEAN", 1100, 1100), ("offline", 1540, 1540), ("offline", 1005, 1005), ("offline", 900, 1000)],
 )
 def test_an_earlier_loss_of_a_node_is_not_the_beginning_of_an_outage(state: str, stopped: int, since: int) -> None:
     status = ClusterStatus(
@@ -55,6 +56,7 @@ def test_an_earlier_loss_of_a_node_is_not_the_beginning_of_an_outage(state: str,
         nodes=(NodeStatus("n2", "2", "", state),),
         resources=(ResourceStatus("web", "primitive", "ocf:x:Y", State.STOPPED, since=stopped),),
         fencing=(Fencing("n2", "off", "done", "", "power", "", 1000, 1002),),
+        causes=(Cause("web", nodes=("n2",)),),
     )
     assert headline(status).since == since
 

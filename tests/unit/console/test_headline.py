@@ -11,6 +11,7 @@ from crm.verbs.status.model import (
     REPAIR_FENCING,
     WAITS,
     Ban,
+    Cause,
     ClusterStatus,
     Effect,
     FailCount,
@@ -57,6 +58,7 @@ def test_a_service_that_is_down_has_time_reason_and_command() -> None:
         failures=(Failure("web", "n1", "start", 0, 1, "error", "port 80 is in use", 940, hint="Free the port"),),
         fail_counts=(FailCount("web", "n1", "INFINITY", "", True),),
         fencing=(Fencing("n2", "off", "done", "peer is gone", "power", "", 930, 931),),
+        causes=(Cause("web", nodes=("n2",)),),
     )
     found = headline(status)
     assert found.health is Health.DOWN

@@ -133,7 +133,7 @@ def test_a_failure_that_stops_a_service_for_good_is_named_with_its_setting() -> 
 @pytest.mark.parametrize("policy", ["demote", "freeze"])
 def test_without_quorum_nothing_is_said_to_be_promoted(policy: str) -> None:
     # A frozen primary stays promoted. Without a first primary, the agent of PostgreSQL gives no score.
-    resources = STATEFUL.replace("Stateful", "PostgreSQL") if policy == "freeze" else STATEFUL
+    resources = STATEFUL.replace("pacemaker:Stateful", "vigil:PostgreSQL") if policy == "freeze" else STATEFUL
     cib = cluster(resources + f"property no-quorum-policy={policy}\n", no_quorum)
     found = why(cib, "dbs")
     assert f"not promoted: this part of the cluster has no quorum (no-quorum-policy={policy})" in text_of(found)
