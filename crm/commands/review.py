@@ -149,6 +149,9 @@ class Review:
             return
         if others := plan.others(self.named):
             yield Cost(Kind.OTHERS, f"{listed(others, MAX_NAMED)} would stop or move.")
+        for doubt in plan.unknown:
+            if others := tuple(name for name in doubt.dependents if name not in self.named):
+                yield Cost(Kind.OTHERS, f"{listed(others, MAX_NAMED)} may stop or move. {doubt}")
         meant = self.named if self.departure is Departure.POWER else ()
         if fenced := [node for node in plan.fenced if node not in meant]:
             yield Cost(Kind.OTHERS, f"{listed(fenced, MAX_NAMED)} would be fenced.")

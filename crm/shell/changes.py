@@ -176,7 +176,9 @@ def consent(shell: Shell, found: Review, *, safe: bool = False, live: bool = Tru
     """
     if safe and found.plan is not None and found.costs(frozenset((Kind.OTHERS,))):
         lines = tuple(line.strip(" *") for line in found.plan.lines)
-        raise ShellError("others would be disturbed; nothing was changed", lines)
+        doubts = tuple(map(str, found.plan.unknown))
+        verb = "would" if found.plan.others(found.named) or not doubts else "may"
+        raise ShellError(f"others {verb} be disturbed; nothing was changed", (*lines, *doubts))
     if shell.preview:
         _preview(shell, found, live=live)
     elif live:
@@ -192,7 +194,7 @@ def _preview(shell: Shell, found: Review, *, live: bool) -> None:
 
     if live:
         _let_the_daemon_check(shell, found)
-    for line in preview.report(found.after, masked=not live, later=found.later):
+    for line in preview.report(found.after, masked=not live, later=found.later, earlier=found.before):
         shell.say(line)
     _tell_no_effect(shell, found)
 

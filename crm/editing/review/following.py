@@ -10,6 +10,8 @@ from typing import Final
 
 from lxml import etree
 
+from crm.policy.agent_values import setters
+from crm.policy.agent_values.effects import operations
 from crm.policy.forecast import until_idle
 from crm.policy.schedule import Transition
 from crm.rehearsal import assumed
@@ -17,17 +19,21 @@ from crm.rehearsal import assumed
 MAX_RESOURCES: Final = 500
 """Maximum number of resources.
 
-In larger clusters only the first transition is shown, because each one takes long to compute.
+In larger clusters only the first transition is shown, because each one takes long to compute. The start or stop of
+an agent that sets attributes is followed all the same: its effects are all in later transitions.
 """
 
 
-def following(cib: etree._Element, first: Transition, now: int, *, masked: bool = True) -> Iterator[Transition]:
+def following(
+    cib: etree._Element, first: Transition, now: int, *, masked: bool = True, earlier: etree._Element | None = None
+) -> Iterator[Transition]:
     """Yield the transitions after the first one. Assume that agents set their own values, such as promotion scores.
 
-    `masked`: see `schedule`.
+    `masked`: see `schedule`. `earlier`: the CIB before the edit.
     """
-    if first.idle or sum(1 for _ in cib.iter("primitive")) > MAX_RESOURCES:
+    measuring = any(setters.is_known(rsc) for _, rsc, _ in operations(first.synapses))
+    if first.idle or (not measuring and sum(1 for _ in cib.iter("primitive")) > MAX_RESOURCES):
         return
     copy = deepcopy(cib)
-    assumed.agents_are_content(copy)
-    yield from until_idle(copy, first, now, masked=masked)
+    assumed.agents_are_content(copy, now)
+    yield from until_idle(copy, first, now, masked=masked, earlier=earlier)

@@ -22,6 +22,7 @@ from lxml import etree
 from crm.cib import connections
 from crm.editing.review import power_cuts, unwatched
 from crm.editing.review.following import following
+from crm.policy.agent_values import doubts
 from crm.policy.forecast import LOST_QUORUM, agent_decides, fencing_decides, left_to_agents, until_idle
 from crm.policy.model import Clone, Primitive, Role
 from crm.policy.reasons.held_up import HeldUp, held_up
@@ -93,6 +94,8 @@ class Plan:
     """Services that have to stop, but wait for a resource that the cluster leaves alone."""
     depends_on: tuple[str, ...] = ()
     """Sentences about steps whose outcome an agent decides."""
+    unknown: tuple[doubts.Doubt, ...] = ()
+    """Attributes that may end with a resource that stops. What depends on them may stop, too."""
 
     @property
     def warnings(self) -> tuple[str, ...]:
@@ -131,16 +134,23 @@ Later = Sequence[Callable[[DocumentTarget], object]]
 """Further changes of a command, such as the second half of a restart. Each follows when the cluster is idle."""
 
 
-def course(cib: etree._Element, first: Transition, later: Later = (), *, masked: bool = False) -> list[Transition]:
-    """Return `first` and all transitions after it. `masked`: see `schedule`."""
+def course(
+    cib: etree._Element,
+    first: Transition,
+    later: Later = (),
+    *,
+    masked: bool = False,
+    earlier: etree._Element | None = None,
+) -> list[Transition]:
+    """Return `first` and all transitions after it. `masked`: see `schedule`. `earlier`: the CIB before the edit."""
     now_s = first.state.now
     found = [first]
     for change in later:
         cib = deepcopy(cib)
-        found += until_idle(cib, found[-1], now_s, masked=masked)
+        found += until_idle(cib, found[-1], now_s, masked=masked, earlier=earlier)
         change(DocumentTarget(cib, check=False))
         found.append(schedule(cib, now_s, masked=masked))
-    return [*found, *following(cib, found[-1], now_s, masked=masked)]
+    return [*found, *following(cib, found[-1], now_s, masked=masked, earlier=earlier)]
 
 
 def of(
@@ -158,7 +168,8 @@ def of(
     arriving = any(isinstance(rsc, Primitive) and rsc.dangling_sources for rsc in first.state.all_resources)
     if not first.summary.changes and not first.summary.fencing and not arriving and not later:
         return Plan((), (), notes=notes)
-    transitions, anyway = course(root, first, later), course(base, schedule(base, now_s, masked=False))
+    transitions = course(root, first, later, earlier=base)
+    anyway = course(base, schedule(base, now_s, masked=False))
     fresh, fenced = _new_changes(transitions, anyway), _new_fencing(transitions, anyway)
     held = tuple(held_up(transitions[-1]))
     waiting_anyway = held_up(anyway[-1]) if held else []
@@ -173,8 +184,9 @@ def of(
     )
     lines = (*(f"  * {line}" for line in fenced.values()), *map(_line, fresh))
     steps = (*(Step("Fence", node, "") for node in fenced), *map(_step, fresh))
+    unknown = tuple(each for each in _doubts(transitions) if each.stops)
     left = " ".join(unwatched.on_remote_nodes(first.state, {(each.change, each.what) for each in steps}))
-    return Plan(lines, disturbed, steps, left, notes, held, depends_on(transitions))
+    return Plan(lines, disturbed, steps, left, notes, held, depends_on(transitions), unknown)
 
 
 def depends_on(transitions: list[Transition]) -> tuple[str, ...]:
@@ -188,7 +200,12 @@ def depends_on(transitions: list[Transition]) -> tuple[str, ...]:
     connects = any(each.resource.is_connection and each.change != "Migrate" for each in changes)
     placed = any(each.destination is not None and not each.resource.is_connection for each in changes)
     midway = [MIDWAY] if placed and connects else []
-    return (*map(agent_decides, started), *map(fencing_decides, sorted(cut)), *votes, *midway)
+    measured = dict.fromkeys(map(str, _doubts(transitions)))
+    return (*map(agent_decides, started), *measured, *map(fencing_decides, sorted(cut)), *votes, *midway)
+
+
+def _doubts(transitions: list[Transition]) -> tuple[doubts.Doubt, ...]:
+    return doubts.of((each, each.synapses) for each in transitions)
 
 
 def _new_changes(transitions: list[Transition], anyway: list[Transition]) -> list[Change]:

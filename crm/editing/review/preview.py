@@ -25,15 +25,18 @@ _ALSO: Final = {
 }
 
 
-def of(cib: etree._Element, *, masked: bool = True, later: Later = ()) -> list[str]:
+def of(
+    cib: etree._Element, *, masked: bool = True, later: Later = (), earlier: etree._Element | None = None
+) -> list[str]:
     """Return a line for each affected resource and each node that would be fenced, until the cluster is idle.
 
     Actions of later transitions come after `Then:`. The first part ends with a line about the other actions.
+    `earlier`: the CIB before the edit.
     """
     now = int(time.time())
     transition = schedule(cib, now, masked=masked)
     lines = [*transition.summary.lines(), *_also(transition)]
-    transitions = course(cib, transition, later, masked=masked)
+    transitions = course(cib, transition, later, masked=masked, earlier=earlier)
     for each in transitions[1:]:
         more = [line for line in each.summary.lines() if line not in lines]
         lines += ["Then:", *more] if more else []
@@ -57,9 +60,11 @@ def _also(transition: Transition) -> list[str]:
     return [f"  also {', '.join(parts)}"] if parts else []
 
 
-def report(cib: etree._Element, *, masked: bool = True, later: Later = ()) -> list[str]:
+def report(
+    cib: etree._Element, *, masked: bool = True, later: Later = (), earlier: etree._Element | None = None
+) -> list[str]:
     """Return the lines with a heading. `masked`: see `schedule`. False for the cluster's own CIB."""
-    lines = of(cib, masked=masked, later=later)
+    lines = of(cib, masked=masked, later=later, earlier=earlier)
     return ["The cluster would:", *lines] if lines else ["The cluster would do nothing."]
 
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Final
 from crm.policy.agent_values import setters
 from crm.policy.agent_values.effects import BEGINNING, operations
 from crm.policy.agent_values.readers import Readers
-from crm.policy.model import ClusterState, Node, Primitive
+from crm.policy.model import ClusterState, Group, Node, Primitive
 from crm.policy.reasons.words import listed
 
 if TYPE_CHECKING:
@@ -66,9 +66,9 @@ def _stays_usable(node: Node) -> bool:
 
 
 def _dependents(readers: Readers, name: str, rsc: Primitive) -> tuple[str, ...]:
-    """Return the resources that read an attribute. A known agent that only its own result concerns is none of them."""
-    found = readers.of(name)
-    return tuple(sorted(found - {rsc.outermost.id} if setters.is_known(rsc) else found))
+    """Return the other resources that read an attribute. For a group, its other members count, too."""
+    own = () if isinstance(rsc.outermost, Group) else (rsc.outermost.id,)
+    return tuple(sorted(readers.of(name).difference(own)))
 
 
 def after_loss(state: ClusterState, readers: Readers, lost: Collection[str]) -> Iterator[Doubt]:

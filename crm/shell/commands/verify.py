@@ -30,12 +30,15 @@ def verify(
         raise ShellError(f"{' '.join(words or ())!r} is not known; expected verify or verify scores")
     configuration = changes.current(shell)
     if as_json:
-        plan = [line.strip(" *") for line in preview.of(configuration.root)]
+        plan = [line.strip(" *") for line in preview.of(configuration.root, earlier=configuration.base)]
         scores = [line.strip() for line in preview.details(configuration.root, words or ())[1:]]
         wrong = verification.print_json(shell, configuration, plan=plan, scores=scores)
     else:
         wrong = verification.print_report(shell, configuration)
-        for line in [*preview.details(configuration.root, words or ()), *preview.report(configuration.root)]:
+        for line in [
+            *preview.details(configuration.root, words or ()),
+            *preview.report(configuration.root, earlier=configuration.base),
+        ]:
             shell.say(line)
     if wrong:
         raise typer.Exit(1)

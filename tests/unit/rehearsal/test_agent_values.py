@@ -1,0 +1,155 @@
+"""Plans, previews and `crm why` follow the attributes and promotion scores that agents set."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+from lxml import etree
+from test_causes import MANY, POWER, settled
+from test_fence_reach import edited, site
+from test_rehearsal import NOW
+
+from crm.commands import nodes, resources
+from crm.commands.costs import Kind
+from crm.commands.review import Review, review
+from crm.editing.review import following
+from crm.policy.simulate import StatusSection
+from crm.shell.commandline.tree import run as crm
+from crm.verbs.documents import DocumentTarget
+from crm.why.answer import answer
+
+WATCHED = "op monitor interval=10s"
+VIP = f"primitive vip ocf:vigil:Dummy {WATCHED}"
+AGENTS = {
+    "pingd": "ocf:pacemaker:ping params host_list=10.0.0.1",
+    "gateway": 'ocf:pacemaker:ping params host_list="10.0.0.1 10.0.0.2" name=gateway multiplier=100',
+    "ethmonitor-eth1": "ocf:heartbeat:ethmonitor params interface=eth1",
+    "uplink": "ocf:heartbeat:ethmonitor params interface=eth1 name=uplink",
+    "check": "ocf:vigil:Check params command=true",
+    "proxy": "ocf:vigil:Check params command=true attribute=proxy",
+    "opa-sensor": "ocf:pacemaker:attribute",
+    "ifspeed": "ocf:pacemaker:ifspeed params iface=eth1",
+}
+UNKNOWN = "ocf:acme:Sensor"
+STANDBY = "node a attributes standby=on\nnode b attributes standby=on"
+EVERYTHING_OFF = "property stop-all-resources=true"
+
+
+def measured(name: str = "pingd", agent: str = "", *more: str) -> etree._Element:
+    """Return a cluster in which vip needs an attribute that the clone `sensors` sets."""
+    sensors = f"primitive sensor {agent or AGENTS[name]} {WATCHED}\nclone sensors sensor"
+    return site("a b", POWER, VIP, sensors, f"location net vip rule -inf: not_defined {name} or {name} lte 0", *more)
+
+
+def put(cib: etree._Element, node: str, name: str, value: str) -> etree._Element:
+    StatusSection(cib, NOW).set_attributes(node, "", {name: value})
+    return settled(cib)
+
+
+def steps(found: Review) -> list[str]:
+    return [f"{each.change} {each.where}" for each in found.steps or () if each.what == "vip"]
+
+
+def proposed(cib: etree._Element, name: str = "vip") -> list[str]:
+    return [each.command for way in answer(cib, NOW, name).ways or () for each in way.proposals]
+
+
+@pytest.mark.parametrize("name", AGENTS)
+def test_a_service_stops_and_starts_with_the_agent_of_its_attribute(name: str) -> None:
+    found = review(resources.stop("sensors"), DocumentTarget(measured(name)))
+    assert found.plan is not None
+    assert found.plan.lost() == ("vip",)
+    stopped = settled(found.after)
+    assert proposed(stopped) == ["crm resource start sensors"]
+    back = review(resources.start("sensors"), DocumentTarget(stopped))
+    assert back.plan is not None
+    assert [each.split()[0] for each in steps(back)] == ["Start"]
+    assert any(name in each for each in back.plan.depends_on) is (name != "opa-sensor")
+
+
+@pytest.mark.parametrize(
+    ("agent", "words", "said"),
+    [
+        (AGENTS["gateway"], "resource stop sensors --safe", "others would be disturbed"),
+        (UNKNOWN, "resource stop sensors --safe", "It is not known whether sensor changes it"),
+        (AGENTS["gateway"], "--preview resource stop sensors", "Stop vip"),
+        (UNKNOWN, "--preview resource stop sensors", "vip depends on the attribute gateway"),
+        (AGENTS["gateway"], "--preview -F configure delete sensor", "Stop vip"),
+    ],
+)
+def test_the_shell_gives_no_all_clear(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], agent: str, words: str, said: str
+) -> None:
+    file = tmp_path / "cib.xml"
+    file.write_bytes(before := etree.tostring(measured("gateway", agent)))
+    assert crm(["--cib", str(file), *words.split()]) == (1 if "--safe" in words else 0)
+    assert said in " ".join("".join(capsys.readouterr()).split())
+    assert file.read_bytes() == before
+
+
+@pytest.mark.parametrize("name", ["vip", "other"])
+def test_a_resource_that_sets_nothing_stops_without_a_doubt(name: str) -> None:
+    cib = measured("quality", UNKNOWN, "primitive other ocf:heartbeat:IPaddr2")
+    assert review(resources.stop(name), DocumentTarget(cib)).costs(frozenset((Kind.OTHERS,))) == ()
+
+
+def test_a_standby_has_no_doubt_about_what_it_leaves_behind() -> None:
+    found = review(nodes.Standby(("b",)), DocumentTarget(measured("quality", UNKNOWN)))
+    assert found.plan is not None
+    assert found.plan.depends_on == ()
+
+
+def test_a_large_cluster_is_followed_too(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(following, "MAX_RESOURCES", 1)
+    assert steps(review(resources.stop("sensors"), DocumentTarget(measured())))[0].startswith("Stop")
+
+
+@pytest.mark.parametrize(("edit", "stops"), [("name=other", True), ("multiplier=5", False)])
+def test_an_edit_of_the_agent_counts(edit: str, stops: bool) -> None:
+    cib = measured()
+    found = Review(cib, edited(cib, f"primitive sensor {AGENTS['pingd']} {edit} {WATCHED}"))
+    assert bool(steps(found)) is stops
+
+
+def test_after_a_restart_an_agent_measures_what_it_has_measured_before() -> None:
+    cib = put(measured("check", "", "location home vip 50: a"), "a", "check", "0")
+    assert steps(review(resources.Restart("sensors"), DocumentTarget(cib))) == ["Stop b", "Start b"]
+
+
+@pytest.mark.parametrize(("agent", "name"), [("HealthCPU", "#health-cpu"), ("HealthSMART", "#health-smart")])
+def test_only_some_health_agents_take_their_verdict_along(agent: str, name: str) -> None:
+    sensors = f"primitive sensor ocf:pacemaker:{agent}\nclone sensors sensor meta allow-unhealthy-nodes=true"
+    cib = site("a b", POWER, VIP, sensors, "location home vip 500: a", "property node-health-strategy=migrate-on-red")
+    found = review(resources.stop("sensors"), DocumentTarget(put(cib, "a", name, "red")))
+    assert steps(found) == (["Move b -> a"] if agent == "HealthSMART" else [])
+
+
+@pytest.mark.parametrize(
+    ("setting", "command"), [(STANDBY, "crm node online"), (EVERYTHING_OFF, "stop-all-resources=false")]
+)
+@pytest.mark.parametrize("agent", ["ocf:vigil:Stateful", "ocf:linbit:drbd", "ocf:acme:Database", *AGENTS, UNKNOWN])
+def test_a_value_that_a_stopped_agent_lacks_is_no_reason_against_its_start(
+    setting: str, command: str, agent: str
+) -> None:
+    if agent in AGENTS or agent == UNKNOWN:
+        cib = measured(agent) if agent in AGENTS else measured("quality", agent)
+    else:
+        primary = f"primitive db {agent}\nclone dbs db meta promotable=true\ncolocation with inf: vip dbs:Promoted"
+        cib = site("a b", POWER, VIP, primary)
+    cib = settled(cib, setting)
+    for attributes in cib.iterfind("status/node_state/transient_attributes/*"):
+        del attributes[:]
+    assert command in proposed(cib)[0]
+    undone = edited(cib, setting.replace("=on", "=off").replace("=true", "=false"))
+    assert steps(Review(cib, undone))[0].startswith("Start")
+
+
+def test_the_agent_is_found_in_a_part_of_a_large_cluster() -> None:
+    assert proposed(settled(measured("uplink", "", MANY), STANDBY))[0].startswith("crm node online")
+
+
+def test_an_unknown_agent_is_assumed_to_satisfy_the_rule() -> None:
+    sensors = f"primitive sensor {UNKNOWN}\nclone sensors sensor"
+    cib = site("a b", POWER, VIP, sensors, "location net vip rule -inf: link ne up or not_defined link")
+    assert {pair.get("value") for pair in cib.iterfind("status//nvpair[@name='link']")} == {"up"}
