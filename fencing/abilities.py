@@ -53,15 +53,14 @@ def from_metadata(text: str) -> AgentAbilities | None:
         advised_ms={name: ms for name, ms in times.items() if ms},
         one_machine="list" not in actions and (by_address or without_target),
         method=_method(parameters),
+        library="power_timeout" in parameters,
     )
 
 
 def _method(parameters: dict[str, etree._Element]) -> str:
-    """Return how an agent reboots. The common library adds `power_timeout`, and without `method` knows only one way."""
+    """Return how an agent says that it reboots; "" if it does not say."""
     content = parameters["method"].find("content") if "method" in parameters else None
-    if content is not None:
-        return content.get("default", "")
-    return "onoff" if "power_timeout" in parameters else ""
+    return "" if content is None else content.get("default", "")
 
 
 def _says(element: etree._Element, name: str) -> bool:

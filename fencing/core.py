@@ -5,9 +5,10 @@ two decisions do not switch a node off twice. A job carries out the rounds of it
 one succeeds. The node counts as fenced as soon as every step of the round has succeeded. Further steps, such as
 switching the node on again, follow later, and no request waits for them.
 
-Recovery needs only a confirmed "off", and a broken server may never come on again. So if an agent says that it reboots
-by `off` and `on`, the fencer gives these orders itself. Any other agent gets `reboot`. If that fails and the device
-reports the node as off, an `off` follows. The report alone is not enough: a broken script also ends with that code.
+Recovery needs only a confirmed "off", and a broken server may never come on again. So if a device is known to switch
+power (`fencing.power`) and reboots by `off` and `on`, the fencer gives these orders itself. Any other agent gets
+`reboot`. If that fails and the device reports the node as off, an `off` follows. The report alone is not enough: a
+broken script also ends with that code. An `on` is due only after the fencing was confirmed (`fencing.due`).
 
 A step is tried as often as its device permits, within its time limit. Any member that may use the device can run its
 agent. The best member is the one where the device's resource is running, since the device is reachable from there. The
@@ -36,11 +37,12 @@ from typing import Final
 
 from agents.stonith import SELF_FENCING
 from agents.types import ExecStatus, Operation, OperationResult
-from fencing import sbd
+from fencing import power, sbd
 from fencing.devices import Device, HostCheck
+from fencing.due import DueOn, DueOns
 from fencing.history import HISTORY_LIMIT, History
 from fencing.jobs import Call, DeviceCalls, Job
-from fencing.plan import WATCHDOG, Round, Step, divided, repeated, rounds_for
+from fencing.plan import WATCHDOG, Round, divided, repeated, rounds_for
 from fencing.reach import LIST_VALID_MS, Reach, parse_list
 from fencing.topology import Level, levels_for
 from fencing.types import (
@@ -84,6 +86,8 @@ class Fencer:
         """Whether SBD's own daemon reads the mailboxes, so that its agents need no proof (`fencing.sbd`)."""
         self.past = History()
         """The fencing history of all members."""
+        self.due = DueOns(self.past)
+        """The `on`s that any member still owes."""
         self._node = node
         self._members: tuple[str, ...] = (node,)
         self._met: set[str] = set()
@@ -180,11 +184,15 @@ class Fencer:
             client=request.client,
             asked=request.asked,
         )
-        return [self._note(job, Outcome.PENDING, now_ms), *self._ask(job, now_ms, epoch_s)]
+        began = self._note(job, Outcome.PENDING, now_ms)
+        return [began, *self.reconsider(job.target, now_ms), *self._ask(job, now_ms, epoch_s)]
 
     def on_result(self, call_id: int, result: OperationResult, now_ms: int, epoch_s: int) -> list[Effect]:
         """Handle the result of a fence agent."""
         call, effects = self._calls.ended(call_id)
+        if call.kind == "after" and result.status is not ExecStatus.CANCELLED:
+            failure = "" if result.ok else f"{call.device} (on {call.on}): {_why(result)}"
+            self.due.on_result(call.target or "", call.reboot, call.device, failure)
         if call.job is not None and not call.job.over:
             effects += self._go_on(call.job, call, result, now_ms, epoch_s)
         return effects + self._calls.use_idle_devices()
@@ -202,8 +210,9 @@ class Fencer:
             return self._proved(job, doubt, now_ms, epoch_s)
         if call.kind == "look":
             assert job.rounds is not None and job.current is not None
-            if result.status is ExecStatus.DONE and result.rc == STATUS_OFF:
-                job.rounds.appendleft(divided(job.current))
+            device = self._devices.get(call.device)
+            if result.status is ExecStatus.DONE and result.rc == STATUS_OFF and device is not None:
+                job.rounds.appendleft(divided(job.current, on_again=device.switches_on_again))
             return self._begin_round(job, now_ms, epoch_s)
         return self._step_ended(job, call, result, now_ms, epoch_s)
 
@@ -259,7 +268,6 @@ class Fencer:
         for job in [job for job in self._jobs.values() if job.target == target and not job.asked]:
             if job.action is not FenceAction.ON:
                 effects += [*self._calls.stop(job), *self._finish(job, False, "", text, now_ms, epoch_s)]
-                effects += self._complete_reboot(job.current, job)
         return effects
 
     def confirm(self, target: str, who: str, now_ms: int, epoch_s: int) -> list[Effect]:
@@ -275,10 +283,71 @@ class Fencer:
                 self._last_job, target, FenceAction.OFF, "confirmed by hand", 0, 0, 0.0, epoch_s, [], who, asked=True
             )
             effects.append(self._note(job, Outcome.DONE, now_ms, "", text, epoch_s))
-        return effects
+        return effects + self.reconsider(target, now_ms)
 
     def _job(self, identity: int) -> Job | None:
         return next((job for job in self._jobs.values() if job.identity == identity and not job.over), None)
+
+    # --- the `on` after a reboot -------------------------------------------------------------------------------------
+
+    def switches_on(self, target: str) -> bool:
+        """Return whether an `on` of this fencer for the node waits or runs."""
+        return bool(self._calls.later_steps(target))
+
+    def switch_on(self, target: str, now_ms: int, first: Mapping[str, str] | None = None) -> list[Effect]:
+        """Send the `on`s that are due for a node. After a failure, the next member runs the agent.
+
+        `first`: by device, the member that is known to reach it.
+        """
+        record = self.due.of(target)
+        if record is None or self.due.is_held(target) or not record.is_repeated(now_ms):
+            return []
+        effects: list[Effect] = []
+        for name in sorted(record.limits_ms.keys() - self._calls.later_steps(target)):
+            device = self._devices.get(name)
+            if device is None or not device.switches_on_again:
+                self.due.on_result(target, record.key, name, f"{name} was stopped, removed or changed")
+                continue
+            hands = [each for each in self.hands(device, target, FenceAction.ON) if each != target or record.back]
+            if not hands:
+                self.due.on_result(target, record.key, name, _nobody(device, target, FenceAction.ON))
+                continue
+            turn = record.failures // len(record.limits_ms)
+            on = first[name] if first and first.get(name) in hands else hands[turn % len(hands)]
+            call = Call(name, "after", FenceAction.ON, None, target, on, reboot=record.key)
+            effects += self._call(call, device, record.limits_ms[name])
+        return effects
+
+    def keep_off(self, target: str, now_ms: int) -> list[Effect]:
+        """Send no `on` for the last or the current reboot of a node, because somebody asks for it to be off."""
+        if (job := self._jobs.get((target, FenceAction.REBOOT))) is not None:
+            job.stays_off = True
+        self.due.end(target)
+        return self.reconsider(target, now_ms)
+
+    def reconsider(self, target: str, now_ms: int) -> list[Effect]:
+        """End this fencer's `on`s for a node if they are no longer wanted. Call this after any news about the node."""
+        self.due.consult_history(target)
+        if self.due.is_held(target):
+            return self._calls.stop_later_steps(target)
+        record = self.due.of(target)
+        if record is not None and not record.is_repeated(now_ms):
+            self._calls.drop_waiting_steps(target)
+        return []
+
+    def _owe(self, job: Job, now_ms: int) -> None:
+        """Record the `on`s of a confirmed reboot. Each has the time limit of its `off`, unless it has its own."""
+        assert job.current is not None
+        devices = [self._devices[step.device] for step in job.current.after if step.device in self._devices]
+        if job.stays_off or not devices:
+            return
+        limits_ms = {
+            device.id: device.rule(FenceAction.ON).timeout_ms
+            or device.timeout_ms(_limited_as(job, FenceAction.OFF), job.timeout_ms)
+            for device in devices
+        }
+        key, witnesses = self._event(job, Outcome.DONE).key, frozenset(self._members) - {job.target}
+        self.due.take(DueOn(job.target, key, now_ms, limits_ms, witnesses, several=len(devices) > 1))
 
     # --- who can? ----------------------------------------------------------------------------------------------------
 
@@ -381,7 +450,8 @@ class Fencer:
                 reason = "none of the fence devices is for it"
             return self._finish(job, False, "", f"no device can fence {job.target}: {reason}", now_ms, epoch_s)
         job.current = job.rounds.popleft()
-        if (switch := self._rebooting_switch(job)) is not None and switch.reboot_method == "onoff":
+        switch = self._rebooting_switch(job)
+        if switch is not None and switch.switches_on_again and switch.reboot_method == power.ON_OFF:
             job.current = divided(job.current)
         job.position, job.tries, job.step_deadline_ms = 0, 0, 0
         job.unfenced = (job.target, FenceAction.ON) in self._jobs and job.action is not FenceAction.ON
@@ -398,13 +468,13 @@ class Fencer:
         return self._step(job, now_ms, epoch_s)
 
     def _rebooting_switch(self, job: Job) -> Device | None:
-        """Return the device of the current round, if `off` and `on` could take the place of its `reboot`."""
+        """Return the device of the current round, if `off` could take the place of its `reboot`."""
         assert job.current is not None
         step = job.current.steps[0]
         device = self._devices.get(step.device)
         # A fencer that switches its own node off cannot switch it on again.
         possible = step.action is FenceAction.REBOOT and job.target != self._node
-        return device if possible and device is not None and device.switches_power else None
+        return device if possible and device is not None and device.can_divide_reboot else None
 
     def _may_reset_itself(self, target: str) -> bool:
         """Return whether the cluster may rely on the target's watchdog.
@@ -496,13 +566,7 @@ class Fencer:
         if not job.doubts:
             return self._succeed(job, now_ms, epoch_s)
         job.errors += job.doubts
-        tried = job.current  # The device may have hit another machine.
-        return self._begin_round(job, now_ms, epoch_s) + self._complete_reboot(tried, job)
-
-    def _complete_reboot(self, given_up: Round | None, job: Job) -> list[Effect]:
-        """Send the `on` of a divided reboot that is given up. A reboot must not leave a machine off."""
-        after = given_up.after if given_up is not None and given_up.divided else ()
-        return [effect for step in after for effect in self._afterwards(step, job)]
+        return self._begin_round(job, now_ms, epoch_s)
 
     def _succeed(self, job: Job, now_ms: int, epoch_s: int) -> list[Effect]:
         assert job.current is not None
@@ -516,23 +580,18 @@ class Fencer:
             # The target may have cut this side off in between. The side that unfences last must also fence last.
             job.rounds.appendleft(job.current)
             return self._begin_round(job, now_ms, epoch_s)
-        after = job.current.after
         names = ", ".join(dict.fromkeys(step.device for step in job.current.steps))
         done = "unfenced" if job.action is FenceAction.ON else "fenced"
         effects = self._finish(job, True, names, f"{job.target} was {done} by {names}", now_ms, epoch_s)
-        return effects + [effect for step in after for effect in self._afterwards(step, job)]
+        if job.action is FenceAction.ON:
+            return effects
+        self._owe(job, now_ms)
+        ran_on = {step.device: on for step, on in zip(job.current.steps, job.by, strict=True)}
+        return effects + self.switch_on(job.target, now_ms, ran_on)
 
     def _cuts_off_only(self, round_: Round) -> bool:
         devices = (self._devices.get(step.device) for step in round_.steps)
         return all(device is not None and device.unfences for device in devices)
-
-    def _afterwards(self, step: Step, job: Job) -> list[Effect]:
-        device = self._devices.get(step.device)
-        hands = [] if device is None else self.hands(device, job.target, step.action)
-        if device is None or not hands:
-            return []
-        timeout = device.timeout_ms(step.action, job.timeout_ms)
-        return self._call(Call(device.id, "after", step.action, None, job.target, hands[0]), device, timeout)
 
     def _finish(self, job: Job, confirmed: bool, device: str, text: str, now_ms: int, epoch_s: int) -> list[Effect]:
         job.over = True
@@ -550,7 +609,7 @@ class Fencer:
             resource=device.id,
             parameters=device.options(call.action, call.target),
             timeout_ms=timeout_ms,
-            environment={} if call.kind == "after" else ENVIRONMENT,  # A vain `on` should free its device early.
+            environment=ENVIRONMENT,
             node=call.on,
         )
         if not self.trusts_sbd:
@@ -560,6 +619,7 @@ class Fencer:
     def _note(self, job: Job, outcome: Outcome, now_ms: int, device: str = "", text: str = "", ended: int = 0) -> Event:
         event = self._event(job, outcome, device, text, ended)
         self.past.note(event, now_ms)
+        self.due.consult_history(job.target)
         return event
 
     def _event(self, job: Job, outcome: Outcome, device: str = "", text: str = "", ended: int = 0) -> Event:

@@ -25,7 +25,8 @@ from typing import Final
 from agents.durations import milliseconds
 from agents.stonith import SELF_FENCING
 from agents.types import AgentId
-from fencing import sbd
+from fencing import power, sbd
+from fencing.types import FenceAction
 
 DEFAULT_TIMEOUT_MS: Final = 60_000
 DEFAULT_RETRIES: Final = 2
@@ -98,6 +99,8 @@ class AgentAbilities:
     one_machine: bool = False
     method: str = ""
     """How the agent reboots by default: `onoff`, `cycle` (a reset), or "" if it does not say."""
+    library: bool = False
+    """Whether the agent is built on the common library of fence agents."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,14 +166,32 @@ class Device:
 
     @property
     def reboot_method(self) -> str:
-        return (self.parameters.get("method") or self.abilities.method).lower()
+        """How the device reboots: `onoff`, `cycle`, or "" if that is not known.
+
+        Without `method`, the common library only knows `off` and `on`. But an agent may give `reboot` another meaning.
+        """
+        plain = self.abilities.library and self.agent.type in power.SWITCHES
+        return (self.parameters.get("method") or self.abilities.method or (power.ON_OFF if plain else "")).lower()
 
     @property
     def switches_power(self) -> bool:
-        """Whether `off` and `on` can do the work of a reboot, and `status` says whether the power is off.
+        """Whether the device is known to switch power, so that its `on` cannot undo a fencing (`fencing.power`).
 
-        SBD's agent has these actions, too. But its `status` only reads a mailbox, and its `on` starts no machine.
+        SBD's agent has a `method`, too. But its `on` only clears a mailbox.
         """
+        remote = not self.abilities.on_target and self.agent.type not in sbd.AGENTS
+        known = power.is_switch(self.agent.type, self.parameters, self.reboot_method)
+        return known and remote and self.fences and not self.unfences
+
+    @property
+    def switches_on_again(self) -> bool:
+        """Whether the device gets an `on` after the `off` of a reboot. `pcmk_reboot_action=off` keeps a node off."""
+        stays_off = self.rule("reboot").name in (FenceAction.OFF, self.rule("off").name, "poweroff")
+        return self.switches_power and self.supports("on") and not stays_off
+
+    @property
+    def can_divide_reboot(self) -> bool:
+        """Whether `off` may take the place of `reboot`, and `status` says whether the node is off."""
         plain = all(self.supports(each) and self.rule(each).name == each for each in ("reboot", "off", "on"))
         remote = not self.abilities.on_target and self.agent.type not in sbd.AGENTS
         return plain and remote and self.tells_state and self.ends_life

@@ -2,7 +2,7 @@
 
 A device handles as many calls at a time as it permits, usually one. Further calls wait in the order of their arrival.
 Only the `on` after a reboot yields to others, because it hangs if the server is broken. It waits until the device has
-nothing else to do. If it is running already, it is interrupted once, and repeated later.
+nothing else to do. If it is running already, it is interrupted. `fencing.due` has it repeated later.
 """
 
 from __future__ import annotations
@@ -59,6 +59,8 @@ class Job:
     """Whether a request to unfence the target has begun since this round began."""
     overtaken: bool = False
     """Whether any node was unfenced since this round began."""
+    stays_off: bool = False
+    """Whether somebody has asked for the target to be off during this reboot."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,6 +72,7 @@ class Call:
 
     `on`: the member that runs it. For a question, `nth` is the number of members that were asked before,
     `tries` the number of attempts on this one, and `until_ms` the end of the time for attempts.
+    `reboot`: for a later step, the key of its reboot in the history.
     """
 
     device: str
@@ -81,6 +84,7 @@ class Call:
     nth: int = 0
     tries: int = 1
     until_ms: int = 0
+    reboot: tuple[str, int, int] = ("", 0, 0)
 
 
 class DeviceCalls:
@@ -94,8 +98,8 @@ class DeviceCalls:
         self._last_call = 0
         self._later: list[tuple[Call, Operation, Device]] = []
         """Calls of the kind `after` that wait."""
-        self._yielding: dict[int, tuple[Call, Operation, Device]] = {}
-        """Those that run, and may be interrupted."""
+        self._yielding: dict[int, Call] = {}
+        """Those that run, and were not told to stop."""
 
     def add(self, call: Call, operation: Operation, device: Device) -> list[Effect]:
         """Run a call, or let it wait until its device is free."""
@@ -103,13 +107,9 @@ class DeviceCalls:
             self._later.append((call, operation, device))
             return self.use_idle_devices()
         if self._is_free(device):
-            effects = self._run(call, operation)
-        else:
-            self._waiting.setdefault(device.id, deque()).append((call, operation, device))
-            effects = self._interrupt(device)
-        if call.kind == "step":  # An earlier `on` must not undo this step.
-            self._later = [each for each in self._later if (each[0].device, each[0].target) != (device.id, call.target)]
-        return effects
+            return self._run(call, operation)
+        self._waiting.setdefault(device.id, deque()).append((call, operation, device))
+        return self._interrupt(lambda each: each.device == device.id)
 
     def use_idle_devices(self) -> list[Effect]:
         """Run the later steps whose devices have nothing else to do."""
@@ -119,20 +119,31 @@ class DeviceCalls:
             if self._is_free(device):
                 self._later.remove(entry)
                 effects += self._run(*self._placed(*entry))
-                if call.tries == 1:
-                    self._yielding[self._last_call] = entry
+                self._yielding[self._last_call] = call
         return effects
+
+    def later_steps(self, target: str) -> set[str]:
+        """Return the devices on which a later step for the target waits or runs."""
+        calls = (*self._calls.values(), *(call for call, _, _ in self._later))
+        return {call.device for call in calls if call.kind == "after" and call.target == target}
+
+    def drop_waiting_steps(self, target: str) -> None:
+        """Drop the later steps for the target that have not begun."""
+        self._later = [each for each in self._later if each[0].target != target]
+
+    def stop_later_steps(self, target: str) -> list[Effect]:
+        """End the later steps for the target, whether they wait or run."""
+        self.drop_waiting_steps(target)
+        return self._interrupt(lambda each: each.target == target)
 
     def _is_free(self, device: Device) -> bool:
         return not 0 <= device.limit <= self._busy.get(device.id, 0)
 
-    def _interrupt(self, device: Device) -> list[Effect]:
-        for call_id, (call, operation, owner) in self._yielding.items():
-            if owner.id == device.id:
-                del self._yielding[call_id]
-                self._later.append((replace(call, tries=call.tries + 1), operation, owner))
-                return [StopDevice(call_id)]
-        return []
+    def _interrupt(self, chosen: Callable[[Call], bool]) -> list[Effect]:
+        stopped = [call_id for call_id, call in self._yielding.items() if chosen(call)]
+        for call_id in stopped:
+            del self._yielding[call_id]
+        return [StopDevice(call_id) for call_id in stopped]
 
     def ended(self, call_id: int) -> tuple[Call, list[Effect]]:
         """Return the call whose agent has ended, and the effects that start the next call of its device."""
@@ -151,7 +162,7 @@ class DeviceCalls:
         self._busy[call.device] = self._busy.get(call.device, 0) + 1
         self._last_call += 1
         self._calls[self._last_call] = call
-        return [RunDevice(self._last_call, call.device, operation, call.on, call.target or "")]
+        return [RunDevice(self._last_call, call.device, operation, call.on, call.target or "", call.kind == "after")]
 
     def _release(self, device: str) -> list[Effect]:
         """Run the next call that waits for a device, unless its request has ended."""

@@ -6,8 +6,8 @@ sorted by priority.
 
 The meaning of "reboot" follows Pacemaker and the interface of fence agents. A device that cannot reboot only switches
 off. Such a device may only cut the node off from its storage or network. If it were switched on again, a node that
-counts as dead could write. Devices that act together all switch off first, and then on again. Two kinds are not
-switched on: devices that unfence a node when it is back, and devices without `on`.
+counts as dead could write. Devices that act together all switch off first. Then only those get an `on` that are known
+to switch power (`fencing.power`).
 
 To unfence a node (`on`), all devices that unfence must succeed, and no others are used. If there are no such devices,
 `on` switches the node on, because an administrator has requested this.
@@ -56,7 +56,7 @@ class Round:
     after: tuple[Step, ...] = ()
     nth: int = 0
     divided: bool = False
-    """Whether this is the reboot of one device, as `off` and then `on`."""
+    """Whether this is the reboot of one device, which `off` confirms."""
 
 
 def rounds_for(
@@ -119,11 +119,14 @@ def repeated(rounds: Sequence[Round], members: Callable[[str], int]) -> list[Rou
     ]
 
 
-def divided(reboot: Round) -> Round:
-    """Return the reboot of one device as `off` and then `on`, so that no request waits for the `on`."""
+def divided(reboot: Round, *, on_again: bool = True) -> Round:
+    """Return the reboot of one device as `off` and then `on`, so that no request waits for the `on`.
+
+    `on_again` False: the device is not known to switch power, and gets only the `off`.
+    """
     (step,) = reboot.steps
     off, on = (Step(step.device, action) for action in (FenceAction.OFF, FenceAction.ON))
-    return replace(reboot, steps=(off,), after=(on,), divided=True)
+    return replace(reboot, steps=(off,), after=(on,) if on_again else (), divided=True)
 
 
 def _does(device: Device, action: FenceAction) -> bool:
@@ -136,7 +139,7 @@ def _round(name: str, devices: Sequence[Device], action: FenceAction) -> Round:
     if len(devices) == 1:
         (device,) = devices
         return Round(name, (Step(device.id, action if device.supports("reboot") else FenceAction.OFF),))
-    again = [device for device in devices if device.supports("on") and not device.unfences]
+    again = [device for device in devices if device.switches_on_again]
     return Round(
         name,
         tuple(Step(device.id, FenceAction.OFF) for device in devices),

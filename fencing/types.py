@@ -45,13 +45,17 @@ class Request:
 
 @dataclass(frozen=True, slots=True)
 class RunDevice:
-    """Run a fence agent on the node `on`. Its result returns through `on_result` with this call id."""
+    """Run a fence agent on the node `on`. Its result returns through `on_result` with this call id.
+
+    `due`: this is the `on` after a reboot, whatever name the agent has for it.
+    """
 
     call_id: int
     device: str
     operation: Operation
     on: str = ""
     target: str = ""
+    due: bool = False
 
 
 @dataclass(frozen=True, slots=True)

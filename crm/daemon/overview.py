@@ -76,7 +76,11 @@ def _overview(node: Node, dc: dict[str, Any] | None, view: View | None, document
         "crashing": [node.name_of(each) for each in controller.crashing(clock.now_ms())],
         "stays_out": node.stays_out,
         "nodes": [_node(document, identity, name, view) for identity, name in _names(node).items()],
-        "fencing": {"pending": controller.describe()["fencing"], "history": node.fencing.history()},
+        "fencing": {
+            "pending": controller.describe()["fencing"],
+            "history": node.fencing.history(),
+            "on_due": node.fencing.switching_on.described(),
+        },
         "cib": {
             "kept_aside": [[str(path), why] for path, why in node.cib.store.kept_aside()],
             "reports": [[str(item.severity), f"{item.element}: {item.message}"] for item in node.cib.reports],

@@ -38,6 +38,9 @@ class FencingHost(Protocol):
         """Last view that the controller has received."""
 
     @property
+    def is_dc(self) -> bool: ...
+
+    @property
     def unfenced(self) -> bool:
         """Whether a node attribute says that this node was unfenced."""
 
@@ -113,6 +116,10 @@ class NodeHost:
     @property
     def view(self) -> View | None:
         return self._node.controller.view
+
+    @property
+    def is_dc(self) -> bool:
+        return self._node.controller.dc == self.node_id
 
     @property
     def unfenced(self) -> bool:

@@ -13,6 +13,7 @@ handle its own fencing while another member can.
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import logging
 import math
 from collections.abc import Callable
@@ -33,9 +34,10 @@ from crm.daemon.clock import epoch_s, now_ms
 from crm.daemon.fencing.agents import CURIOSITY_S, FenceAgents
 from crm.daemon.fencing.evidence import Evidence
 from crm.daemon.fencing.host import FencingHost, rest_of_group
-from crm.daemon.fencing.runs import Hands
-from crm.daemon.fencing.shared_history import FenceNews
+from crm.daemon.fencing.runs import STOPPED, Hands
+from crm.daemon.fencing.shared_history import EXCHANGE_LIMIT_S, FenceNews
 from crm.daemon.fencing.storage import Storage
+from crm.daemon.fencing.switching_on import SwitchingOn
 from crm.daemon.fencing.watchdogs import SelfFencing
 from crm.daemon.peers import Peers
 from crm.daemon.tasks import Tasks
@@ -120,7 +122,17 @@ class Fencing:
 
         It is 0 (any incarnation) if the target was not in the group when the request began, or if there was no quorum.
         """
-        self.news = FenceNews(host, self._evidence, self.core.past, peers, self.members, self._tasks.start)
+        self.news = FenceNews(
+            host,
+            self._evidence,
+            self.core.past,
+            peers,
+            self.members,
+            self._tasks.start,
+            self.core.due,
+            self._reconsider,
+        )
+        self.switching_on = SwitchingOn(host, self.core, self.news, peers, self._tasks, self.members, self._switch_on)
         self.storage = Storage(host, self.ask, self.news, peers, self._look)
         self._last_remote = 0
         self._last_question = 0
@@ -132,6 +144,7 @@ class Fencing:
         self._known = FenceConfiguration()
         peers.handler("fence_execute", self._execute_for_peer)
         peers.handler("fence_confirm", self._confirm_for_peer)
+        peers.handler("fence_keep_off", self._keep_off_for_peer)
         peers.handler("fence_release", self._release_for_peer)
         peers.handler("fence_registered", self._take_registered)
 
@@ -143,7 +156,8 @@ class Fencing:
 
     def history(self) -> list[dict[str, Any]]:
         """Return finished requests, then current ones, of all members."""
-        return [_record(event) for event in [*self.core.history(), *self.core.past.pending()]]
+        events = [*self.core.history(), *self.core.past.pending()]
+        return [_record(event) | self.switching_on.about(event) for event in events]
 
     def listen(self, target: str, done: Callable[[bool, str], None]) -> None:
         """Call `done` at the next end of a fencing of `target`."""
@@ -163,7 +177,7 @@ class Fencing:
 
     def on_configuration(self, document: etree._Element, inventory: Inventory) -> None:
         """Use the configuration, when this process starts and after each change."""
-        self._document = self.watchdogs.document = document
+        self._document = self.watchdogs.document = self.switching_on.document = document
         self._inventory = inventory
         self.news.panics = properties.setting(document, "fencing-reaction").word == "panic"
         able = self._agents.known
@@ -178,6 +192,9 @@ class Fencing:
         self.core.watchdog = known.watchdog
         self.budget.shots = properties.setting(document, "fencing-budget").number
         self.budget.window_ms = properties.setting(document, "fencing-budget-window").ms
+        for record in self.core.due.open():
+            if record.target not in known.attributes:  # It was removed from the cluster.
+                self._perform(self.core.keep_off(record.target, now_ms()))
         if self._agents.want(known.agents):
             self._tasks.start(self._learn(CURIOSITY_S))
         self.storage.on_devices(known.devices)
@@ -226,10 +243,17 @@ class Fencing:
 
     async def confirm_everywhere(self, target: str, who: str) -> None:
         """Accept the confirmation like `confirm`, also if another member is fencing the node."""
-        answers = await self._call_all("fence_confirm", {"target": target, "who": who})
+        answers = await self.news.call_all("fence_confirm", {"target": target, "who": who})
         elsewhere = any(isinstance(answer, dict) and answer["ended"] for answer in answers)
         if not elsewhere or self._tries(target):
             self.confirm(target, who)
+
+    async def keep_off(self, target: str) -> None:
+        """Make all members give up the `on` of the last or the current reboot of a node. An operator wants it off."""
+        await self._keep_off_for_peer({"target": target})
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(EXCHANGE_LIMIT_S):
+                await self.news.call_all("fence_keep_off", {"target": target})
 
     def _tries(self, target: str) -> bool:
         return any(event.target == target and event.action is not FenceAction.ON for event in self.core.pending())
@@ -244,15 +268,15 @@ class Fencing:
         Only an operator decides this.
         """
         await self._release_for_peer({})
-        await self._call_all("fence_release", {})
+        await self.news.call_all("fence_release", {})
 
     async def tell_registered(self) -> None:
         """Send the devices and levels that were registered by hand to all members, after a change."""
         await self._take_registered(self.registered.to_json())
-        await self._call_all("fence_registered", self.registered.to_json())
+        await self.news.call_all("fence_registered", self.registered.to_json())
 
     async def _tell_newcomers(self) -> None:
-        await self._call_all("fence_registered", self.registered.to_json())
+        await self.news.call_all("fence_registered", self.registered.to_json())
 
     async def _take_registered(self, params: dict[str, Any]) -> dict[str, Any]:
         self.registered.take(params)
@@ -261,7 +285,7 @@ class Fencing:
 
     async def ask(self, device: Device, action: str, target: str | None) -> OperationResult:
         """Ask a device a question. The best placed member runs the agent."""
-        self.core.on_members(self.members(), {} if self._document is None else where_running(self._document))
+        self._tell_members()
         hands = self.core.hands(device, target or "", action)
         if not hands:
             return OperationResult(1, ExecStatus.NOT_CONNECTED, f"{device.id} may be used by no member that is there")
@@ -275,11 +299,6 @@ class Fencing:
             environment=ENVIRONMENT,
         )
         return await self._run_agent(hands[0], operation)
-
-    async def _call_all(self, name: str, params: dict[str, Any]) -> list[Any]:
-        """Call all other members. Return their answers and errors."""
-        calls = (self._peers.call(member, name, params) for member in rest_of_group(self._host))
-        return await asyncio.gather(*calls, return_exceptions=True)
 
     async def close(self) -> None:
         await self._tasks.cancel()
@@ -391,8 +410,23 @@ class Fencing:
             # it again.
             lasts = in_group and view is not None and view.quorate
             self._spared[wish.target] = there.incarnation + 1 if there is not None and lasts else 0
-        self.core.on_members(self.members(), {} if self._document is None else where_running(self._document))
+        self._tell_members()
         self._perform(self.core.request(request, now_ms(), epoch_s()))
+
+    def _tell_members(self) -> None:
+        self.core.on_members(self.members(), {} if self._document is None else where_running(self._document))
+
+    def _switch_on(self, target: str) -> None:
+        self._tell_members()
+        self._perform(self.core.switch_on(target, now_ms()))
+        self.news.spread_due(target)
+
+    def _reconsider(self, target: str) -> None:
+        """Follow news about a node: end an `on` that is no longer wanted, or look after one that is due."""
+        self._perform(self.core.reconsider(target, now_ms()))
+        if self.core.due.of(target) is not None and self.core.due.is_held(target):
+            self._hands.stop_ons(target)
+        self.switching_on.watch(target)
 
     @property
     def refused(self) -> list[str]:
@@ -466,6 +500,11 @@ class Fencing:
             self.confirm(str(params["target"]), str(params["who"]))
         return {"ended": tries}
 
+    async def _keep_off_for_peer(self, params: dict[str, Any]) -> dict[str, Any]:
+        self._perform(self.core.keep_off(str(params["target"]), now_ms()))
+        self._reconsider(str(params["target"]))
+        return {}
+
     async def _release_for_peer(self, params: dict[str, Any]) -> dict[str, Any]:
         self.budget.agree()
         self._held.clear()
@@ -476,11 +515,11 @@ class Fencing:
     def _perform(self, effects: list[Effect]) -> None:
         for effect in effects:
             match effect:
-                case RunDevice(call_id, device, operation, on, target):
-                    if operation.action not in HARMLESS:
+                case RunDevice(operation=operation, target=target):
+                    if operation.action not in HARMLESS and not effect.due:
                         self._acted[target] = acted = self._host.acts(target)
                         self._ends[target] = acted or self.news.lives.get(target, (0, 0))[0]
-                    self._tasks.start(self._run(call_id, device, operation, on, target))
+                    self._tasks.start(self._run(effect))
                 case StopDevice(call_id):
                     self._hands.stop(call_id)
                 case Answer(token, _, confirmed, text):
@@ -502,7 +541,9 @@ class Fencing:
                 alive = self._acted.get(event.target) is not None
                 event = replace(event, life=self._ends.get(event.target, 0), alive=alive)
                 self.core.past.complete(event)
+                self.switching_on.note_life(event)
         self.news.spread(event)
+        self._reconsider(event.target)
         for work in self.storage.on_success(event) if event.outcome is Outcome.DONE else ():
             self._tasks.start(work)
 
@@ -524,8 +565,12 @@ class Fencing:
         text = f"{target} is heard again before its time is up"
         self._perform(self.core.watchdog_void(target, text, now_ms(), epoch_s()))
 
-    async def _run(self, call_id: int, device: str, operation: Operation, on: str, target: str) -> None:
-        result = await self._hands.run(call_id, on, operation, target)
+    async def _run(self, run: RunDevice) -> None:
+        call_id, device, operation, on, target = run.call_id, run.device, run.operation, run.on, run.target
+        if run.due and self.core.due.is_held(target):  # The news came before this task began.
+            self._perform(self.core.on_result(call_id, STOPPED, now_ms(), epoch_s()))
+            return
+        result = await self._hands.run(call_id, on, operation, target, due=run.due)
         # FenceAgentAPI: `status` ends with 2 for a node that is off. This is an answer, and needs no record.
         if not (operation.action == "status" and result.rc in (STATUS_ON, STATUS_OFF)):
             text = "" if result.ok else result.exit_reason or f"exit status {result.rc}"
@@ -534,6 +579,8 @@ class Fencing:
             self._host.record("fence_device", fields, self._causes.get(target, ""))
         self._perform(self.core.on_result(call_id, result, now_ms(), epoch_s()))
         self._device_ran(operation, target)
+        if run.due:
+            self.news.spread_due(target)
 
     def _device_ran(self, operation: Operation, target: str) -> None:
         """Make the target check its storage if the agent may have cut it off.

@@ -32,7 +32,7 @@ ANSWER_LIMIT_S: Final = 10.0
 """Time for a result to arrive from another member, after the agent's own time limit."""
 ASK_AGAIN_S: Final = 0.05
 """Pause before a call is repeated while the view changes."""
-_STOPPED: Final = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.CANCELLED, "nobody waits for it any more")
+STOPPED: Final = OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.CANCELLED, "nobody waits for it any more")
 
 
 class Hands:
@@ -60,17 +60,22 @@ class Hands:
         self._mine: dict[int, asyncio.Task[OperationResult]] = {}
         self._theirs: dict[int, str] = {}
         """The members that switch a node on for this node."""
+        self._ons: dict[asyncio.Task[OperationResult], str] = {}
+        """Running `on`s after a reboot for other members, with their targets."""
         self._stops: set[asyncio.Task[None]] = set()
         self._life = 0
         peers.handler("fence_stop", self._stop_for_peer)
         peers.handler("fence_run", self._run_for_peer)
 
-    async def run(self, call_id: int, on: str, operation: Operation, target: str = "") -> OperationResult:
+    async def run(
+        self, call_id: int, on: str, operation: Operation, target: str = "", *, due: bool = False
+    ) -> OperationResult:
+        """Run an agent on the member `on`. `due`: it is the `on` after a reboot."""
         if on not in ("", self._node):
-            if operation.action == "on":  # Other agents run to their end, which that member has to note.
+            if due or operation.action == "on":  # Other agents run to their end, which that member has to note.
                 self._theirs[call_id] = on
             try:
-                return await self._run_there(call_id, on, operation, target)
+                return await self._run_there(call_id, on, operation, target, due)
             finally:
                 self._theirs.pop(call_id, None)
         task = self._mine[call_id] = asyncio.create_task(self._run_here(operation))
@@ -80,7 +85,7 @@ class Hands:
             if not task.cancelled():
                 task.cancel()
                 raise
-            return _STOPPED
+            return STOPPED
         finally:
             self._mine.pop(call_id, None)
 
@@ -93,6 +98,11 @@ class Hands:
             stop = asyncio.create_task(self._stop_there(member, call_id))
             self._stops.add(stop)
             stop.add_done_callback(self._stops.discard)
+
+    def stop_ons(self, target: str) -> None:
+        """End the `on`s after a reboot of the target that run here for others. Who has asked for one may be dead."""
+        for task in [task for task, name in self._ons.items() if name == target]:
+            task.cancel()
 
     async def close(self) -> None:
         tasks = (*self._calls.values(), *self._stops)
@@ -122,7 +132,7 @@ class Hands:
             _log.exception("internal error in %s of %s", operation.action, operation.resource)
             return OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, f"internal error: {error!r}")
 
-    async def _run_there(self, call_id: int, on: str, operation: Operation, target: str) -> OperationResult:
+    async def _run_there(self, call_id: int, on: str, operation: Operation, target: str, due: bool) -> OperationResult:
         params = {
             "call": self._key(call_id),
             "agent": operation.agent.type,
@@ -132,6 +142,7 @@ class Hands:
             "environment": dict(operation.environment),
             "timeout_ms": operation.timeout_ms,
             "target": target,
+            "due": due,
         }
         why = f"{on} is gone, and with it what it knows of the result"
         try:
@@ -175,10 +186,13 @@ class Hands:
             )
             target = str(params.get("target", ""))  # Older versions do not send it.
             task = self._calls[key] = asyncio.create_task(self._run_and_note(operation, target))
+            if params.get("due"):
+                self._ons[task] = target
+                task.add_done_callback(self._ons.pop)
             for old in [key for key, task in self._calls.items() if task.done()][:-KEPT_CALLS]:
                 del self._calls[old]
         await asyncio.wait((task,))
-        result = _STOPPED if task.cancelled() else task.result()
+        result = STOPPED if task.cancelled() else task.result()
         return {
             "rc": int(result.rc),
             "status": int(result.status),

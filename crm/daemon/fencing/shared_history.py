@@ -1,7 +1,8 @@
 """Shares the fencing history between all members: at every event, and when a node joins.
 
 Theory of operation. The fencer of one member handles a request, and sends its beginning and its end to all others. A
-node that joins asks all members for their whole history, so a fenced node finds out why.
+node that joins asks all members for their whole history, so a fenced node finds out why. An `on` that is still due
+(`fencing.due`) travels with the entries, so no member knows a reboot without it.
 
 The exchange also detects false reports. Each success has the incarnation of the target that it ended (messaging assigns
 incarnations). If a node is a member with an incarnation that a device has ended, it was never off: either it was only
@@ -18,6 +19,7 @@ from collections.abc import Callable, Coroutine
 from dataclasses import asdict, fields
 from typing import Any, Final
 
+from crm.api import errors
 from crm.api.errors import ApiError
 from crm.cib.settings import default_of
 from crm.daemon.clock import epoch_s, now_ms
@@ -26,6 +28,7 @@ from crm.daemon.fencing.host import FencingHost, rest_of_group
 from crm.daemon.peers import Peers
 from fencing import failures
 from fencing.budget import Budget
+from fencing.due import DueOn, DueOns
 from fencing.history import LOST, History
 from fencing.types import Event, FenceAction, Outcome
 from messaging.types import View
@@ -41,6 +44,7 @@ class FenceNews:
     """Shares the fencing history between this node and the other members.
 
     `members()` returns the group's other members: id by name. `spawn` runs a task in the background.
+    `changed(target)` is called after news that may concern the node's record in `due`.
     """
 
     def __init__(
@@ -51,8 +55,12 @@ class FenceNews:
         peers: Peers,
         members: Callable[[], dict[str, int]],
         spawn: Callable[[Coroutine[Any, Any, None]], asyncio.Task[Any]],
+        due: DueOns | None = None,
+        changed: Callable[[str], None] = lambda _: None,
     ) -> None:
         self.budget = Budget(default_of("fencing-budget").number, default_of("fencing-budget-window").ms)
+        self.reconsider = changed
+        self._due = due or DueOns(past)
         self.panics = False
         """Whether this node resets itself when it learns that it was fenced. Otherwise it leaves the cluster."""
         self.lives: dict[str, tuple[int, int]] = {}
@@ -74,6 +82,7 @@ class FenceNews:
         self._reacted: object = None
         """Last view in which this node learned that it was fenced but is still running. It reacts once in each view."""
         peers.handler("fence_told", self._hear)
+        peers.handler("fence_due", self._hear_due)
         peers.handler("fence_survived", self._survived)
         peers.handler("fence_history", self._tell_all)
         peers.handler("fence_forget", self._forget)
@@ -93,6 +102,14 @@ class FenceNews:
         for name, _ in group - self._group:
             self._past.returned(name, now_ms())
         self._group = group
+        self._see_returns(view)
+
+    def _see_returns(self, view: View | None) -> None:
+        waiting = self._due.open()
+        if waiting and view is not None:
+            self._due.on_members({member.name: member.incarnation for member in view.members})
+        for record in waiting:
+            self.reconsider(record.target)
 
     def see_departures(self, view: View) -> None:
         """Note who has left. Call this once for each view."""
@@ -141,12 +158,33 @@ class FenceNews:
             # A node that has just started has not seen the lost nodes, and may have to fence them.
             for name, incarnation in answer.get("lives", {}).items():
                 self.lives.setdefault(name, (incarnation, now_ms()))
-            for entry in answer["events"]:
-                await self._hear(entry)
+            await self._hear_all(answer)
+
+    async def catch_up(self, target: str) -> bool:
+        """Ask all members what they know about a node. Return whether each one has answered."""
+        answers = await self.call_all("fence_history", {"target": target})
+        for answer in answers:
+            if isinstance(answer, dict):
+                await self._hear_all(answer)
+        return not any(isinstance(each, ApiError) and each.code == errors.UNAVAILABLE for each in answers)
+
+    async def call_all(self, name: str, params: dict[str, Any]) -> list[Any]:
+        """Call all other members. Return their answers and errors."""
+        calls = (self._peers.call(member, name, params) for member in rest_of_group(self._host))
+        return await asyncio.gather(*calls, return_exceptions=True)
+
+    async def _hear_all(self, answer: dict[str, Any]) -> None:
+        for entry in answer["events"]:
+            await self._hear(entry)
+        await self._hear_due(answer)
 
     async def _tell_all(self, params: dict[str, Any]) -> dict[str, Any]:
-        events = [self._told_of(event) for event in [*self._past.finished(), *self._past.pending()]]
-        return {"events": events, "lives": {name: incarnation for name, (incarnation, _) in self.lives.items()}}
+        target = params.get("target")
+        return {
+            "events": [self._told_of(event) for event in [*self._past.finished(target), *self._past.pending(target)]],
+            "lives": {name: incarnation for name, (incarnation, _) in self.lives.items()},
+            **self._due_of(target),
+        }
 
     # --- what happens ------------------------------------------------------------------------------------------------
 
@@ -154,17 +192,38 @@ class FenceNews:
         """Send the beginning or the end of a fencing on this node to all members."""
         self._count(event, now_ms())
         for member in rest_of_group(self._host):
-            self._spawn(self._tell(member, "fence_told", self._told_of(event)))
+            self._spawn(self._tell(member, "fence_told", self._told_of(event) | self._due_of(event.target)))
         self._check_myself(event)
+
+    def spread_due(self, target: str) -> None:
+        """Send the state of a node's `on` to all members."""
+        for member in rest_of_group(self._host):
+            self._spawn(self._tell(member, "fence_due", self._due_of(target)))
+
+    def _due_of(self, target: str | None) -> dict[str, Any]:
+        return {"due": [record.to_json(now_ms()) for record in self._due.all() if target in (None, record.target)]}
+
+    async def _hear_due(self, params: dict[str, Any]) -> dict[str, Any]:
+        """Merge another member's records. Earlier versions send none."""
+        records = [DueOn.from_json(told, now_ms()) for told in params.get("due", ())]
+        for record in records:
+            self._due.take(record)
+        if records:
+            self._see_returns(self._host.view)
+        for record in records:
+            self.reconsider(record.target)
+        return {}
 
     async def forget(self, target: str | None) -> None:
         """Clear the history at all members. The entries stay which say that an absent node may still run."""
         await self._forget({"target": target})
-        calls = (self._peers.call(member, "fence_forget", {"target": target}) for member in rest_of_group(self._host))
-        await asyncio.gather(*calls, return_exceptions=True)
+        await self.call_all("fence_forget", {"target": target})
 
     async def _forget(self, params: dict[str, Any]) -> dict[str, Any]:
         self._past.forget(params.get("target"), now_ms(), keep=self._last_cuts())
+        for record in self._due.open():
+            if params.get("target") in (None, record.target) and not record.is_repeated(now_ms()):
+                self._due.end(record.target)
         return {}
 
     def _told_of(self, event: Event) -> dict[str, Any]:
@@ -194,6 +253,8 @@ class FenceNews:
                 self._past.returned(event.target, now_ms())
             self._count(event, at_ms)
             self._check_myself(event)
+        await self._hear_due(params)
+        self.reconsider(event.target)
         return {}
 
     def _count(self, event: Event, at_ms: int) -> None:
@@ -262,8 +323,7 @@ class FenceNews:
     async def doubt(self, target: str) -> None:
         """Mark all successes for the target as doubtful at all members, so that they answer no further request."""
         await self._doubt({"target": target})
-        calls = (self._peers.call(member, "fence_doubted", {"target": target}) for member in rest_of_group(self._host))
-        await asyncio.gather(*calls, return_exceptions=True)
+        await self.call_all("fence_doubted", {"target": target})
 
     async def _doubt(self, params: dict[str, Any]) -> dict[str, Any]:
         for event in self._past.finished(params["target"]):

@@ -21,7 +21,7 @@ from crm.daemon.clock import epoch_s, now_ms
 from crm.daemon.methods.base import NodeMethods
 from crm.events.bounds import MAX_TEXT
 from fencing.cluster.registered import Stamp
-from fencing.core import parse_list
+from fencing.core import WATCHDOG, parse_list
 from fencing.devices import Device, HostCheck
 from fencing.failures import PRECISION_MS
 from fencing.topology import MAX_LEVEL
@@ -97,6 +97,24 @@ class FencingMethods(NodeMethods):
         return quorate and node.controller.synced and not busy
 
     async def dc_fence(self, params: dict[str, Any]) -> dict[str, Any]:
+        target, action = str(params["node"]), str(params["action"])
+        began_ms = now_ms()
+        if action == FenceAction.OFF:
+            await self.node.fencing.keep_off(target)
+        text = await self._fence(target, action, params)
+        if action == FenceAction.OFF and self._was_rebooted(target, began_ms):
+            text = await self._fence(target, action, params)
+        return {"node": target, "action": action, "text": text}
+
+    def _was_rebooted(self, target: str, since_ms: int) -> bool:
+        """Return whether a reboot that was under way has answered a request for `off`. The node may come on again."""
+        past = self.node.fencing.core.past
+        reboot = past.done_since(target, FenceAction.REBOOT, since_ms)
+        by_device = reboot is not None and reboot.device not in ("", WATCHDOG)
+        return by_device and past.done_since(target, FenceAction.OFF, since_ms) is None
+
+    async def _fence(self, target: str, action: str, params: dict[str, Any]) -> str:
+        """Request a fencing from this node's controller, and return the text of its success."""
         node = self.node
         ended: asyncio.Future[tuple[bool, str]] = asyncio.get_running_loop().create_future()
 
@@ -104,14 +122,13 @@ class FencingMethods(NodeMethods):
             if not ended.done():
                 ended.set_result((ok, text))
 
-        target, action = str(params["node"]), str(params["action"])
         node.fencing.listen(target, done)
         delay_ms, reason = int(params.get("delay_ms", 0)), str(params.get("reason", ""))
         node.perform(node.controller.fence_on_request(target, action, delay_ms, reason))
         ok, text = await ended
         if not ok:
             raise ApiError(errors.FAILED, f"{target} could not be fenced: {text}")
-        return {"node": target, "action": action, "text": text}
+        return text
 
     async def node_confirm_fenced(self, call: Call) -> dict[str, Any]:
         call.only("node")

@@ -17,6 +17,7 @@ from crm.shell.shell import Shell, shell_of
 from crm.verbs import fencing as verbs
 from crm.verbs import nodes
 from crm.verbs.documents import FileTarget
+from crm.verbs.status.fence_notices import on_due_in_words
 
 if TYPE_CHECKING:
     from crm.verbs.fencing import NodeReview, Review
@@ -147,7 +148,8 @@ def sentence(entry: dict[str, Any]) -> str:
     where = f" on {entry['by']}" if entry.get("by") else ""
     why = f", because {entry['reason']}" if entry["reason"] else ""
     text = f": {entry['text']}" if entry["text"] and (entry["outcome"] != "done" or not entry["device"]) else ""
-    return f"{when}  {entry['target']} {entry['action']} {outcome}{by}{where}{took}{why}{text}"
+    due = f"; {on_due_in_words(entry['on_due'])}" if entry.get("on_due") else ""
+    return f"{when}  {entry['target']} {entry['action']} {outcome}{by}{where}{took}{why}{text}{due}"
 
 
 def _seconds(duration_ms: int) -> str:

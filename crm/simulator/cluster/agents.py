@@ -33,7 +33,7 @@ CHANGING: Final = frozenset(("start", "stop", "promote", "demote", "migrate_to",
 
 _DESCRIPTION: Final = """<resource-agent name="{name}" version="1.0"><version>1.1</version><parameters>
 <parameter name="fixed" unique="0" reloadable="0"><content type="string"/></parameter>
-<parameter name="soft" unique="0" reloadable="1"><content type="string"/></parameter></parameters><actions>{actions}</actions></resource-agent>"""  # noqa: E501
+<parameter name="soft" unique="0" reloadable="1"><content type="string"/></parameter>{more}</parameters><actions>{actions}</actions></resource-agent>"""  # noqa: E501
 _OCF_ACTIONS: Final = ("start", "stop", "monitor", "promote", "demote", "notify", "reload-agent", "meta-data")
 _FENCE_ACTIONS: Final = ("on", "off", "reboot", "status", "monitor", "list", "metadata")
 STORAGE: Final = "fence_storage"
@@ -260,7 +260,9 @@ def describe(agent: AgentId) -> str:
     if agent.type == STORAGE:
         del texts["reboot"]
         texts["on"] = '<action name="on" timeout="20s" on_target="1" automatic="1"/>'
-    return _DESCRIPTION.format(name=agent.type, actions="".join(texts.values()))
+    method = '<parameter name="method"><content type="string" default="cycle"/></parameter>'
+    more = method if agent.type == "fence_sim" else ""  # With this parameter, the agent counts as a power switch.
+    return _DESCRIPTION.format(name=agent.type, more=more, actions="".join(texts.values()))
 
 
 def _result(rc: OcfCode, status: ExecStatus = ExecStatus.DONE, reason: str = "") -> OperationResult:

@@ -82,6 +82,7 @@ class Code(StrEnum):
     NO_FENCE_DEVICE = "no-fence-device"
     FENCE_DEVICE_FAILED = "fence-device-failed"
     FENCE_DEVICE_DISABLED = "fence-device-disabled"
+    NODE_STAYS_OFF = "node-stays-off"
     NODE_NOT_FENCEABLE = "node-not-fenceable"
 
     MAINTENANCE_MODE = "maintenance-mode"

@@ -193,7 +193,7 @@ def test_a_configured_action_name_is_used() -> None:
 
 
 def test_all_devices_of_a_level_must_succeed_before_a_node_counts_as_fenced() -> None:
-    room = Room(device("a"), device("b"), levels=[Level(1, ("a", "b"), target="n2")])
+    room = Room(device("a", method="onoff"), device("b", method="onoff"), levels=[Level(1, ("a", "b"), target="n2")])
     room.fence(action="reboot")
     assert room.at_work() == [("a", "off")]
     room.done()
@@ -522,7 +522,8 @@ def test_an_absent_node_cannot_be_unfenced() -> None:
 
 
 def test_a_reboot_does_not_unfence_the_node_from_its_storage() -> None:
-    room = Room(device("power"), device("scsi", SCSI), levels=[Level(1, ("power", "scsi"), target="n2")])
+    level = Level(1, ("power", "scsi"), target="n2")
+    room = Room(device("power", method="onoff"), device("scsi", SCSI), levels=[level])
     room.fence(action="reboot")
     room.done()
     room.done()

@@ -152,7 +152,7 @@ def test_a_topology_is_listed_in_the_order_of_its_levels() -> None:
 
     found = review(configuration(power, storage, levels=levels), Facts())
 
-    assert found.nodes[0].ways == ("scsi off, pdu off, then scsi on, then pdu on",)
+    assert found.nodes[0].ways == ("scsi off, pdu off, then pdu on",)
     assert codes(found.findings) == [("missing-device", "n1")]
 
 

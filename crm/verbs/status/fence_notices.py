@@ -1,0 +1,31 @@
+"""Notices of the status about fencing that has not ended as it should."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from crm.verbs.status.findings import Code
+from crm.verbs.status.model import Level, Notice
+
+
+def due_ons(about: Mapping[str, Any]) -> Iterator[Notice]:
+    """Yield a notice for each node whose reboot has not got beyond the `off`. Earlier daemons report none."""
+    for due in (about.get("fencing") or {}).get("on_due") or ():
+        name = due["target"]
+        if due["back"]:
+            text = f"{name} is back after its fencing, but one of its power supplies may be off"
+            hint = f"Switch its outlet on by hand. Then:  crm fencing history {name} --clear"
+        else:
+            text = f"{name} was switched off for a reboot"
+            hint = f"If it does not come on, switch it on by hand.\nIf it is to stay off:  crm node clearstate {name}"
+        yield Notice(Level.WARNING, f"{text}: {on_due_in_words(due)}.", hint, about=(name,), code=Code.NODE_STAYS_OFF)
+
+
+def on_due_in_words(due: Mapping[str, Any]) -> str:
+    """Return the state of an `on` that is due, as part of a sentence."""
+    devices = ", ".join(due["devices"])
+    why = f" ({due['failure']})" if due["failure"] else ""
+    if due["repeated"]:
+        return f"the cluster is still trying to switch it on with {devices}{why}"
+    return f"the cluster has given up switching it on with {devices}{why}"
