@@ -15,19 +15,17 @@ from __future__ import annotations
 import copy
 from dataclasses import dataclass
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from lxml import etree
 
 from crm.cib import xml
+from crm.cib.options import ALERT_META
+from crm.cib.settings import Reader, Setting
 from crm.cib.windows import windows
 
-if TYPE_CHECKING:
-    from crm.policy.nvpairs import Resolver
-
-DEFAULT_TIMEOUT_MS: Final = 30_000
-DEFAULT_TIMESTAMP: Final = "%H:%M:%S.%06N"
-_BOOLEANS: Final = {"true": True, "on": True, "yes": True, "y": True, "1": True}
+DEFAULT_TIMEOUT_MS: Final = Setting("timeout", None, ALERT_META["timeout"]).ms
+DEFAULT_TIMESTAMP: Final = ALERT_META["timestamp-format"].default
 
 
 class Kind(StrEnum):
@@ -96,7 +94,7 @@ class Configuration:
     def _of(self, alert: etree._Element, epoch_s: int) -> list[Call]:
         identity = alert.get("id", "")
         meta, own = self._values(alert, "meta_attributes", epoch_s), self._values(alert, "instance_attributes", epoch_s)
-        if not _true(meta.get("enabled", "true")):
+        if not _meta(meta, "enabled").is_true:
             return []
         kinds, names = _selection(alert)
         found = []
@@ -106,7 +104,7 @@ class Configuration:
             if recipient is not None:
                 theirs = {**meta, **self._values(recipient, "meta_attributes", epoch_s)}
                 parameters = {**own, **self._values(recipient, "instance_attributes", epoch_s)}
-                if not _true(theirs.get("enabled", "true")):
+                if not _meta(theirs, "enabled").is_true:
                     continue
             found.append(
                 Call(
@@ -116,33 +114,20 @@ class Configuration:
                     recipient="" if recipient is None else recipient.get("value", ""),
                     kinds=kinds,
                     attributes=names,
-                    timeout_ms=_interval_ms(theirs.get("timeout")) or DEFAULT_TIMEOUT_MS,
+                    timeout_ms=_meta(theirs, "timeout").ms or DEFAULT_TIMEOUT_MS,
                     timestamp_format=theirs.get("timestamp-format") or DEFAULT_TIMESTAMP,
                     environment=tuple(parameters.items()),
-                    probes=_true(theirs.get("probes", "false")),
+                    probes=_meta(theirs, "probes").is_true,
                 )
             )
         return found
 
     def _values(self, owner: etree._Element, tag: str, epoch_s: int) -> dict[str, str]:
-        if owner.find(tag) is None:
-            return {}
-        # Few clusters have alerts. The import takes memory, so it waits until an alert needs it.
-        from crm.policy.nvpairs import apply_sets, read_sets
-        from crm.policy.rules import Context
+        return Reader(self._section, epoch_s).all_own(owner, tag)
 
-        table: dict[str, str] = {}
-        apply_sets(read_sets(owner, tag, self._resolver()), Context(now=epoch_s), table)
-        return table
 
-    def _resolver(self) -> Resolver:
-        section = self._section
-
-        def resolve(tag: str, wanted: str) -> etree._Element | None:
-            found = [each for each in section.iter(tag) if each.get("id") == wanted]
-            return found[0] if len(found) == 1 else None
-
-        return resolve
+def _meta(given: dict[str, str], name: str) -> Setting:
+    return Setting(name, given.get(name), ALERT_META[name])
 
 
 def _selection(alert: etree._Element) -> tuple[frozenset[Kind], frozenset[str]]:
@@ -151,15 +136,3 @@ def _selection(alert: etree._Element) -> tuple[frozenset[Kind], frozenset[str]]:
         return BY_DEFAULT, frozenset()
     kinds = frozenset(_SELECTIONS[str(child.tag)] for child in select if child.tag in _SELECTIONS)
     return kinds, frozenset(name.get("name", "") for name in select.iterfind("select_attributes/attribute"))
-
-
-def _true(text: str) -> bool:
-    return _BOOLEANS.get(text.lower(), False)
-
-
-def _interval_ms(text: str | None) -> int:
-    if text is None:
-        return 0
-    from crm.policy.dates import parse_interval_ms
-
-    return max(0, parse_interval_ms(text) or 0)

@@ -51,6 +51,7 @@ class Lookout:
         self._deadtime_ms = deadtime_ms
         self._witness = witness
         self._now = now
+        self._read_s = 0
         self._sight = Sight(me, self._explain)
         self._reasons = Reasons()
         self._causes: dict[str, str] = {}
@@ -127,7 +128,8 @@ class Lookout:
         sight, due = self._sight, set[str]()
         before = sight.services, sight.members
         while (now := self._now()).synced and self._has_unread(now):
-            yield from self._read(now, now_ms() // 1000, due)
+            self._read_s = now_ms() // 1000
+            yield from self._read(now, self._read_s, due)
         if not self.has_joined:
             return
         self._witness.tick(now_ms())
@@ -240,7 +242,8 @@ class Lookout:
     def _attributes(self, node: str) -> dict[str, str]:
         document = self._now().document
         node_id = next((each for each, name in self._names.items() if name == node), node)
-        return status.permanent_attributes(document, node_id) | status.transient_attributes(document, node_id)
+        permanent = status.permanent_attributes(document, node_id, self._read_s)
+        return permanent | status.transient_attributes(document, node_id)
 
 
 def _failure(instance: str, history: _Element) -> str:

@@ -12,6 +12,7 @@ from lxml import etree
 
 from crm.cib import xml
 from crm.cib.model import RESOURCES
+from crm.cib.settings import Reader, literal_meta
 
 HOLDER: Final = "#held-by"
 """The transient attribute of a remote node that names the member that was connected to it last."""
@@ -29,7 +30,7 @@ Agent = tuple[str, str, str]
 """The class, the provider and the type of a resource."""
 REMOTE_AGENT: Final = ("ocf", "pacemaker", "remote")
 
-_GUESTS: Final = etree.XPath(".//primitive/meta_attributes/nvpair[@name='remote-node']")
+_GUESTS: Final = etree.XPath(".//primitive/meta_attributes/nvpair[@name='remote-node']/../..")
 
 
 def remote_nodes(document: etree._Element) -> list[str]:
@@ -64,13 +65,8 @@ def containers(document: etree._Element) -> dict[str, str]:
 
 def _guests(section: etree._Element) -> dict[str, str]:
     """Return the resource in which each guest runs, as a dict with the guests as keys."""
-    found: dict[etree._Element, str] = {}
-    for pair in cast("list[etree._Element]", _GUESTS(section)):
-        holder = pair.getparent()
-        primitive = None if holder is None else holder.getparent()
-        if primitive is not None:
-            found.setdefault(primitive, pair.get("value", ""))
-    return {guest: str(primitive.get("id")) for primitive, guest in found.items() if guest}
+    hosts = cast("list[etree._Element]", _GUESTS(section))
+    return {guest: str(primitive.get("id")) for primitive in hosts if (guest := guest_in(primitive))}
 
 
 def _in_bundles(document: etree._Element) -> dict[str, str]:
@@ -113,13 +109,10 @@ def address(document: etree._Element, name: str) -> str:
     """Return the configured address of a remote node or guest, or its name if no address is configured."""
     for primitive, definitions in primitives(document):
         if any(map(is_remote, definitions)) and primitive.get("id") == name:
-            kind, names = "instance_attributes", ["server", "addr"]
-        elif guest_in(primitive) == name:
-            kind, names = "meta_attributes", ["remote-addr"]
-        else:
-            continue
-        pairs = [pair for each in definitions for pair in each.iterfind(f"{kind}/nvpair")]
-        return next((str(pair.get("value")) for pair in pairs if pair.get("name") in names), name)
+            given = Reader(document).parameters(primitive)
+            return given.get("server") or given.get("addr") or name
+        if guest_in(primitive) == name:
+            return literal_meta(primitive).get("remote-addr") or name
     return name
 
 
@@ -128,8 +121,7 @@ def guest_in(primitive: etree._Element) -> str | None:
 
     As in Pacemaker only the resource itself can name a guest, not its template.
     """
-    pairs = primitive.iterfind("meta_attributes/nvpair")
-    return next((pair.get("value") for pair in pairs if pair.get("name") == "remote-node"), None)
+    return literal_meta(primitive).get("remote-node")
 
 
 def primitives(document: etree._Element) -> Iterator[tuple[etree._Element, list[etree._Element]]]:

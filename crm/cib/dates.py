@@ -19,13 +19,14 @@ from typing import TYPE_CHECKING, Final
 
 from agents.durations import iso_seconds, loosely
 from crm.cib.integers import parse_integer, to_integer
+from crm.cib.options import OPERATION_META
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
 DAY: Final = 86400
 MAX_INTERVAL_MS: Final = 2**32 - 1
-DEFAULT_TIMEOUT_MS: Final = 20_000
+DEFAULT_TIMEOUT_MS: Final = loosely(OPERATION_META["timeout"].default) or 0
 _KNOWN: Final = 1024
 """Number of duration texts that are cached.
 

@@ -257,6 +257,11 @@ class Reader:
         """Return the permanent and transient attributes of the node with this name."""
         return _table(self._attribute_sets(node))
 
+    def transient(self, state: _Element) -> dict[str, str]:
+        """Return the transient attributes in a `node_state`."""
+        owners = state.iterchildren("transient_attributes")
+        return _table(self._applying([each for owner in owners for each in self.sets(owner, PARAMETERS)]))
+
     def _attribute_sets(self, node: str) -> tuple[NvSet, ...]:
         states = self._named(xml.STATUS, "node_state", node)
         transient = (each for state in states for each in state.iterchildren("transient_attributes"))
@@ -278,9 +283,9 @@ class Reader:
         """Return all values in the sets of one kind that an object or its template has."""
         return _table(self._applying(self.sets(owner, tag), resource=owner if tag == META else None))
 
-    def possible(self, section: _Element | None, tag: str, name: str) -> Iterator[str]:
-        """Yield each value that a set in or below an element has for a setting, whatever its rule and precedence."""
-        names = options.spellings(name, tag)
+    def possible(self, section: _Element | None, tag: str, *wanted: str) -> Iterator[str]:
+        """Yield each value that a set in or below an element has for some settings, whatever rules and scores say."""
+        names = {spelling for name in wanted for spelling in options.spellings(name, tag)}
         for holder in () if section is None else section.iter(tag):
             reference = holder.get("id-ref")
             target = holder if reference is None else self.resolve(tag, reference)
@@ -298,7 +303,8 @@ class Reader:
         """Return the element with a tag and an id; None unless there is exactly one."""
         if tag not in self._referenced:
             found = self._referenced[tag] = {}
-            for each in self.document.iter(tag):
+            resources = xml.section(self.document, "resources") if tag == "template" else None
+            for each in self.document.iter(tag) if resources is None else resources.iterchildren(tag):
                 found[each.get("id")] = None if each.get("id") in found else each
         return self._referenced[tag].get(identity)
 
@@ -356,6 +362,15 @@ def option_in(table: Mapping[str, str], name: str, sets: tuple[NvSet, ...] = ())
 def default_of(name: str) -> Setting:
     """Return a cluster option as it is without a value."""
     return option_in({}, name)
+
+
+def literal_meta(primitive: _Element) -> dict[str, str]:
+    """Return the meta-attributes that define a guest node.
+
+    As in Pacemaker, only the resource's own pairs count. Rules and scores are ignored, and the last value wins.
+    """
+    pairs = (pair for holder in primitive.iterchildren(META) for pair in holder.iterchildren("nvpair"))
+    return {name: value for pair in pairs if (name := pair.get("name")) and (value := pair.get("value")) is not None}
 
 
 def wants_unique(meta: Mapping[str, str]) -> bool:

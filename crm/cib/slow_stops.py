@@ -10,6 +10,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
+from crm.cib.settings import Reader
+
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
@@ -32,8 +34,8 @@ def after_stop(resource: str, took_ms: int, timeout_ms: int, attributes: Mapping
 
 def read(cib: _Element) -> Iterator[tuple[str, str, int]]:
     """Yield resource, node and milliseconds of each recorded slow stop."""
+    reader = Reader.agreed(cib)
     for state in cib.iterfind("status/node_state"):
-        for pair in state.iterfind("transient_attributes/instance_attributes/nvpair"):
-            name, value = pair.get("name") or "", pair.get("value") or ""
+        for name, value in reader.transient(state).items():
             if name.startswith(PREFIX) and value.isdecimal():
                 yield name.removeprefix(PREFIX), state.get("uname") or "", int(value)

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, Final
 from lxml import etree
 
 from crm.cib import xml
+from crm.cib.values import FALSE
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -30,7 +31,6 @@ SWITCHES: Final = {
     "meta_attributes": "maintenance",
 }
 """The name that switches maintenance on, by the kind of set."""
-_OFF: Final = frozenset(("false", "no", "off", "n", "0"))
 _RESOURCES: Final = frozenset(("primitive", "group", "clone", "master", "bundle"))
 
 
@@ -121,7 +121,7 @@ def is_switch(pair: _Element) -> bool:
 def _is_off(owner: _Element | None, window: _Element) -> bool:
     """Return whether an object has a value of its own that contradicts a window."""
     pairs = () if owner is None else owner.iterfind(f"{window.tag}/nvpair[@name='{SWITCHES[str(window.tag)]}']")
-    return any(pair.get("value", "").lower() in _OFF for pair in pairs)
+    return any(pair.get("value", "").lower() in FALSE for pair in pairs)
 
 
 def holders(document: _Element) -> Iterator[_Element]:

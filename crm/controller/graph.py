@@ -18,11 +18,12 @@ from typing import Final
 
 from lxml import etree
 
+from crm.cib.dates import DEFAULT_TIMEOUT_MS
+from crm.cib.settings import default_of
 from crm.controller.durations import duration_ms
 
 INFINITY: Final = 1_000_000
-DEFAULT_TIMEOUT_MS: Final = 20_000
-DEFAULT_CLUSTER_DELAY_MS: Final = 60_000
+DEFAULT_CLUSTER_DELAY_MS: Final = default_of("cluster-delay").ms
 _META: Final = "CRM_meta_"
 
 

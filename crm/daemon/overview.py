@@ -10,9 +10,11 @@ from agents import measurement
 from crm.cib import updates, without_fencing, xml
 from crm.cib.history import is_pending
 from crm.cib.integers import parse_integer
+from crm.cib.lenient import truthy
 from crm.controller import remote, status
 from crm.daemon import clock
 from crm.daemon.access import Visitor
+from crm.daemon.clock import epoch_s
 from crm.daemon.node import Node
 from messaging.types import View
 
@@ -149,15 +151,18 @@ def _node(document: etree._Element, identity: str, name: str, view: View | None)
     state = status.node_state(document, identity)
     member = view is not None and any(str(each.node_id) == identity for each in view.members)
     in_group = view is not None and any(str(number) == identity for number in view.group)
-    attributes = {**status.permanent_attributes(document, identity), **status.transient_attributes(document, identity)}
+    attributes = {
+        **status.permanent_attributes(document, identity, epoch_s()),
+        **status.transient_attributes(document, identity),
+    }
     return {
         "id": identity,
         "name": name,
         "state": _state(state, member, in_group),
         "member": member,
         "crm": in_group,
-        "standby": attributes.get("standby", "").lower() in ("true", "on", "yes", "y", "1"),
-        "maintenance": attributes.get("maintenance", "").lower() in ("true", "on", "yes", "y", "1"),
+        "standby": truthy(attributes.get("standby")),
+        "maintenance": truthy(attributes.get("maintenance")),
         "shutdown": attributes.get("shutdown", "0") != "0",
         "expected": None if state is None else state.get("expected"),
         "attributes": attributes,

@@ -27,6 +27,7 @@ from crm.api.errors import ApiError
 from crm.api.server import ApiServer, Call, Peer
 from crm.cib import connections
 from crm.cib.history import is_pending
+from crm.cib.options import RESOURCE_META
 from crm.controller import properties, remote
 from crm.controller.messages import Order
 from crm.daemon import containers, secret_parameters
@@ -50,7 +51,7 @@ if TYPE_CHECKING:
     from crm.daemon.surroundings import Surroundings
     from crm.remote.link.channel import Stream
 
-PORT: Final = 3121
+PORT: Final = int(RESOURCE_META["remote-port"].default)
 RECONNECTS: Final = "CRM_meta_reconnects"
 """Meta-attribute of the stop of a connection that the same transition starts again."""
 

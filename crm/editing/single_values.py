@@ -9,15 +9,15 @@ from lxml import etree
 
 from agents.durations import milliseconds
 from crm.cib import nvpairs, options
+from crm.cib.lenient import truthy
+from crm.cib.settings import Reader
 from crm.cib.settling import settle
 from crm.editing.catalogue import Catalogue, UnknownAgentError, agent_of
 from crm.editing.configuration import Configuration, ConfigurationError
 from crm.editing.grammar.attributes import OPERATION_ATTRIBUTES
-from crm.policy.settings import Settings
 from crm.verbs import lifecycle
 
 _SETS: Final = ("instance_attributes", "meta_attributes", "utilization")
-_TRUE: Final = ("true", "yes", "on", "y", "1")
 _ONCE: Final = ("start", "stop", "promote", "demote", "migrate_to", "migrate_from")
 """Operations that run once, not at an interval."""
 
@@ -100,16 +100,14 @@ def property_value(configuration: Configuration, name: str) -> str:
     Raise ConfigurationError if there is no such option.
     """
     option = options.known(options.CLUSTER_PROPERTIES, name)
-    found = Settings(configuration.root).option(name if option is None else option.name)
-    if found is not None:
-        return found
-    if option is None:
+    found = Reader(configuration.root).option(name if option is None else option.name)
+    if option is None and found.given is None:
         raise ConfigurationError([f"there is no option {name!r} of the cluster; crm options property prints all"])
-    return option.default or ""
+    return found.text
 
 
 def as_truth(value: str) -> str:
-    return "true" if value.lower() in _TRUE else "false"
+    return "true" if truthy(value) else "false"
 
 
 def _add_missing(configuration: Configuration, element: etree._Element, advised: Collection[str]) -> None:

@@ -13,6 +13,7 @@ from lxml.etree import SubElement, _Element
 
 from crm.cib.clones import is_unique
 from crm.cib.history import result_attributes
+from crm.cib.lenient import truthy
 from crm.cib.live_migrations import SOURCE
 from crm.policy.graph import FEATURE_SET
 from crm.policy.values import parse_integer, to_integer
@@ -101,7 +102,7 @@ def node_fail(cib: _Element, name: str) -> str:
 
 
 def quorum(cib: _Element, text: str) -> str:
-    cib.set("have-quorum", "1" if text.lower() in ("1", "true", "yes", "on") else "0")
+    cib.set("have-quorum", "1" if truthy(text) else "0")
     return f"Setting quorum: {text}"
 
 

@@ -6,6 +6,9 @@ from collections.abc import Iterator, Sequence
 
 from lxml import etree
 
+from crm.cib.nvpairs import PARAMETERS
+from crm.cib.settings import Reader
+
 
 def related(cib: etree._Element) -> dict[str, int]:
     """Return a number for each resource. Connected resources have the same number.
@@ -43,5 +46,5 @@ def related(cib: etree._Element) -> dict[str, int]:
 def meters(cib: etree._Element) -> Iterator[tuple[str, str]]:
     """Yield the id of each `ocf:vigil:Replication`, with the id of the database that it measures."""
     for meter in cib.iterfind("configuration/resources//primitive[@type='Replication']"):
-        for pair in meter.iterfind("instance_attributes/nvpair[@name='resource']"):
-            yield str(meter.get("id")), str(pair.get("value"))
+        for measured in Reader.agreed(cib).possible(meter, PARAMETERS, "resource"):
+            yield str(meter.get("id")), measured

@@ -1,4 +1,4 @@
-"""Tells which value of a setting is in effect, and why another one is not.
+"""Tells why a value of a setting is not in effect.
 
 Theory of operation. The sets are read and ordered as for a decision (`crm.cib.settings`). The current name of an
 option goes before its older one. A rule about the time is evaluated. A rule about a node, an agent or an operation is
@@ -49,15 +49,6 @@ class Settings:
         self._document = document
         self._now = int(time.time()) if now is None else now
         self._reader = Reader(document, self._now)
-
-    def option(self, name: str) -> str | None:
-        """Return the value of a cluster option, by any of its names; None if the default applies."""
-        return self._reader.option(name).given
-
-    def own(self, owner: _Element, tag: str, name: str) -> str | None:
-        """Return an object's own value in its sets of one kind; None if it has none now."""
-        found = self._winner(owner, tag, name)
-        return None if found is None else found[2]
 
     def ranked(self, pairs: Iterable[_Element]) -> list[_Element]:
         """Return pairs without those whose rule has ended. A value in effect comes before the others."""

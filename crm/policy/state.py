@@ -11,6 +11,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from crm.cib import settings
+from crm.cib.nvpairs import META
 from crm.policy.configuration import Configuration
 from crm.policy.dates import EARLIEST, LATEST, parse_date
 from crm.policy.digests import DigestStore
@@ -110,14 +112,10 @@ def _has_fence_device(state: ClusterState) -> bool:
 
 def _unfencing_in_use(state: ClusterState) -> bool:
     """Return whether a `provides` or `requires` has the value `unfencing` (spec: Cluster options)."""
+    reader = settings.Reader(state.cib, state.now)
     for name in ("resources", "rsc_defaults"):
-        section = state.config.section(name)
-        if section is None:
-            continue
-        for sets in section.iter("meta_attributes"):
-            for pair in sets.iter("nvpair"):
-                if pair.get("value") == "unfencing" and pair.get("name") in ("provides", "requires"):
-                    return True
+        if "unfencing" in reader.possible(state.config.section(name), META, "provides", "requires"):
+            return True
     return False
 
 

@@ -7,12 +7,13 @@ from typing import Final
 
 from lxml.etree import _Element
 
+from crm.cib.settings import Reader
 from crm.policy import inject
 from crm.policy.agent_values import setters
 from crm.policy.inject import OperationSpec
 from crm.policy.model import Primitive
 from crm.policy.state import unpack
-from crm.policy.values import base_name, truthy
+from crm.policy.values import base_name
 
 SCORE = "1"
 """Promotion score of an instance that may be promoted. In a running cluster, the agents set it."""
@@ -82,10 +83,11 @@ def _active_on(cib: _Element, node: str, now: int) -> Iterator[Primitive]:
 def new_ones_can_be_promoted(cib: _Element) -> None:
     """Give a promotion score to every promotable clone that has never run. Changes the given CIB."""
     known = _with_history(cib)
+    settings = Reader(cib)
     promotable = [
         name
         for clone in cib.iterfind("configuration/resources//*")
-        if _is_promotable(clone)
+        if settings.is_promotable(clone)
         for name in _primitives(clone)
         if name not in known
     ]
@@ -100,15 +102,6 @@ def new_ones_can_be_promoted(cib: _Element) -> None:
 def _set(block: _Element, name: str) -> None:
     pair = block.makeelement("nvpair", {"id": f"{block.get('id')}-{name}", "name": name, "value": SCORE})
     block.append(pair)
-
-
-def _is_promotable(clone: _Element) -> bool:
-    if clone.tag == "master":
-        return True
-    return clone.tag == "clone" and any(
-        pair.get("name") == "promotable" and truthy(pair.get("value"))
-        for pair in clone.iterfind("meta_attributes/nvpair")
-    )
 
 
 def _primitives(clone: _Element) -> list[str]:

@@ -15,7 +15,7 @@ from typing import Final
 from lxml.etree import SubElement, _Element
 
 from crm.cib import slow_stops
-from crm.controller import properties
+from crm.cib.settings import Reader
 from crm.policy import forecast, inject
 from crm.policy.actions.model import PSEUDO, Action
 from crm.policy.inject import OperationSpec
@@ -171,7 +171,7 @@ def _divided(stage: Stage, sides: Sequence[Names], now: int, votes: Votes, times
         acting += [side for side in sides if side not in quorate]
     results = []
     for side in acting or sides:
-        alone = _reduced(replace(stage, cib=deepcopy(stage.cib)), side, votes, quorate=side in quorate)
+        alone = _reduced(replace(stage, cib=deepcopy(stage.cib)), side, now, votes, quorate=side in quorate)
         results.append(_settle(alone, now, votes, times, times.notice_ms)[0])
     fencing = [each for each in results if acting and not each.unfenced & stage.nodes]
     first, *others = fencing or results
@@ -183,10 +183,10 @@ def _divided(stage: Stage, sides: Sequence[Names], now: int, votes: Votes, times
     return replace(first, placement=both)
 
 
-def _reduced(stage: Stage, side: Names, votes: Votes, *, quorate: bool) -> Stage:
+def _reduced(stage: Stage, side: Names, now: int, votes: Votes, *, quorate: bool) -> Stage:
     """Record that only these members are left. Changes the CIB of the stage."""
     left = frozenset() if votes.resets and not quorate and _has_quorum(stage.cib) else side
-    lose = inject.node_fail if properties.fencing_enabled(stage.cib) else inject.node_down
+    lose = inject.node_fail if Reader(stage.cib, now).option("fencing-enabled").is_true else inject.node_down
     for name in stage.nodes - left:
         lose(stage.cib, name)
     if not quorate and _has_quorum(stage.cib):
@@ -238,7 +238,7 @@ def _settle(stage: Stage, now: int, votes: Votes, times: Times, begun_ms: int) -
         left = frozenset(name for name in stage.nodes if inject.node_state(stage.cib, name).get("crmd") != "offline")
         if left != stage.nodes:  # A member that is fenced or shuts down takes its votes along.
             quorate = bool(left) and votes.goes_on(left, tie_breaker=stage.tie_breaker)
-            stage = _reduced(replace(stage, nodes=left), left, votes, quorate=quorate)
+            stage = _reduced(replace(stage, nodes=left), left, now, votes, quorate=quorate)
     state = played[-1].transition.state
     unfenced = frozenset(node.name for node in state.nodes if node.unclean) & unfenceable
     serving = {name: places if stage.nodes else () for name, places in placement_of(state, failed=False).items()}

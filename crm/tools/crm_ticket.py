@@ -7,11 +7,12 @@ from __future__ import annotations
 import sys
 from typing import TYPE_CHECKING, Final
 
+from crm.cib.values import TRUE
 from crm.tools import exits
 from crm.tools.cluster import connect
 from crm.tools.command import Failure, Given, run, usage
 from crm.verbs import tickets
-from crm.verbs.tickets import TRUE, Ticket
+from crm.verbs.tickets import Ticket
 from crm.verbs.times import moment
 from crm.verbs.xmltext import element
 

@@ -25,6 +25,7 @@ from agents.types import AgentError, AgentId, Operation, Standard
 from crm.api import errors
 from crm.api.client import DEFAULT_RUN_DIR
 from crm.cib.connections import is_remote
+from crm.cib.settings import Reader
 from crm.verbs.problems import VerbError
 
 if TYPE_CHECKING:
@@ -70,11 +71,11 @@ def absent(cib: _Element) -> dict[str, AgentId]:
     Fence devices and resources inside bundles are left out.
     """
     paths = node_paths()
-    templates = {each.get("id"): each for each in cib.iterfind("configuration/resources/template")}
+    settings = Reader(cib)
     installed = cache(names)
     found = {}
     for element in cib.iterfind("configuration/resources//primitive"):
-        source = templates.get(element.get("template"), element)
+        source = settings.definition(element)
         standard, provider, name = (source.get(key) or "" for key in ("class", "provider", "type"))
         if standard == Standard.STONITH or is_remote(source) or next(element.iterancestors("bundle"), None) is not None:
             continue

@@ -24,6 +24,8 @@ from agents.systemd import unit_name
 from agents.types import Standard
 from crm.api.client import COMMANDS_FOLDER, socket_path
 from crm.cib import connections
+from crm.cib.nvpairs import PARAMETERS
+from crm.cib.settings import Reader
 
 MAX_BYTES: Final = 1 << 20
 """How much of each program is read."""
@@ -111,11 +113,11 @@ def of_cluster(
     def of_agent(agent: connections.Agent) -> list[Call]:
         return [call for file in _files(agent, paths) for call in of_file(file)]
 
+    settings = Reader(cib)
     for element, agent in connections.agents(cib):
         if (only is None or element.get("id") in only) and next(element.iterancestors("bundle"), None) is None:
             calls = list(of_agent(agent))
-            for pair in element.iterfind("instance_attributes/nvpair"):
-                name, value = pair.get("name", ""), pair.get("value", "")
+            for name, value in (pair for each in settings.inherited(element, PARAMETERS) for pair in each.pairs):
                 if _NAMES_A_PROGRAM.search(name):
                     calls += _in_text(f"parameter {name}", value, given, ours)
                     if value.startswith("/") and not _CALL.match(value):

@@ -24,6 +24,8 @@ from crm.api.node_names import spelled
 from crm.api.users import groups_of
 from crm.cib import acl, compressed, operations, rules_in_effect, schema, verify, xml
 from crm.cib.editor import IdIndex
+from crm.cib.nvpairs import PARAMETERS
+from crm.cib.settings import Reader
 from crm.cib.settling import settled
 from crm.cib.upgrade_for_clients import resolved
 from crm.policy.settings import Settings
@@ -137,11 +139,11 @@ class DocumentTarget:
         for identity, uname in names.items():
             values: dict[str, str] = {}
             for wanted, path in (
-                ("forever", f"//nodes/node[@id={quoted(identity)}]/instance_attributes/nvpair"),
-                ("reboot", f"//status/node_state[@id={quoted(identity)}]/transient_attributes//nvpair"),
+                ("forever", f"//nodes/node[@id={quoted(identity)}]"),
+                ("reboot", f"//status/node_state[@id={quoted(identity)}]/transient_attributes"),
             ):
-                if lifetime in ("", wanted):
-                    values |= {pair.get("name", ""): pair.get("value", "") for pair in xml.xpath(document, path)}
+                for owner in xml.xpath(document, path) if lifetime in ("", wanted) else ():
+                    values |= Reader(document).all_own(owner, PARAMETERS)
             if node in ("", identity, uname):
                 found[uname] = {key: value for key, value in values.items() if name in ("", key)}
         return {"values": found}

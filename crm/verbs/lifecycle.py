@@ -23,6 +23,7 @@ from typing import TYPE_CHECKING, Final
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.cib import nvpairs, xml
+from crm.cib.settings import Reader
 from crm.policy.dates import show_utc
 from crm.policy.reasons.facts import BAN
 from crm.verbs import hands_off, resources, values
@@ -167,18 +168,9 @@ def outermost(found: _Element) -> _Element:
 
 
 def is_promotable(found: _Element) -> bool:
-    if found.tag == "master":
-        return True
     if found.tag == "bundle":
         return found.find("primitive") is not None
-    value = next((pair.get("value", "") for pair in _pairs(found, "promotable")), "") if found.tag == "clone" else ""
-    return value.lower() in ("true", "yes", "on", "y", "1")
-
-
-def held(owner: _Element, name: str) -> list[_Element]:
-    """Return the pairs of this meta-attribute in the resource itself, and in its clone."""
-    outer = outermost(owner)
-    return _pairs(owner, name) + (_pairs(outer, name) if outer is not owner else [])
+    return Reader(found).is_promotable(found)
 
 
 def _pairs(owner: _Element, name: str) -> list[_Element]:

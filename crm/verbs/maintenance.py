@@ -7,9 +7,11 @@ from typing import TYPE_CHECKING, Final
 
 from crm.api import errors
 from crm.cib import windows, xml
+from crm.cib.lenient import truthy
+from crm.cib.nvpairs import META
+from crm.cib.settings import Reader
 from crm.cib.windows import Scope
 from crm.policy.dates import show_utc
-from crm.policy.settings import Settings
 from crm.verbs import attributes, lifecycle, nodes
 from crm.verbs.problems import NOT_SO, VerbError, bad_request
 from crm.verbs.resources import state_of
@@ -105,14 +107,10 @@ def _open(cib: _Element, name: str | None, until: str) -> None:
 def is_on(target: Target, name: str | None = None) -> bool:
     """Return whether this object itself is in maintenance. Inherited maintenance does not count."""
     if name is None:
-        return _says(attributes.get(target, attributes.option(OPTION)))
+        return truthy(attributes.get(target, attributes.option(OPTION)))
     cib = read(target)
     if kind_of(cib, name) == "resource":
         found = lifecycle.resource_in(cib, name)
-        return any(_says(pair.get("value")) for pair in Settings(cib).ranked(lifecycle.held(found, "maintenance")))
+        return any(Reader(cib).own(each, META, "maintenance").is_true for each in (found, lifecycle.outermost(found)))
     places = (attributes.permanent(name, "maintenance"), attributes.transient(name, "maintenance"))
-    return any(_says(attributes.get(target, place)) for place in places)
-
-
-def _says(value: str | None) -> bool:
-    return (value or "").lower() in ("true", "yes", "on", "y", "1")
+    return any(truthy(attributes.get(target, place)) for place in places)

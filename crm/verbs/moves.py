@@ -17,6 +17,7 @@ from lxml import etree
 from crm.api import errors
 from crm.api.node_names import spelled
 from crm.cib import xml
+from crm.cib.settings import Reader
 from crm.cib.states import State, state_of
 from crm.policy.dates import parse_date, show_utc
 from crm.policy.model import Bundle, Clone, ClusterState, Group, Primitive, Resource, Role
@@ -183,9 +184,7 @@ def end_of(lifetime: str, now_s: int | None = None) -> str:
 
 def default_end(cib: _Element) -> str:
     """Return the default end of a move, from the option `move-lifetime`. The text is empty if there is no limit."""
-    options = xml.section(cib, "crm_config")
-    pairs = () if options is None else options.iter("nvpair")
-    lifetime = next((pair.get("value", "") for pair in pairs if pair.get("name") == "move-lifetime"), "")
+    lifetime = Reader(cib).option("move-lifetime").given or ""
     end_s = after(int(time.time()), lifetime)
     return "" if end_s is None else show_utc(end_s)
 

@@ -17,6 +17,7 @@ from crm.api.errors import ApiError
 from crm.api.node_names import spelled
 from crm.cib import xml
 from crm.cib.connections import remote_nodes
+from crm.cib.settings import Reader
 from crm.policy.values import truthy
 from crm.verbs import attributes
 from crm.verbs.problems import UNSAFE, VerbError, bad_request, no_node
@@ -133,11 +134,10 @@ def for_pcs(cib: _Element) -> str:
 
     corosync 3.1 refuses to start with the version in the file. pcs 0.11 ignores it, but needs a real transport.
     """
-    options = xml.elements(xml.section(cib, "crm_config"), "cluster_property_set")
-    pairs = {pair.get("name"): pair.get("value") for each in options for pair in each.iterchildren("nvpair")}
+    cluster = Reader(cib).option("cluster-name").text or "vigil"
     lines = [
         "# Read by pcs alone: Vigil has its own messaging. corosync must not start, and refuses to with this version.",
-        f"totem {{\n    version: 0\n    cluster_name: {pairs.get('cluster-name') or 'vigil'}\n    transport: knet\n}}",
+        f"totem {{\n    version: 0\n    cluster_name: {cluster}\n    transport: knet\n}}",
         "nodelist {",
     ]
     for node in xml.elements(xml.section(cib, "nodes"), "node"):

@@ -55,14 +55,10 @@ def lost(base: etree._Element, root: etree._Element) -> Unprotected:
     return Unprotected(tuple(name for name in running if name not in down), tuple(down))
 
 
-def _settings(cib: etree._Element) -> Counter[tuple[str, str, str]]:
-    """Count the settings that can end the protection of services, by name, value and the id of their set."""
-    found: Counter[tuple[str, str, str]] = Counter()
-    for pair in cib.iter("nvpair"):
-        if pair.get("name") in _SETTINGS:
-            owner = pair.getparent()
-            found[pair.get("name", ""), pair.get("value", ""), "" if owner is None else owner.get("id", "")] += 1
-    return found
+def _settings(cib: etree._Element) -> Counter[bytes]:
+    """Count the sets with a setting that can end the protection of services, by their text with score and rule."""
+    holders = (pair.getparent() for pair in cib.iter("nvpair") if pair.get("name") in _SETTINGS)
+    return Counter(etree.tostring(each, with_tail=False) for each in holders if each is not None)
 
 
 def _cared_for(state: ClusterState) -> list[Primitive]:

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from crm.api import errors
-from crm.policy.settings import Settings
+from crm.cib.settings import Reader
 from crm.verbs.problems import VerbError
 from messaging import forecast
 
@@ -105,7 +105,7 @@ def standing(answer: Mapping[str, Any]) -> tuple[Standing, dict[int, str]]:
 
 def policy_of(cib: _Element) -> str:
     """Return the `no-quorum-policy` of a CIB, or its default."""
-    return Settings(cib).option("no-quorum-policy") or "stop"
+    return Reader(cib).option("no-quorum-policy").text.lower()
 
 
 def without_quorum(policy: str) -> str:
@@ -135,9 +135,9 @@ def lost_without(answer: Mapping[str, Any], cib: _Element, leaving: Collection[s
 
 def _shutting_down(cib: _Element) -> list[str]:
     """Return the members that wait for their resources to move, and leave then."""
-    asked = "transient_attributes/instance_attributes/nvpair[@name='shutdown']"
+    settings = Reader(cib)
     return [
         str(state.get("uname"))
         for state in cib.iterfind("status/node_state[@crmd='online']")
-        if any(pair.get("value") != "0" for pair in state.iterfind(asked))
+        if settings.transient(state).get("shutdown", "0") != "0"
     ]

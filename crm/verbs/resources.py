@@ -11,6 +11,7 @@ from agents.types import ExecStatus
 from crm.api.node_names import spelled
 from crm.cib import xml
 from crm.cib.history import read_entry
+from crm.cib.settings import UTILIZATION, Reader
 from crm.policy.model import Clone, ClusterState, Node, Primitive, Resource, Role
 from crm.policy.state import effective_now, unpack
 from crm.verbs.problems import no_node, no_resource
@@ -157,8 +158,7 @@ def effective_values(target: Target, resource: str, kind: str = "param") -> dict
     if kind == "meta":
         return dict(rsc.meta)
     if kind == "utilization":
-        pairs = configured(state, base_name(resource)).iterfind("utilization/nvpair")
-        return {pair.get("name", ""): pair.get("value", "") for pair in pairs}
+        return Reader(state.cib, state.now).all_own(configured(state, base_name(resource)), UTILIZATION)
     return dict(state.operations.parameters(rsc, None)) if isinstance(rsc, Primitive) else {}
 
 

@@ -9,10 +9,12 @@ node for another.
 from __future__ import annotations
 
 import time
+from collections.abc import Mapping
 from copy import deepcopy
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from crm.cib.settings import Reader
 from crm.policy.model import Primitive
 from crm.policy.reasons.words import listed
 from crm.policy.state import unpack
@@ -91,12 +93,9 @@ def refuse(base: etree._Element, root: etree._Element, otherwise: str) -> None:
         raise VerbError(UNSAFE, f"{harm} Nothing was changed. To do it all the same: {otherwise}", subject="option")
 
 
-def _properties(cib: etree._Element) -> list[tuple[str | None, ...]]:
-    """Return the cluster options, in their order. Comparing these is faster than unpacking a large CIB."""
-    return [
-        (pair.get("id"), pair.get("name"), pair.get("value"))
-        for pair in cib.iterfind("configuration/crm_config//nvpair")
-    ]
+def _properties(cib: etree._Element) -> Mapping[str, str]:
+    """Return the cluster options. Comparing these is faster than unpacking a large CIB."""
+    return Reader(cib).options()
 
 
 def _forgotten(base: etree._Element, root: etree._Element) -> str:

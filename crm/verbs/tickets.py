@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.cib.values import TRUE
 from crm.verbs.problems import VerbError, bad_request
 from crm.verbs.target import ATTEMPTS, query, read
 from crm.verbs.xmltext import element, elements, quoted
@@ -23,7 +24,6 @@ if TYPE_CHECKING:
     from crm.verbs.target import Target
 
 CLIENT: Final = "crm_ticket"
-TRUE: Final = ("true", "yes", "on", "y", "1")
 
 
 @dataclass(frozen=True, slots=True)

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from lxml.etree import _Element
 
+from crm.cib.settings import Reader
 from crm.commands.cluster import ChangeTicket, UnblockQuorum
 from crm.commands.resources import Cleanup
 from crm.policy.explain import Explanation, explain
@@ -353,8 +354,7 @@ def _indent_of(line: re.Match[str] | None, nodes: Sequence[str]) -> str:
 
 def _recheck(cib: _Element) -> str:
     """Return the time after which the cluster decides again although nothing has changed."""
-    pairs = cib.iterfind("configuration/crm_config/cluster_property_set/nvpair[@name='cluster-recheck-interval']")
-    return next((value for pair in pairs if (value := pair.get("value"))), "15min") + " (cluster-recheck-interval)"
+    return Reader(cib).option("cluster-recheck-interval").text + " (cluster-recheck-interval)"
 
 
 def _alone(question: _Question, state: ClusterState) -> Answer:

@@ -20,6 +20,8 @@ from functools import partial
 from lxml.etree import SubElement, _Element
 
 from crm.cib import xml
+from crm.cib.nvpairs import META
+from crm.cib.settings import Reader
 from crm.commands import resources
 from crm.commands.cluster import ChangeTicket, EndMaintenance
 from crm.commands.command import Command
@@ -38,7 +40,6 @@ from crm.policy.reasons.facts import BAN, PREFER, attribute_setter, depends_on_c
 from crm.policy.related import related
 from crm.policy.replicas import drbd_bans
 from crm.policy.rules import Context, passes
-from crm.policy.settings import Settings
 from crm.policy.values import parse_score, truthy
 from crm.verbs import tickets
 from crm.verbs.documents import DocumentTarget
@@ -119,10 +120,10 @@ def candidates(cib: _Element, state: ClusterState, rsc: Resource, node: str | No
     places = {place.name for leaf in rsc.leaves() for place in leaf.active_nodes}
     yield from _of_failures(cib, state, own, node, places)
     yield from _of_failures(cib, state, names - own, node, places)
-    yield from _of_resources(kin)
+    yield from _of_resources(kin, state.now)
     yield from _of_defaults(state, family)
     yield from _of_nodes(cib, state, node, places)
-    yield from _of_options(cib)
+    yield from _of_options(cib, state.now)
     yield from _of_tickets(cib)
     if state.options.fencing_enabled and not state.has_fence_device:
         yield Proposal(Kind.REPAIR, ADD_FENCE_DEVICE, effect=_add_fence_device)
@@ -237,12 +238,13 @@ def _undo(command: Command[object], setting: _Element | None) -> Proposal:
     return Proposal(Kind.UNDO, command, setting=identity)
 
 
-def _of_resources(elements: Sequence[_Element]) -> Iterator[Proposal]:
+def _of_resources(elements: Sequence[_Element], now: int) -> Iterator[Proposal]:
     """Yield ways to undo what an operator set by hand on these resources."""
     for element in elements:
         name = str(element.get("id"))
-        pairs = {pair.get("name"): pair for pair in element.iterfind("meta_attributes/nvpair")}
-        options = {key: pair.get("value") or "" for key, pair in pairs.items()}
+        settings = Reader(element, now)
+        options = settings.all_own(element, META)
+        pairs = {key: settings.own(element, META, key).pair for key in options}
         if options.get("target-role", "").lower() == "stopped":
             yield _undo(resources.start(name), pairs["target-role"])
         if options.get("target-role", "").lower() in ("unpromoted", "slave"):
@@ -378,14 +380,13 @@ def _bring_back(target: DocumentTarget, name: str) -> None:
         inject.quorum(cib, "true")
 
 
-def _of_options(cib: _Element) -> Iterator[Proposal]:
+def _of_options(cib: _Element, now: int) -> Iterator[Proposal]:
     """Yield ways to undo temporary cluster options. Limits and protections stay."""
-    pairs = Settings(cib).ranked(cib.iterfind("configuration/crm_config/cluster_property_set/nvpair"))
-    options = {pair.get("name"): pair for pair in reversed(pairs)}
-    if "maintenance-mode" in options and truthy(options["maintenance-mode"].get("value")):
-        yield _undo(EndMaintenance(), options["maintenance-mode"])
-    if "stop-all-resources" in options and truthy(options["stop-all-resources"].get("value")):
-        yield _undo(SetOption("stop-all-resources", "false"), options["stop-all-resources"])
+    settings = Reader(cib, now)
+    if (found := settings.option("maintenance-mode")).is_true:
+        yield _undo(EndMaintenance(), found.pair)
+    if (found := settings.option("stop-all-resources")).is_true:
+        yield _undo(SetOption("stop-all-resources", "false"), found.pair)
 
 
 def _of_tickets(cib: _Element) -> Iterator[Proposal]:

@@ -12,6 +12,7 @@ from typing import Final
 
 from lxml.etree import Element, SubElement, _Element
 
+from crm.cib.settings import Reader
 from crm.policy.excerpt import excerpt
 from crm.policy.model import Primitive
 from crm.policy.related import meters, related
@@ -43,7 +44,7 @@ def connected(cib: _Element, resource: str, now: int, above: int = LARGE) -> _El
     wanted |= {numbers[name] for name in setters_for(cib, now, own) if name in numbers}
     kept = {name for name, each in numbers.items() if each in wanted}
     kept |= {str(each.get("id")) for each in cib.iterfind("configuration/resources//primitive[@class='stonith']")}
-    used = _used(cib, now, kept) if _limits_capacity(cib) else {}
+    used = _used(cib, now, kept) if Reader(cib, now).option("placement-strategy").word != "default" else {}
     copy = excerpt(cib, kept)
     for node in copy.iterfind("configuration/nodes/node"):
         for pair in node.iterfind("utilization/nvpair"):
@@ -65,11 +66,6 @@ def _skeleton(cib: _Element) -> _Element:
                 SubElement(tree, each.tag, id=str(each.get("id")))
     configuration.extend(deepcopy(each) for each in cib.iterfind("configuration/constraints"))
     return copy
-
-
-def _limits_capacity(cib: _Element) -> bool:
-    options = cib.iterfind("configuration/crm_config/cluster_property_set/nvpair[@name='placement-strategy']")
-    return any(pair.get("value") != "default" for pair in options)
 
 
 def _used(cib: _Element, now: int, kept: set[str]) -> dict[tuple[str | None, str | None], int]:

@@ -10,6 +10,7 @@ from typing import Final
 from lxml.etree import _Element
 
 from agents.ports import port_in
+from crm.cib.settings import Reader
 from crm.commands.resources import Cleanup
 from crm.commands.values import SetNodeValue, SetValue
 from crm.policy.explain import Explanation
@@ -211,5 +212,4 @@ def _failures(
 
 def _port(rsc: Primitive, words: str) -> str:
     """Return the port to which a failure refers; "" if there is none."""
-    parameter = rsc.xml.find("instance_attributes/nvpair[@name='port']")
-    return port_in(words, parameter.get("value", "") if parameter is not None else "")
+    return port_in(words, Reader(rsc.xml).parameter(rsc.xml, "port").text)

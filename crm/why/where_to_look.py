@@ -8,6 +8,7 @@ import re
 from pathlib import Path
 from typing import Final
 
+from crm.cib.settings import Reader
 from crm.policy.model import Primitive
 
 _LOG: Final = re.compile(
@@ -20,7 +21,7 @@ _MAX_BYTES: Final = 1_000_000
 
 def where_to_look(rsc: Primitive) -> str:
     """Return the files and the address that the parameters of a resource name; "" if they name none."""
-    given = {str(pair.get("name")): str(pair.get("value")) for pair in rsc.xml.iterfind("instance_attributes/nvpair")}
+    given = Reader(rsc.xml).parameters(rsc.xml)
     found = []
     for name, value in given.items():
         if value.startswith("/") and "log" in name.lower():

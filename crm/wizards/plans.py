@@ -16,6 +16,8 @@ from typing import TYPE_CHECKING
 from agents.postgresql import record
 from agents.postgresql.rules import Mode as Replication
 from agents.preparation.job import Found
+from crm.cib.nvpairs import PARAMETERS
+from crm.cib.settings import Reader
 from crm.editing.configuration import Configuration, ConfigurationError, Mode
 from crm.editing.grammar.statements import LanguageError, parse
 from crm.verbs import fence_reach, secrets
@@ -115,9 +117,10 @@ def _of_values(cib: _Element, given: Mapping[str, str]) -> Iterator[str]:
     for pair in cib.iterfind("configuration/crm_config//nvpair"):
         if (name := pair.get("name")) in (record.PROPERTY.format(identity), f"{identity}_REPL_INFO"):
             yield f"the property {name} belongs to an earlier database; choose another id"
-    for pair in cib.iterfind("configuration/resources//primitive/instance_attributes/nvpair[@name='ip']"):
-        if pair.get("value") == ip:
-            yield f"{next(pair.iterancestors('primitive')).get('id')} already uses {ip}"
+    settings = Reader(cib)
+    for primitive in cib.iterfind("configuration/resources//primitive"):
+        if any(("ip", ip) in each.pairs for each in settings.inherited(primitive, PARAMETERS)):
+            yield f"{primitive.get('id')} already uses {ip}"
 
 
 def _of_servers(found: Mapping[str, Found], primary: str) -> Iterator[str]:

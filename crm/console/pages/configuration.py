@@ -13,6 +13,7 @@ from crm.api.errors import ApiError
 from crm.cib import xml
 from crm.cib.certificates import PREFIX
 from crm.cib.ownership import OF_THE_DAEMONS
+from crm.cib.settings import Reader
 from crm.console.drafts import Draft, current
 from crm.console.forms import cluster, constraints, resources
 from crm.console.forms.pairs import META, PARAMETERS, UTILIZATION
@@ -24,7 +25,6 @@ from crm.editing.configuration import Configuration
 from crm.editing.edited_text import seen_in
 from crm.editing.grammar.words import quote
 from crm.editing.review.dependencies import GROUP, Dependencies
-from crm.policy.settings import Settings
 from crm.verbs import constraint_sentences
 from crm.verbs.lifecycle import is_promotable
 from crm.verbs.secrecy import Secrets
@@ -82,10 +82,10 @@ def _resources(cib: _Element) -> Iterator[tuple[str, int, str, str]]:
 
 def _properties(cib: _Element) -> dict[str, str]:
     """Return the options that somebody has set, with the values that are in effect."""
-    in_effect = Settings(cib)
+    in_effect = Reader(cib)
     names = (pair.get("name", "") for pair in cib.iterfind("configuration/crm_config/*/nvpair"))
     chosen = (name for name in names if name not in OF_THE_DAEMONS and not name.startswith(PREFIX))
-    return {name: value for name in chosen if (value := in_effect.option(name))}
+    return {name: value for name in chosen if (value := in_effect.option(name).given)}
 
 
 def _graph(cib: _Element) -> Markup | None:

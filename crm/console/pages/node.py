@@ -6,6 +6,8 @@ from typing import TYPE_CHECKING
 from urllib.parse import quote
 
 from agents import secrecy
+from crm.cib.nvpairs import PARAMETERS
+from crm.cib.settings import UTILIZATION, Reader
 from crm.console.pages import grid, holds, lookup
 from crm.console.pages.buttons import node_buttons
 from crm.console.pages.resource import said
@@ -34,17 +36,17 @@ class NodePage:
             for each in lookup.everything(status.resources)
             if self._name in each.nodes and not each.children
         ]
-        configured = [
-            each for each in read(target).iterfind("configuration/nodes/node") if each.get("uname") == self._name
-        ]
+        cib = read(target)
+        settings = Reader(cib)
+        configured = [each for each in cib.iterfind("configuration/nodes/node") if each.get("uname") == self._name]
         attributes = [
-            (pair.get("name", ""), secrecy.shown(pair.get("name", ""), pair.get("value", "")))
+            (name, secrecy.shown(name, value))
             for element in configured
-            for pair in element.iterfind("instance_attributes/nvpair")
+            for name, value in settings.all_own(element, PARAMETERS).items()
         ] + [
-            (f"capacity: {pair.get('name', '')}", pair.get("value", ""))
+            (f"capacity: {name}", value)
             for element in configured
-            for pair in element.iterfind("utilization/nvpair")
+            for name, value in settings.all_own(element, UTILIZATION).items()
         ]
         fenced = [each for each in status.fencing if each.target == self._name]
         view = self._html.parts("node.parts.html")

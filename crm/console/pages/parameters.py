@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 from agents import secrecy
 from agents.metadata import PRIVATE_NAMES, SUPPLIED, AgentMetadata, Parameter
+from crm.cib.settings import Reader
 from crm.console.forms.resources import described
 from crm.verbs.secrecy import Secrets
 from crm.verbs.secrets import MARK
@@ -65,7 +66,7 @@ def of_resource(element: etree._Element | None) -> list[Setting]:
     """Return the parameters of a primitive; none for groups and clones."""
     if element is None:
         return []
-    given = {pair.get("name", ""): pair.get("value", "") for pair in element.iterfind("instance_attributes/nvpair")}
+    given = Reader(element).parameters(element)
     declared = Secrets(element.getroottree().getroot()).declared(element.get("id", ""))
     return list(settings(given, described(element), declared))
 

@@ -9,6 +9,8 @@ from lxml import etree
 
 from crm.cib import xml
 from crm.cib.history import is_pending
+from crm.cib.nvpairs import PARAMETERS
+from crm.cib.settings import Reader
 from crm.controller import properties
 
 _BY_ID: Final = etree.XPath("*[@id=$identity][1]")
@@ -53,14 +55,11 @@ def transient_attributes(document: etree._Element, node_id: str) -> dict[str, st
     return {nvpair.get("name", ""): nvpair.get("value", "") for nvpair in nvpairs(state)}
 
 
-def permanent_attributes(document: etree._Element, node_id: str) -> dict[str, str]:
-    """Return the permanent attributes of a node by name. Rules in the CIB are not evaluated."""
+def permanent_attributes(document: etree._Element, node_id: str, now: int) -> dict[str, str]:
+    """Return the permanent attributes of a node by name. `now`: the time at which rules must hold."""
     for node in xml.elements(xml.section(document, "nodes"), "node"):
         if node.get("id") == node_id:
-            pairs = (
-                pair for holder in node.iterchildren("instance_attributes") for pair in holder.iterchildren("nvpair")
-            )
-            return {pair.get("name", ""): pair.get("value", "") for pair in pairs}
+            return Reader(document, now).all_own(node, PARAMETERS)
     return {}
 
 

@@ -19,6 +19,7 @@ from crm.cib.operations import Kind, Operation
 from crm.controller import remote, status
 from crm.controller.messages import Changes
 from crm.daemon.access import Visitor, user_of
+from crm.daemon.clock import epoch_s
 from crm.daemon.methods.base import NodeMethods
 
 
@@ -154,7 +155,7 @@ class AttributeMethods(NodeMethods):
                 continue
             values: dict[str, str | None] = {}
             if lifetime != "reboot":
-                values.update(status.permanent_attributes(document, identity))
+                values.update(status.permanent_attributes(document, identity, epoch_s()))
             if lifetime != "forever":
                 values.update(status.transient_attributes(document, identity))
                 if call.boolean("held") and visitor.reads_everything:

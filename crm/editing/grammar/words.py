@@ -5,8 +5,9 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from crm.cib.values import FALSE
+
 INFINITY: Final = "INFINITY"
-_FALSE: Final = ("false", "no", "off", "0", "n")
 BOOLEANS: Final = ("true", "false", "yes", "no", "on", "off", "1", "0", "y", "n")
 _PLAIN = re.compile(r"[\w.-]+\Z")
 _ID = re.compile(r"[^\W\d][\w.-]*\Z")
@@ -26,7 +27,7 @@ def quote(text: str) -> str:
 def boolean(text: str) -> str:
     """Return a boolean attribute as true or false, as the schemas require. Other texts are returned unchanged."""
     small = text.lower()
-    return text if small not in BOOLEANS else "false" if small in _FALSE else "true"
+    return text if small not in BOOLEANS else "false" if small in FALSE else "true"
 
 
 def attribute(name: str, value: str) -> str:

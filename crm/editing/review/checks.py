@@ -25,7 +25,10 @@ from agents.metadata import AgentMetadata
 from agents.paths import SHIPPED_ALERTS
 from agents.types import AgentId
 from crm.cib import verify, xml
+from crm.cib.dates import DEFAULT_TIMEOUT_MS
+from crm.cib.nvpairs import PARAMETERS
 from crm.cib.report import ReportItem, Severity
+from crm.cib.settings import Reader
 from crm.editing.catalogue import Catalogue, UnknownAgentError, agent_of
 from crm.editing.configuration import Configuration
 from crm.editing.review import lock_manager, self_starting, unreached
@@ -36,8 +39,6 @@ from crm.verbs import fence_devices, lifecycle
 _DURATION_ATTRIBUTE: Final = "timeout"
 MAX_DECIDED: Final = 500
 """Maximum number of resources for which the policy engine runs at each change."""
-DEFAULT_MS: Final = 20_000
-"""Default timeout of an operation in milliseconds, as in Pacemaker."""
 
 
 def check(configuration: Configuration, catalogue: Catalogue | None = None) -> list[ReportItem]:
@@ -153,10 +154,7 @@ def check_agents(
 
 def _default_ms(root: etree._Element) -> int:
     """Return the timeout in milliseconds of operations that have none."""
-    for pair in root.iterfind("configuration/op_defaults/meta_attributes/nvpair"):
-        if pair.get("name") == "timeout":
-            return milliseconds(pair.get("value")) or DEFAULT_MS
-    return DEFAULT_MS
+    return milliseconds(Reader(root).defaults("op_defaults").get("timeout")) or DEFAULT_TIMEOUT_MS
 
 
 def _timeouts(element: etree._Element, source: etree._Element) -> dict[str, int | None]:
@@ -217,11 +215,9 @@ def _parameters(element: etree._Element, source: etree._Element, found: AgentMet
     A missing parameter is not reported for a template, because its primitives may add it. It is not reported either if
     some parameters are defined elsewhere.
     """
-    given: dict[str, str] = {}
-    for holder in dict.fromkeys((source, element)):
-        for pair in holder.iterfind("instance_attributes/nvpair"):
-            if pair.get("name") is not None:
-                given[pair.get("name", "")] = pair.get("value", "")
+    # A rule may make any set apply, so each of them is checked.
+    sets = Reader(source).sets(element, PARAMETERS)
+    given = {name: value for each in reversed(sets) for name, value in each.pairs}
     partial = element.tag == "template" or any(
         part.get("id-ref") for part in element.iter("instance_attributes", "nvpair")
     )

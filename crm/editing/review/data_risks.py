@@ -20,12 +20,12 @@ from typing import Final
 from lxml import etree
 
 from agents.durations import milliseconds
+from crm.cib.settings import Reader
 from crm.editing.review import exclusive
 from crm.editing.review.advice import Advice, some
 from crm.editing.review.collisions import collisions
 from crm.editing.review.replicated import replicated
 from crm.editing.review.values import value_of, values
-from crm.policy.settings import Settings
 from crm.policy.values import truthy
 from crm.verbs.fence_reach import not_fenceable, without_device
 
@@ -108,10 +108,10 @@ def _not_fenced(cib: etree._Element) -> Iterator[Advice]:
 
 def _not_watched(cib: etree._Element) -> Iterator[Advice]:
     """Warn about resources without a recurring monitor. All of them are in one piece of advice."""
-    templates = {each.get("id"): each for each in cib.iterfind("configuration/resources/template")}
+    settings = Reader(cib)
     names = []
     for primitive in cib.iterfind("configuration/resources//primitive"):
-        definition = templates.get(primitive.get("template"), primitive)
+        definition = settings.definition(primitive)
         operations = [*primitive.iterfind("operations/op"), *definition.iterfind("operations/op")]
         watched = any(
             op.get("name") == "monitor" and milliseconds(op.get("interval")) and truthy(op.get("enabled") or "true")
@@ -176,7 +176,7 @@ def _cannot_migrate(cib: etree._Element) -> Iterator[Advice]:
 
 def _allowed_nowhere(cib: etree._Element) -> Iterator[Advice]:
     """Warn about resources that no location constraint allows anywhere in an opt-in cluster."""
-    if truthy(Settings(cib).option("symmetric-cluster") or "true"):
+    if Reader(cib).option("symmetric-cluster").is_true:
         return
     constraints = list(cib.iterfind("configuration/constraints/rsc_location"))
     if any(each.get("rsc-pattern") for each in constraints):
@@ -205,9 +205,8 @@ def _allowed_nowhere(cib: etree._Element) -> Iterator[Advice]:
 
 def _split_brain(cib: etree._Element) -> Iterator[Advice]:
     """Warn if both halves of a split cluster would run all resources, because quorum is ignored and fencing is off."""
-    settings = Settings(cib)
-    fencing = truthy(settings.option("fencing-enabled") or "true")
-    if fencing or (settings.option("no-quorum-policy") or "").lower() != "ignore":
+    settings = Reader(cib)
+    if settings.option("fencing-enabled").is_true or settings.option("no-quorum-policy").word != "ignore":
         return
     agents = {(each.get("provider"), each.get("type")) for each in cib.iterfind("configuration/resources//primitive")}
     # An import of keepalived has only these, and VRRP has no quorum either. The warning comes with the first service.

@@ -18,6 +18,7 @@ from lxml import etree
 
 from crm.cib import xml
 from crm.cib.clones import is_unique
+from crm.cib.connections import containers
 from crm.cib.options import CLONE_META, CLUSTER_PROPERTIES, OPERATION_META, RESOURCE_META, known
 from crm.cib.report import ReportItem, Severity
 from crm.editing.review.values import values
@@ -43,7 +44,7 @@ def _nodes(root: etree._Element) -> Iterator[ReportItem]:
     if not names:
         return  # The configuration may be for a cluster that does not exist yet.
     names |= {each.get("id", "") for each in root.iter("primitive") if each.get("type") == "remote"}
-    names |= {pair.get("value", "") for pair in root.iter("nvpair") if pair.get("name") == "remote-node"}
+    names |= set(containers(root))
     small = {name.lower() for name in names}
     bundles = {each.get("id", "") for each in root.iter("bundle")}
     for location in xml.elements(xml.section(root, "constraints"), "rsc_location"):

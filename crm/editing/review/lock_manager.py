@@ -9,6 +9,7 @@ from lxml import etree
 
 from crm.cib import xml
 from crm.cib.report import ReportItem, Severity
+from crm.cib.settings import Reader
 
 DAEMONS: Final = frozenset(("DLM", "controld", "dlm", "dlm.service", "lvmlockd", "clvm", "o2cb"))
 """Agents and units whose daemons need corosync itself."""
@@ -18,15 +19,11 @@ SHARED_VOLUMES: Final = frozenset(("lvmlockd", "clvmd"))
 
 def users(root: etree._Element) -> Iterator[tuple[etree._Element, str]]:
     """Yield each primitive that needs corosync, with a sentence that says why."""
-    templates = {each.get("id"): each for each in root.iterfind("configuration/resources/template")}
+    settings = Reader(root)
     for primitive in root.iterfind("configuration/resources//primitive"):
-        source = templates.get(primitive.get("template"), primitive)
-        name, kind = primitive.get("id"), source.get("type")
-        values = {
-            pair.get("name"): pair.get("value", "").lower()
-            for holder in (source, primitive)
-            for pair in holder.iterfind("instance_attributes/nvpair")
-        }
+        name, kind = primitive.get("id"), settings.definition(primitive).get("type")
+        given = settings.parameters(primitive) if kind in ("Filesystem", "LVM-activate") else {}
+        values = {key: value.lower() for key, value in given.items()}
         needs = "it needs DLM, and DLM needs corosync"
         if kind in DAEMONS:
             yield primitive, f"{name} ({kind}) needs corosync itself"

@@ -15,6 +15,7 @@ from agents.types import Standard
 from agents.unit_triggers import self_starting
 from crm.cib import xml
 from crm.cib.report import ReportItem, Severity
+from crm.cib.settings import Reader
 from crm.verbs.agents import is_node, node_paths
 
 _UNITS_OF_OCF: Final[Mapping[str, tuple[str, ...]]] = {
@@ -47,10 +48,10 @@ def find(root: etree._Element, only: Collection[str] | None = None) -> Iterator[
     """
     if not is_node():
         return
-    templates = {each.get("id"): each for each in root.iterfind("configuration/resources/template")}
+    settings = Reader(root)
     units: dict[str, etree._Element] = {}
     for element in root.iterfind("configuration/resources//primitive"):
-        source = templates.get(element.get("template"), element)
+        source = settings.definition(element)
         cloned = next(element.iterancestors("clone", "master", "bundle"), None) is not None
         if cloned or (only is not None and element.get("id") not in only):
             continue

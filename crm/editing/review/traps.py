@@ -40,7 +40,6 @@ if TYPE_CHECKING:
 
 MAX_RESOURCES: Final = 500
 """Maximum number of resources. In larger clusters it takes too long to find resources without a node."""
-DEFAULT_MS: Final = 20_000
 NEARLY: Final = 0.8
 """Part of its timeout that an operation may take without advice."""
 _NAMED: Final = ("rsc", "with-rsc", "first", "then")

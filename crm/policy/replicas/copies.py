@@ -11,6 +11,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from functools import cached_property
 
+from crm.cib.settings import Reader
 from crm.policy.model import Clone, ClusterState, Node, Primitive, Resource
 from crm.policy.replicas import drbd_bans, drbd_states, postgresql, records
 from crm.policy.replicas.drbd_bans import DrbdBan
@@ -67,10 +68,8 @@ class Copies:
     @cached_property
     def last_primary(self) -> Node | None:
         """The node that the agent of Redis, MariaDB or MySQL has promoted last, according to its cluster property."""
-        for pair in self.state.cib.iterfind("configuration/crm_config/cluster_property_set/nvpair"):
-            if pair.get("name") == f"{self.name}_REPL_INFO":
-                return self.state.nodes_by_name.get(pair.get("value", "").partition("|")[0].lower())
-        return None
+        record = Reader(self.state.cib, self.state.now).option(f"{self.name}_REPL_INFO").text
+        return self.state.nodes_by_name.get(record.partition("|")[0].lower())
 
     @cached_property
     def bans(self) -> list[DrbdBan]:

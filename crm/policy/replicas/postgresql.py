@@ -10,6 +10,7 @@ from collections.abc import Collection
 from typing import Final
 
 from agents.postgresql.record import MEANINGS, PROPERTY, TAKE_OVER, Condition, Record, parse
+from crm.cib.settings import Reader
 from crm.policy.model import ClusterState, Node
 from crm.policy.replicas.records import MEASURED, Progress, Reading
 
@@ -18,8 +19,8 @@ STARVED: Final = "with replication=strict, it acknowledges no write until a stan
 
 def record_of(state: ClusterState, name: str) -> Record | None:
     """Return the record of the primitive with this id."""
-    pairs = state.cib.iterfind("configuration/crm_config/cluster_property_set/nvpair")
-    return next((parse(pair.get("value", "")) for pair in pairs if pair.get("name") == PROPERTY.format(name)), None)
+    text = Reader(state.cib, state.now).option(PROPERTY.format(name)).given
+    return None if text is None else parse(text)
 
 
 def reading(state: ClusterState, name: str, node: Node) -> Reading:

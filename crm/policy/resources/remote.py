@@ -15,6 +15,8 @@ from typing import TYPE_CHECKING
 
 from lxml import etree
 
+from crm.cib.options import RESOURCE_META
+from crm.cib.settings import literal_meta
 from crm.policy.model import Kind, NodeKind, Primitive
 from crm.policy.nodes import add_node, find_node
 from crm.policy.values import truthy
@@ -55,11 +57,7 @@ def _ensure_node(state: ClusterState, name: str) -> None:
 
 
 def _guest_connection(state: ClusterState, section: _Element, element: _Element) -> Iterable[_Element]:
-    literal = {
-        pair.get("name"): pair.get("value")
-        for sets in element.iterchildren("meta_attributes")
-        for pair in sets.iterchildren("nvpair")
-    }
+    literal = literal_meta(element)
     name = literal.get("remote-node")
     if not name:
         return
@@ -72,7 +70,7 @@ def _guest_connection(state: ClusterState, section: _Element, element: _Element)
         container=element.get("id", ""),
         migrate=literal.get("remote-allow-migrate"),
         managed=literal.get("is-managed"),
-        start_timeout=literal.get("remote-connect-timeout") or "60s",
+        start_timeout=literal.get("remote-connect-timeout") or RESOURCE_META["remote-connect-timeout"].default,
         address=literal.get("remote-addr"),
         port=literal.get("remote-port"),
     )

@@ -14,6 +14,7 @@ from typing import Any
 
 from lxml import etree
 
+from crm.cib.settings import Reader
 from crm.shell.session import ShellError
 from crm.verbs.quorum import policy_of, without_quorum
 from crm.verbs.quorum import standing as votes_of
@@ -51,10 +52,7 @@ class Question:
 
 def consequences(cib: etree._Element) -> Consequences:
     """Return `no-quorum-policy` and whether fencing is enabled, from the CIB or by default."""
-    from crm.policy.settings import Settings
-
-    fencing = Settings(cib).option("fencing-enabled") or "true"
-    return Consequences(policy_of(cib), fencing.lower() in ("true", "yes", "on", "1", "y"))
+    return Consequences(policy_of(cib), Reader(cib).option("fencing-enabled").is_true)
 
 
 # --- the current state ----------------------------------------------------------------------------------------------

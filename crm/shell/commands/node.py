@@ -15,6 +15,8 @@ from crm.api import errors
 from crm.api.errors import ApiError
 from crm.api.node_names import spelled
 from crm.cib import connections, xml
+from crm.cib.nvpairs import PARAMETERS
+from crm.cib.settings import Reader
 from crm.commands import nodes as commands
 from crm.commands.apply import apply
 from crm.commands.costs import EVERYTHING
@@ -214,8 +216,7 @@ def _in_crmsh_words(cib: etree._Element, nodes: Iterable[NodeStatus], wanted: st
         kind = "member" if element is None else element.get("type") or "member"
         kind = "remote" if node.name in remote else kind
         lines.append(f"{node.name}({node.id}): {kind}{'' if node.state != 'offline' else '(offline)'}")
-        pairs = () if element is None else element.iterfind("instance_attributes/nvpair")
-        values = ((pair.get("name", ""), pair.get("value", "")) for pair in pairs)
+        values = () if element is None else Reader(cib).all_own(element, PARAMETERS).items()
         shown = " ".join(pair_text(name, secrecy.shown(name, value)) for name, value in values)
         lines += [f"\t{shown}"] if shown else []
     return lines

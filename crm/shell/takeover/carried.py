@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from lxml import etree
 
 from crm.api.errors import ApiError
+from crm.cib.settings import Reader
 from crm.shell.takeover.guard import FREE
 from crm.verbs import attributes, tickets
 
@@ -40,9 +41,7 @@ def of(cib: etree._Element) -> Carried:
     granted = {ticket.id: dict(ticket.attributes) for ticket in tickets.tickets_in(cib) if ticket.attributes}
     found: dict[str, dict[str, str]] = {}
     for state in cib.iterfind("status/node_state"):
-        pairs = {
-            str(pair.get("name")): str(pair.get("value", "")) for pair in state.iterfind("transient_attributes//nvpair")
-        }
+        pairs = Reader(cib).transient(state)
         kept = {name: value for name, value in pairs.items() if name not in OF_A_MANAGER and not name.startswith("#")}
         if kept:
             found[str(state.get("uname"))] = kept

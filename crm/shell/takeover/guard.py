@@ -14,6 +14,8 @@ from typing import Any, Final
 
 from lxml import etree
 
+from crm.cib.nvpairs import OPTIONS
+from crm.cib.settings import Reader
 from crm.config import Config
 from crm.shell.cluster.service import may_run
 from crm.shell.session import ShellError
@@ -33,8 +35,7 @@ def is_alone(cib: etree._Element, settings: Mapping[str, str]) -> bool:
     """
     if settings.get("SBD_DEVICE") or any(True for _ in _disks(cib)):
         return False
-    options = {pair.get("name"): str(pair.get("value", "")).lower() for pair in _options(cib)}
-    return options.get("have-watchdog") == "true" or timeout(cib) != ""
+    return Reader(cib).option("have-watchdog").is_true or timeout(cib) != ""
 
 
 def section(settings: Mapping[str, str]) -> dict[str, Any]:
@@ -48,7 +49,7 @@ def section(settings: Mapping[str, str]) -> dict[str, Any]:
 
 def timeout(cib: etree._Element) -> str:
     """Return the time after which Pacemaker relies on SBD; an empty text if it never does."""
-    values = (str(pair.get("value", "")) for pair in _options(cib) if pair.get("name") in TIMEOUTS)
+    values = Reader(cib).possible(cib.find("configuration/crm_config"), OPTIONS, *TIMEOUTS)
     return next(filter(_counts, values), "")
 
 

@@ -8,9 +8,12 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from lxml import etree
+
 from crm import config as configuration
 from crm.api.client import COMMANDS_FOLDER, socket_path
 from crm.cib import xml
+from crm.cib.settings import Reader
 from crm.editing.configuration import Mode
 from crm.shell.cluster import service, setup
 from crm.shell.cluster.daemons import await_end, bring_up, running_processes
@@ -100,6 +103,10 @@ def without_sbd(folder: Path) -> bool:
     return False
 
 
+def _in_maintenance(cib: etree._Element) -> bool:
+    return Reader(cib).option("maintenance-mode").is_true
+
+
 def switch(shell: Shell, folder: Path, node: str) -> str:
     """Stop Pacemaker on this node, start Vigil, and put its commands in the place of Pacemaker's.
 
@@ -110,12 +117,8 @@ def switch(shell: Shell, folder: Path, node: str) -> str:
     reason = service.why_not()
     if reason:
         raise ShellError(f"{reason}; a takeover works on nodes whose services systemd runs")
-    if pacemaker.is_running():
-        options = {
-            pair.get("name"): pair.get("value") for pair in pacemaker.cib().iterfind("configuration/crm_config//nvpair")
-        }
-        if options.get("maintenance-mode") != "true":
-            raise ShellError("the Pacemaker cluster is not in maintenance mode: begin with  crm takeover detach")
+    if pacemaker.is_running() and not _in_maintenance(pacemaker.cib()):
+        raise ShellError("the Pacemaker cluster is not in maintenance mode: begin with  crm takeover detach")
 
     def begin() -> None:
         pacemaker.stop_here()
@@ -218,8 +221,7 @@ def back(shell: Shell, folder: Path) -> list[str]:
         raise ShellError("Pacemaker is not installed here; first:  apt-get install pacemaker pacemaker-cli-utils")
     if runs:
         cib = shell.session.query_cib()
-        options = {pair.get("name"): pair.get("value") for pair in cib.iterfind("configuration/crm_config//nvpair")}
-        if options.get("maintenance-mode") != "true" and cib.find("configuration/resources/*") is not None:
+        if not _in_maintenance(cib) and cib.find("configuration/resources/*") is not None:
             raise ShellError("first, once:  crm maintenance on     (else this node's services would be stopped)")
         if cib.find("configuration/resources/*") is not None:
             known = carried.of(cib)

@@ -9,9 +9,9 @@ from typing import Any, Final
 
 from agents.types import OcfCode
 from crm.cib import xml
+from crm.cib.settings import Reader
 from crm.policy.constraints.read import read_constraints
 from crm.policy.model import ClusterState, HistoryEntry, LrmResource, Node, Primitive, Resource, Role
-from crm.policy.settings import Settings
 
 _NOT_SHOWN: Final = ("#", "fail-count-", "last-failure-", "shutdown", "terminate", "standby")
 _DAY_MS: Final = 86_400_000
@@ -49,7 +49,7 @@ def duration(milliseconds: int) -> str:
 
 def option(state: ClusterState, name: str) -> str:
     """Return a cluster option, such as `dc-version`; "" if it is not set."""
-    return Settings(state.cib, state.now).option(name) or ""
+    return Reader(state.cib, state.now).option(name).given or ""
 
 
 def mixed_versions(state: ClusterState) -> bool:
@@ -113,7 +113,7 @@ def connectivity(rsc: Primitive) -> tuple[str, int]:
     """
     if rsc.xml.get("type") not in ("ping", "pingd"):
         return "", 0
-    given = {pair.get("name", ""): pair.get("value", "") for pair in rsc.xml.iterfind("instance_attributes/nvpair")}
+    given = Reader(rsc.xml).parameters(rsc.xml)
     multiplier = given.get("multiplier", "1")
     each = int(multiplier) if multiplier.isdigit() else 1
     return given.get("name", "pingd"), each * len(given.get("host_list", "").split())

@@ -7,6 +7,7 @@ from typing import Final
 
 from lxml import etree
 
+from crm.cib.settings import Reader
 from crm.commands.values import SetValue
 from crm.verbs.status.remedy import Layout, Step
 
@@ -46,8 +47,9 @@ def missing_address(entry: etree._Element) -> str:
 
 def _in_no_network(entry: etree._Element, name: str) -> str:
     """Return the repair if the address of a resource fits no network of its node. Netmask and address may be wrong."""
-    path = f"configuration/resources//primitive[@id='{name}']/instance_attributes/nvpair"
-    given = {pair.get("name"): pair.get("value") or "" for pair in entry.getroottree().getroot().iterfind(path)}
+    settings = Reader(entry)
+    primitive = settings.resolve("primitive", name)
+    given = {} if primitive is None else settings.parameters(primitive)
     mask = given.get("cidr_netmask")
     if not given.get("ip") or not mask:
         return ""
@@ -62,10 +64,11 @@ def _in_no_network(entry: etree._Element, name: str) -> str:
 
 def _sets(primitive: etree._Element) -> str:
     """Return the address that a resource sets; "" for other resources."""
-    if not (primitive.get("type") or "").startswith(("IPaddr", "IPv6addr")):
+    settings = Reader(primitive)
+    if not (settings.definition(primitive).get("type") or "").startswith(("IPaddr", "IPv6addr")):
         return ""
-    pairs = primitive.iterfind("instance_attributes/nvpair")
-    return next(((pair.get("value") or "").partition("/")[0] for pair in pairs if pair.get("name") in _PARAMETERS), "")
+    given = settings.parameters(primitive)
+    return next((value.partition("/")[0] for name, value in given.items() if name in _PARAMETERS), "")
 
 
 def _set_by_none(name: str, address: str, setters: dict[str, etree._Element]) -> str:
