@@ -55,6 +55,7 @@ _REMARKED: Final = frozenset(
     )
 )
 """Methods that change something other than the configuration. The reason for such a change is recorded separately."""
+_AS_USER: Final = "as_user"
 _CHUNK = 256 * 1024
 
 
@@ -128,6 +129,21 @@ class Client:
         return {"reason": reason} if answer and answer.get("takes_reason") else {}
 
     def _exchange(self, method: str, params: dict[str, Any]) -> Any:
+        user = acting_user()
+        try:
+            return self._ask(method, {**params, _AS_USER: user or params.get(_AS_USER)})
+        except ApiError as error:
+            return self._ask(method, self._for_older_daemon(error, user, method, params))
+
+    def _for_older_daemon(self, error: ApiError, user: str, method: str, params: dict[str, Any]) -> dict[str, Any]:
+        """Return the parameters for a second try if the daemon does not know `as_user`. Raise any other error."""
+        if not user or not any(item.code == "unknown-parameter" and item.element == _AS_USER for item in error.items):
+            raise error
+        from crm.api import older_daemon  # It loads lxml, and is needed only during an upgrade.
+
+        return older_daemon.parameters(self._ask, user, method, params)
+
+    def _ask(self, method: str, params: dict[str, Any]) -> Any:
         self._begin(self.timeout_s)
         request = self._send(method, params)
         while True:
@@ -140,6 +156,13 @@ class Client:
 
         The connection then belongs to the subscription, and `close()` ends both.
         """
+        user = acting_user()
+        try:
+            yield from self._events(method, {**params, _AS_USER: user or params.get(_AS_USER)})
+        except ApiError as error:
+            yield from self._events(method, self._for_older_daemon(error, user, method, params))
+
+    def _events(self, method: str, params: dict[str, Any]) -> Iterator[Any]:
         self._begin(self.timeout_s)
         request = self._send(method, params)
         self._begin(None)
@@ -177,8 +200,6 @@ class Client:
     def _send(self, method: str, params: dict[str, Any]) -> int:
         self._last_id += 1
         given = {key: value for key, value in params.items() if value is not None}
-        if user := acting_user():
-            given["as_user"] = user
         frame = wire.encode({"id": self._last_id, "method": method, "params": given})
         connection = self._connect()
         self._limit(connection)

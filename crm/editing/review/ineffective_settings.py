@@ -49,7 +49,7 @@ def _nodes(root: etree._Element) -> Iterator[ReportItem]:
     bundles = {each.get("id", "") for each in root.iter("bundle")}
     for location in xml.elements(xml.section(root, "constraints"), "rsc_location"):
         given = [location.get("node")]
-        given += [each.get("value") for each in location.iter("expression") if _is_name(each)]
+        given += [term.get("value") for term in location.iter("expression") if _is_name(term)]
         for name in filter(None, given):
             replica = _REPLICA.match(name)
             if name.lower() in small or (replica is not None and replica[1] in bundles):

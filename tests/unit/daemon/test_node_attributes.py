@@ -51,7 +51,7 @@ class _Node:
         asyncio.run(AttributeMethods(self).update(call))  # type: ignore[arg-type]
 
     def permanent(self) -> dict[str, str]:
-        return status.permanent_attributes(self.cib.document, "1")
+        return status.permanent_attributes(self.cib.document, "1", 0)
 
 
 def test_an_attribute_does_not_recreate_a_removed_node() -> None:
