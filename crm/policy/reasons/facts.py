@@ -103,7 +103,7 @@ def _facts_of(state: ClusterState, rule: _Element, context: Context, node: Node)
     if not passes(rule, context):
         return []
     found: list[str] = []
-    compared = {each.get("attribute") for each in rule.iter("expression") if each.get("value") is not None}
+    compared = {term.get("attribute") for term in rule.iter("expression") if term.get("value") is not None}
     for condition in rule.iterchildren("rule", "expression", "date_expression"):
         if condition.tag == "rule":
             found += _facts_of(state, condition, context, node)

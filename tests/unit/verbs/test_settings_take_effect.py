@@ -82,7 +82,8 @@ def test_an_option_with_two_names_is_one_value(write: Writer) -> None:
         target = DocumentTarget(cib, check=False)
         for name in (first, second):
             assert attributes.every(target, attributes.option(name)) == [(name, "1")]
-            assert property_value(Configuration(cib), name) == properties.option(cib, name) == "1"
+            assert properties.option(cib, name) == "1"
+            assert property_value(Configuration(cib), name) == properties.setting(cib, name).text
         assert seen(cib).options.fencing_enabled
         attributes.delete(target, attributes.option(first))
         assert properties.option(cib, second) is None
