@@ -57,6 +57,8 @@ def standing(node: Node) -> forecast.Standing:
         frozenset(seen),
         silent=frozenset(node_id for node_id, row in rows.items() if row.flags & RowFlag.TIE_BREAKER_SILENT),
         excused=node.evidence.excused,
+        off=node.membership.voters.off,
+        would_wait=frozenset(node.config.votes if node.membership.last_node.would_wait else ()),
     )
 
 

@@ -61,7 +61,7 @@ from messaging.persist import LastQuorumFile, StateStore
 from messaging.state_writer import StateWriter
 from messaging.tiebreak import kinds
 from messaging.tiebreak.preference import Prefer
-from messaging.types import RisksChanged
+from messaging.types import ConfirmedOff, RisksChanged
 from messaging.watchdog import Watchdog
 from messaging.watchdog_core import Health, presumed_ms
 from messaging.witness_probe import WitnessProbe
@@ -398,6 +398,9 @@ class Daemon:
                 return self._reload_nodes()
             case "quorum.change":
                 return self._change_quorum(parameters)
+            case "node.off":
+                self._handle(ConfirmedOff.read(parameters))
+                return {}
             case "weight.set":
                 self._node.weight = max(0, int(parameters.get("weight", 0)))
                 return {}

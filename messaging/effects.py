@@ -12,7 +12,7 @@ from typing import Final
 from messaging.config import MessagingConfig
 from messaging.network_state import Finding
 from messaging.quorum import Roll, Wish
-from messaging.types import MessagingEvent, View, ViewId
+from messaging.types import ConfirmedOff, MessagingEvent, View, ViewId
 
 # --- events ---------------------------------------------------------------------------------------------------------
 
@@ -173,6 +173,7 @@ Event = (
     | WishMade
     | Relisted
     | WaitingEnded
+    | ConfirmedOff
     | LeaveRequested
 )
 
@@ -181,18 +182,20 @@ Event = (
 
 @dataclass(frozen=True, slots=True)
 class Durable:
-    """The state that survives a restart of the daemon. A reboot only resets `seen_all`.
+    """The state that survives a restart of the daemon. A reboot only resets `seen_all` and `other_off`.
 
     `sequence_ceiling`: an upper limit of the view numbers so far.
     `roll` is the electorate on which the members of a view agreed; None while it is that of the configuration.
     `electors` has the ids, votes and expected votes of the configuration at that time. If an operator changes them, the
     new ones count.
+    `other_off`: the id of the other of two nodes if it is known to be off (`messaging.last_node`), or 0.
     """
 
     sequence_ceiling: int
     seen_all: bool
     roll: Roll | None = None
     electors: tuple[int, ...] = ()
+    other_off: int = 0
 
 
 @dataclass(frozen=True, slots=True)

@@ -90,7 +90,7 @@ class Evidence:
         answer is stored.
         """
         present, part = self._membership.phase is not Phase.LEFT, self._matrix.part()
-        network = (self._state.looking, self._state.cut_off, refused)
+        network = (self._state.looking, self._state.cut_off, refused, self._membership.last_node.off)
         circumstances = (present, part, gone, view, self._membership.roll, weight, self._config, network)
         if self._surroundings is None or self._surroundings[0] != circumstances:
             found = self._look_around(view, present, part, gone, weight, refused)
@@ -130,6 +130,7 @@ class Evidence:
             weight=weight,
             claimants=claimants,
             refused=refused,
+            last=bool(self._membership.last_node.off),
         )
 
     def _needs(self, flags: dict[int, int]) -> bool:
@@ -137,7 +138,8 @@ class Evidence:
         return self._verdict(flags, evidence=True) and not self._verdict(flags, evidence=False)
 
     def _verdict(self, flags: dict[int, int], *, evidence: bool) -> bool:
+        # The last node still takes the tie-breaker, so that a node that is unblocked by mistake cannot get it.
         bit = RowFlag.EVIDENCE if evidence else 0
         return self._membership.voters.verdict(
-            {each: flag & ~RowFlag.EVIDENCE | bit for each, flag in flags.items()}
+            {each: flag & ~RowFlag.EVIDENCE | bit for each, flag in flags.items()}, contested=True
         ).quorate

@@ -12,7 +12,7 @@ its rule names the side. Ping targets, and a disk without `master_wins`, may be 
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, fields, replace
 from typing import Any
 
@@ -22,6 +22,7 @@ from messaging.tiebreak import preference
 from messaging.tiebreak.preference import Contender, Prefer
 from messaging.types import ViewId
 
+PING = "ping"
 QDISK = "qdisk"
 _NEXT = ViewId(1 << 62, 0)
 
@@ -33,7 +34,8 @@ class Standing:
     `seen_all`: nodes that no longer wait for the others. `holder`: the master of a quorum disk. `vote`: the nodes with
     the arbiter's vote. `weights`: the priorities of what the nodes run, if they decide. `silent`: nodes whose
     tie-breaker does not answer now. `excused`: no node reaches the ping target although all are together, so each side
-    continues without it.
+    continues without it. `off`: nodes that are known to be off. `would_wait`: nodes that would be known to be off after
+    a goodbye or a fencing (`messaging.last_node`).
     """
 
     votes: Mapping[int, int]
@@ -46,6 +48,12 @@ class Standing:
     vote: frozenset[int] = frozenset()
     silent: frozenset[int] = frozenset()
     excused: bool = False
+    off: frozenset[int] = frozenset()
+    would_wait: frozenset[int] = frozenset()
+
+    def after_departure(self, gone: Iterable[int]) -> Standing:
+        """Return the state after these nodes have said goodbye, or were switched off by the others."""
+        return replace(self, off=self.off | self.would_wait.intersection(gone))
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,13 +72,15 @@ class Side:
 
 def whole(votes: Mapping[int, int], expected: int, rules: Rules) -> Standing:
     """Return the state of a healthy cluster: all nodes have seen each other, and nobody has changed the electorate."""
-    return Standing(votes, expected, rules, quorum.configured(votes, expected), frozenset(votes))
+    would_wait = frozenset(votes if quorum.is_waiting_pair(votes, rules) else ())
+    return Standing(votes, expected, rules, quorum.configured(votes, expected), frozenset(votes), would_wait=would_wait)
 
 
 def forecast(
     standing: Standing, sides: Sequence[frozenset[int]], evidence: frozenset[int] | None = None
 ) -> tuple[Side, ...]:
     """Return the forecast for each side. `evidence`: the nodes that see the ping target; None if that is unknown."""
+    standing = replace(standing, off=standing.off.difference(*sides))  # a node in a side has come back
     blind = [_verdict(standing, members, evidence=False) for members in sides]
     seeing = [_verdict(standing, members, evidence=True) for members in sides]
     asks = [not without.quorate and with_it.quorate for without, with_it in zip(blind, seeing, strict=True)]
@@ -94,7 +104,8 @@ def keeps_quorum(standing: Standing, staying: frozenset[int]) -> Verdict:
 
     The forecast assumes that the tie-breaker gives evidence, unless no remaining node reaches it.
     """
-    return _verdict(standing, staying, evidence=standing.excused or not staying <= standing.silent)
+    after = standing.after_departure(standing.seen_all - staying)
+    return _verdict(after, staying, evidence=standing.excused or not staying <= standing.silent)
 
 
 def keeps_quorum_without(standing: Standing, staying: frozenset[int], removed: int, *, evidence: bool) -> Verdict:
@@ -116,6 +127,7 @@ def _verdict(standing: Standing, members: frozenset[int], *, evidence: bool) -> 
         standing.rules,
         seen_all=bool(members & standing.seen_all),
         evidence=evidence,
+        off=standing.off,
     )
 
 
@@ -205,6 +217,8 @@ def standing_document(standing: Standing) -> dict[str, Any]:
         "weights": {str(node_id): weight for node_id, weight in standing.weights.items()},
         "silent": sorted(standing.silent),
         "excused": standing.excused,
+        "off": sorted(standing.off),
+        "would_wait": sorted(standing.would_wait),
     }
 
 
@@ -225,6 +239,8 @@ def read_standing(document: dict[str, Any]) -> Standing:
         frozenset(document["vote"]),
         frozenset(document.get("silent", ())),
         bool(document.get("excused", False)),
+        frozenset(document.get("off", ())),
+        frozenset(document.get("would_wait", ())),
     )
 
 

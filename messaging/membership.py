@@ -31,6 +31,7 @@ from messaging.config import MessagingConfig
 from messaging.effects import Durable, Installed, Level
 from messaging.errors import Malformed, invariant
 from messaging.hearing_matrix import Matrix
+from messaging.last_node import LastNode, starts_alone
 from messaging.messages import (
     Accept,
     Flush,
@@ -128,6 +129,9 @@ class Membership:
         self._penalties = Penalties()
         self._dead: set[int] = set()
         self._goodbyes: dict[int, int] = {}
+        self.last_node = LastNode(config, durable, self._on_other_off)
+        self.voters.off = frozenset({self.last_node.off} - {0})
+        matrix.set_flag(RowFlag.STARTS_ALONE, starts_alone(config))
 
     # --- interface
 
@@ -188,6 +192,8 @@ class Membership:
         self._config = config
         self._names = {node.node_id: node.name for node in config.nodes}
         self.voters.relist(config)
+        self.last_node.relist(config)
+        self._matrix.set_flag(RowFlag.STARTS_ALONE, starts_alone(config))
         self.round_ms = _round_ms(config)
         self._penalties.relist(self._names)
         self.moved = True
@@ -198,6 +204,15 @@ class Membership:
         self.seen_all = self.moved = True
         self._persist()
         self._matrix.set_flag(RowFlag.SEEN_ALL, True)
+
+    def _on_other_off(self) -> None:
+        """Use and store what is now known about the other of two nodes."""
+        off = self.last_node.off
+        self.voters.off = frozenset({off} - {0})
+        self.moved = True
+        self._persist()
+        if off:
+            self._out.report(Level.INFO, f"node {self._names[off]} is off: this node keeps its quorum until they meet")
 
     def disk_has(self, stored: Durable | None) -> None:
         """Note which state is on this node's disk. None: the newest state could be written."""
@@ -211,6 +226,7 @@ class Membership:
 
     def note_row(self, row: Row) -> None:
         """Remember a node that says goodbye, because it will soon be silent. Forget that when it has started again."""
+        self.last_node.heard(row)
         if row.flags & RowFlag.LEAVING:
             self._goodbyes[row.node_id] = row.incarnation
         elif self._goodbyes.get(row.node_id, row.incarnation) != row.incarnation and (
@@ -221,6 +237,11 @@ class Membership:
     def note_dead(self, node_id: int) -> None:
         """Remember for the next view that a node has been silent for deadtime."""
         self._dead.add(node_id)
+
+    def departed(self) -> frozenset[int]:
+        """Return the members of the installed view whose messaging has said goodbye."""
+        members = () if self.view is None else self.view.members
+        return frozenset(each.node_id for each in members if self._goodbyes.get(each.node_id) == each.incarnation)
 
     def _graceful(self) -> tuple[int, ...]:
         """Return the members of the installed view that have said goodbye, or whose crm has.
@@ -517,6 +538,7 @@ class Membership:
         self._awaiting_since_ms = None
         if self._numbers.accept(propose.ballot, whole=len(propose.members) >= len(self._names)):
             self._persist()  # now, so that the installation need not wait for the disk
+        self.last_node.meets(propose.members)
         self.phase = Phase.ACCEPTED
         wait_ms = FLUSH_MS + FOLLOWER_ROUNDS * self.round_ms
         self._promise = Promise(propose.ballot, propose.members, now_ms + wait_ms)
@@ -583,6 +605,7 @@ class Membership:
         if self.view is None or self.view.members != view.members:
             self.voters.begin_window(now_ms)
         self.view = view
+        self.last_node.installed(view)
         self.voters.settle_wish()
         if self.voters.wish is None:
             self._matrix.set_flag(RowFlag.WISH, False)

@@ -60,6 +60,8 @@ class RowFlag:
     """A node in its list reports that this node does not belong to the cluster."""
     TIE_BREAKER_SILENT: Final = 8192
     """Its tie-breaker does not answer, and could not help it after a split."""
+    STARTS_ALONE: Final = 16384
+    """By its settings it does not wait for the other of two nodes after a boot (`messaging.last_node`)."""
 
 
 @dataclass(frozen=True, slots=True)

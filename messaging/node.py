@@ -71,7 +71,7 @@ from messaging.own_network import OwnNetwork
 from messaging.peer_streams import PeerStreams
 from messaging.peers import Peers
 from messaging.tiebreak import Surroundings
-from messaging.types import Member, View
+from messaging.types import ConfirmedOff, Member, View
 from messaging.watchdog_core import Health
 from messaging.watched_nodes import WatchedNodes
 
@@ -260,6 +260,8 @@ class Node:
                 self.membership.stop_waiting()
                 self.network_state.overrule()
                 self._network.show(self.view)
+            case ConfirmedOff(node_id):
+                self.membership.last_node.confirmed(event, self.matrix.direct.get(node_id), now_ms)
             case LeaveRequested():
                 self._leave(now_ms)
             case Started():
@@ -329,6 +331,7 @@ class Node:
         self._out.report(Level.ERROR, why)
         self._distrust_until_ms = now_ms + self._timers.deadtime_ms
         self.matrix.set_flag(RowFlag.DISTRUSTED, True)
+        self.membership.last_node.forget()
         self.peers.lose_all(now_ms)
         if self.membership.phase is not Phase.LEFT:
             self.membership.isolate(now_ms)

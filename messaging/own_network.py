@@ -103,13 +103,14 @@ class OwnNetwork:
         """Return whether the agreement has to wait for a check of the network.
 
         This is so if half of the cluster is about to claim quorum, and this node has not checked since the split.
+        A goodbye is no split, and neither is the absence of a node that is known to be off.
         """
         if self._state.word is Finding.UNKNOWN or self._state.fresh(now_ms):
             return False
         part = self._matrix.part()
-        if len(part) == len(self._config.nodes) or (
-            view is not None and view.quorate and part.keys() == view.member_ids
-        ):
+        if len(part.keys() | self._membership.voters.off) == len(self._config.nodes):
+            return False
+        if view is not None and view.quorate and part.keys() == view.member_ids - self._membership.departed():
             return False
         circumstances = (part, self._membership.roll, self._config)
         if self._rests is None or self._rests[0] != circumstances:
@@ -123,12 +124,7 @@ class OwnNetwork:
 
     def _rests_on_network(self, flags: Mapping[int, int]) -> bool:
         """Return whether these nodes have quorum with a working network, and none without it."""
-        without = self._membership.voters.verdict(
-            {each: flag & ~RowFlag.CUT_OFF for each, flag in flags.items()}
-        ).quorate
-        return (
-            without
-            and not self._membership.voters.verdict(
-                {each: flag | RowFlag.CUT_OFF for each, flag in flags.items()}
-            ).quorate
-        )
+        voters = self._membership.voters
+        connected = {each: flag & ~RowFlag.CUT_OFF for each, flag in flags.items()}
+        cut_off = {each: flag | RowFlag.CUT_OFF for each, flag in flags.items()}
+        return voters.verdict(connected, contested=True).quorate and not voters.verdict(cut_off, contested=True).quorate

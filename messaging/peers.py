@@ -211,7 +211,9 @@ class Peers:
         match change.liveness:
             case Liveness.LATE:
                 self._out.report(Level.WARNING, f"node {name} is late: silent for {change.silent_ms} ms")
-                self._network.look(now_ms)
+                row = self._matrix.direct.get(change.peer)
+                if row is None or not row.flags & RowFlag.LEAVING:  # silence after a goodbye is no sign of a split
+                    self._network.look(now_ms)
                 self._beats.soon()  # asks the peer for a heartbeat
                 # Also for a peer outside the view: crm may be waiting for its return.
                 self._out.notify(PeerLate(change.peer, change.silent_ms))
@@ -220,6 +222,7 @@ class Peers:
                 self._out.notify(PeerBack(change.peer))
             case Liveness.DEAD:
                 self._membership.note_dead(change.peer)
+                self._membership.last_node.died(change.peer, now_ms - change.silent_ms)
                 self._lose(change.peer, f"is dead: silent for {change.silent_ms} ms")
 
     def _lose(self, peer_id: int, why: str, *, replaced: bool = False) -> None:

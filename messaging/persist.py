@@ -4,6 +4,7 @@ The permanent file has the incarnation (each start uses a higher one) and the hi
 used. It also has the nodes whose votes count, if the members of a view have changed that (`messaging.quorum.Roll`). The
 other file says that `wait_for_all` is satisfied. So a daemon that restarts on a running machine continues as before. A
 machine that was fenced begins again and waits for all nodes, which prevents that two nodes fence each other in turns.
+It also says whether the other of two nodes is known to be off (`messaging.last_node`).
 RUN_DIR is usually on a tmpfs. If it is not, the kernel's boot id in the file shows that it is outdated.
 
 A write replaces the file atomically and waits for the disk. If a file cannot be read, the copy of the previous state is
@@ -15,6 +16,7 @@ the node is new or has lost its disk. `messaging.view_numbers` then chooses the 
 
 from __future__ import annotations
 
+import contextlib
 import json
 import time
 from pathlib import Path
@@ -42,6 +44,8 @@ class Machine(Protocol):
         returned, it has the new one.
         """
 
+    def remove(self, path: Path) -> None: ...
+
     def wall_ms(self) -> int: ...
 
     def boot_id(self) -> str: ...
@@ -56,6 +60,9 @@ class ThisMachine:
     def replace(self, path: Path, data: bytes) -> None:
         path.parent.mkdir(parents=True, exist_ok=True)
         write_atomically(path, data, recycle=True)
+
+    def remove(self, path: Path) -> None:
+        path.unlink()
 
     def wall_ms(self) -> int:
         return time.time_ns() // 1_000_000
@@ -117,8 +124,16 @@ class StateStore:
         state = self._read_state()
         self.incarnation = max(state["incarnation"] + 1, self._machine.wall_ms())
         roll, electors = self._read_roll()
-        seen_all = self._read_seen_all() and not self.notes  # a damaged file may have had the electorate
-        self.durable = Durable(state["sequence_ceiling"], seen_all, roll, electors)
+        boot = {} if self.notes else self._read_boot()  # a damaged file may have had the electorate
+        # An earlier version may have run meanwhile. It would have met the other node without changing this entry.
+        other_off = boot.get("other_off") if boot.get("incarnation") == state["incarnation"] else 0
+        self.durable = Durable(
+            state["sequence_ceiling"],
+            bool(boot.get("seen_all")),
+            roll,
+            electors,
+            other_off if isinstance(other_off, int) else 0,
+        )
         try:
             self.save(self.durable)
         except OSError as error:
@@ -131,8 +146,18 @@ class StateStore:
 
     def save_boot(self, durable: Durable) -> None:
         """Save the part of the state that is valid until the next boot. Raise OSError if that fails."""
-        if durable.seen_all != self._read_seen_all():
-            self._write(self._boot, {"boot_id": self._machine.boot_id(), "seen_all": durable.seen_all})
+        document: dict[str, Any] = {"seen_all": durable.seen_all}
+        if durable.seen_all and durable.other_off:
+            document |= {"other_off": durable.other_off, "incarnation": self.incarnation}
+        if document == (self._read_boot() or {"seen_all": False}):
+            return
+        try:
+            self._write(self._boot, {"boot_id": self._machine.boot_id(), **document})
+        except OSError:
+            # Without the file the next incarnation waits for all nodes. With the old content it might not.
+            with contextlib.suppress(OSError):
+                self._machine.remove(self._boot)
+            raise
 
     def save_lasting(self, durable: Durable) -> None:
         """Save the part of the state that survives a reboot. Raise OSError if that fails."""
@@ -177,9 +202,10 @@ class StateStore:
                 self.notes.append(f"{path} has no electorate that reads ({error}): falling back")
         return None, ()
 
-    def _read_seen_all(self) -> bool:
+    def _read_boot(self) -> dict[str, Any]:
+        """Return what was stored in the present boot."""
         try:
-            document = json.loads(self._machine.read(self._boot))
-            return bool(document["seen_all"]) and document["boot_id"] == self._machine.boot_id()
+            document = dict(json.loads(self._machine.read(self._boot)))
+            return document if document.pop("boot_id") == self._machine.boot_id() else {}
         except (OSError, ValueError, TypeError, KeyError):
-            return False
+            return {}

@@ -13,6 +13,8 @@ functions.
    and fencing decides which half survives. With a tie-breaker, the view has quorum if a member has its evidence. With
    `auto_tie_breaker`, the half with the deciding node has quorum. Without such a rule, neither half has.
 6. A view with fewer votes has no quorum.
+7. The last of two nodes needs neither evidence nor its network while the other one is known to be off
+   (`messaging.last_node`).
 
 With a ping tie-breaker, both halves may have evidence. Then both have quorum, and fencing decides. The half with the
 lowest node id is *preferred*, and the other one delays its fencing for a moment (crm does this). If a peer is dead, the
@@ -45,6 +47,8 @@ UNSEEN: Final = "wait_for_all"
 """Word in the reason of a verdict that waits for nodes that were never seen."""
 NO_NETWORK: Final = "lost its network"
 """Words in the reason of a verdict about nodes without a network."""
+OTHER_OFF: Final = "the other node is known to be off"
+"""Words in the reason of a verdict that needs no tie-breaker."""
 _VOTES: Final = re.compile(r"\b(\d+) of \d+ votes\b.*?\b(\d+) needed")
 
 
@@ -55,6 +59,7 @@ class Ballots:
     `present_nodes` and `all_nodes` count those of the configuration. `awaited`: the number of absent nodes for which
     `wait_for_all` waits. `decides`: the node of `auto_tie_breaker` is present. `cut_off`: all members have lost their
     network. `sees`: one of them has it. `refused`: the rest of the cluster reports that it continues without them.
+    `others_off`: the absent nodes are known to be off.
     """
 
     present_votes: int
@@ -69,6 +74,7 @@ class Ballots:
     sees: bool = False
     refused: bool = False
     awaited: int = 0
+    others_off: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -202,6 +208,14 @@ def awaited_nodes(roll: Roll, electorate: Electorate, votes: Mapping[int, int], 
     return frozenset(votes if changing and roll.since != CONFIGURED else electorate.members)
 
 
+def is_waiting_pair(votes: Mapping[int, int], rules: Rules) -> bool:
+    """Return whether the cluster has two nodes, and each one has no quorum after a boot until it has met the other.
+
+    With more nodes, one that has booted may learn from any other that `wait_for_all` is satisfied.
+    """
+    return len(votes) == 2 and not rules.ignore and (rules.wait_for_all or rules.automatic_wait_for_all)
+
+
 def may_have_rival(roll: Roll, votes: Mapping[int, int], rules: Rules) -> bool:
     """Return whether both halves of an even split may have quorum, so that fencing decides between them."""
     electorates = [each for each in (roll.current, roll.pending) if each is not None]
@@ -237,8 +251,12 @@ def assess(
     cut_off: bool = False,
     sees: bool = False,
     refused: bool = False,
+    off: frozenset[int] = frozenset(),
 ) -> Verdict:
-    """Return whether these members have quorum, and why. `votes` has the votes of all configured nodes."""
+    """Return whether these members have quorum, and why.
+
+    `votes` has the votes of all configured nodes. `off`: nodes that are known to be off, and wait after a boot.
+    """
     verdicts = [
         judge(
             Ballots(
@@ -254,6 +272,7 @@ def assess(
                 sees=sees,
                 refused=refused,
                 awaited=len(awaited_nodes(roll, electorate, votes, rules) - members),
+                others_off=bool(off) and votes.keys() - members == off,
             ),
             in_force(rules, electorate, votes),
         )
@@ -299,6 +318,8 @@ def _ids(electorate: Electorate) -> str:
 def judge(ballots: Ballots, rules: Rules) -> Verdict:
     """Return the quorum verdict for one electorate."""
     quorate, reason = _verdict(ballots, rules)
+    if not quorate and ballots.others_off and _verdict(replace(ballots, evidence=True, cut_off=False), rules)[0]:
+        quorate, reason = True, f"{OTHER_OFF}, and waits for this one when it starts"
     have = f"{ballots.present_votes} of {ballots.expected_votes} votes"
     return Verdict(quorate, f"{have}; {reason}", not ballots.awaited or (quorate and ballots.seen_all))
 

@@ -50,6 +50,9 @@ def _tie_breaker(standing: Standing, names: Mapping[int, str], members: frozense
         return ""
     who = "" if silent == members else f" to {', '.join(names.get(each, str(each)) for each in sorted(silent))}"
     head = f"the tie-breaker ({kind}) does not answer{who}{': ' + trouble if trouble else ''}"
+    if off := standing.off - members:
+        other = ", ".join(names.get(each, str(each)) for each in sorted(off))
+        return f"{head}; this node goes on without it while {other} is off"
     if standing.excused:
         return f"{head}; until it does, fencing alone decides which side of an even split goes on"
     if not losses:

@@ -17,7 +17,9 @@ These rules are true for every view, at every member that installs it:
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
+from typing import Any
 
 MAX_NODE_ID = 255
 """The highest id of a node. Messages store an id in one byte."""
@@ -148,6 +150,34 @@ class PeerBack:
     """A late or deaf member has recovered, without having left the view."""
 
     node_id: int
+
+
+@dataclass(frozen=True, slots=True)
+class ConfirmedOff:
+    """The crm confirms that a node was switched off or reset, or that an operator has found it off.
+
+    `incarnation`: the one that has ended. None stands for the last one in the crm's views, up to `view_id`.
+    """
+
+    node_id: int
+    incarnation: int | None
+    view_id: ViewId
+
+    def parameters(self) -> dict[str, Any]:
+        """Return the parameters of the query `node.off`. `read` is the inverse."""
+        view = [self.view_id.sequence, self.view_id.leader]
+        return {"node_id": self.node_id, "incarnation": self.incarnation, "view": view}
+
+    @staticmethod
+    def read(parameters: Mapping[str, Any]) -> ConfirmedOff:
+        """Read the parameters of the query `node.off`. Raise TypeError or ValueError if they are invalid."""
+        sequence, leader = parameters.get("view", ())
+        incarnation = parameters.get("incarnation")
+        return ConfirmedOff(
+            int(parameters.get("node_id", 0)),
+            None if incarnation is None else int(incarnation),
+            ViewId(int(sequence), int(leader)),
+        )
 
 
 READ_ONLY = "of this node is read-only"

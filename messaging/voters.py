@@ -30,6 +30,8 @@ class Voters:
         self._waits_for_disk = False
         """True if the electorate cannot change now, because a member could not write the present one to its disk."""
         self.window_due_ms: int | None = None
+        self.off: frozenset[int] = frozenset()
+        """The nodes that are known to be off (`messaging.last_node`)."""
         self._out = out
         self._carried: quorum.Wish | None = None
         self._wish_views = 0
@@ -42,10 +44,12 @@ class Voters:
         self._votes = config.votes
         self._rules = config.quorum.rules()
 
-    def verdict(self, flags: Mapping[int, int], roll: quorum.Roll | None = None) -> quorum.Verdict:
+    def verdict(
+        self, flags: Mapping[int, int], roll: quorum.Roll | None = None, *, contested: bool = False
+    ) -> quorum.Verdict:
         """Return the quorum verdict for a view of these nodes. `flags`: the `RowFlag` bits of each node.
 
-        `roll`: the electorate to use instead of the present one.
+        `roll`: the electorate to use instead of the present one. `contested`: assume that any absent node may run.
         """
         return quorum.assess(
             roll or self.roll,
@@ -58,6 +62,7 @@ class Voters:
             cut_off=all(flag & RowFlag.CUT_OFF for flag in flags.values()),
             sees=any(flag & RowFlag.SEES for flag in flags.values()),
             refused=bool(flags) and all(flag & RowFlag.REFUSED for flag in flags.values()),
+            off=frozenset() if contested else self.off,
         )
 
     @property
@@ -72,7 +77,7 @@ class Voters:
     def durable(self, ceiling: int, *, seen_all: bool) -> Durable:
         """Return what must be on disk. The electorate is left out while it is that of the configuration."""
         roll = None if self.roll == self._plain() else self.roll
-        return Durable(ceiling, seen_all, roll, electors(self._config) if roll else ())
+        return Durable(ceiling, seen_all, roll, electors(self._config) if roll else (), min(self.off, default=0))
 
     def disk_has(self, stored: Durable | None) -> bool:
         """Note which state is on the disk. None: the newest one. Return whether the members waited for this.

@@ -711,9 +711,13 @@ class Controller:
         """
         document, view = self._cib.document, self.view
         self._fencing.note_off(target, incarnation)
-        return self.publish(
+        effects = self.publish(
             changes_when_off(document, view, target, action, transition_key, incarnation, causes, outlived)
         )
+        if outlived or len(self.settings.votes) != 2:
+            return effects
+        identity = membership.id_of(document, view, target)
+        return [*self._last_member.tell_off(target, identity, incarnation, view), *effects]
 
     def on_cut_off(self, why: str, alive: Iterable[str]) -> list[Effect]:
         """Publish that another part of the cluster has cut this node off from its storage.

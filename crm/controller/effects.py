@@ -16,6 +16,7 @@ from crm.cib.xml import Version
 from crm.controller.messages import Message, Order
 from crm.controller.status import Update
 from crm.events.causes import Causes
+from messaging.types import ConfirmedOff
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,6 +146,13 @@ class KeepRemotes:
 
 
 @dataclass(frozen=True, slots=True)
+class TellOff:
+    """Tell messaging that the other of two nodes is off, so that this one needs no tie-breaker."""
+
+    confirmation: ConfirmedOff
+
+
+@dataclass(frozen=True, slots=True)
 class KeepPlaces:
     """Store which resources were last active on this node, and whether they may still be active.
 
@@ -229,6 +237,7 @@ Effect = (
     | KeepAttributes
     | KeepTable
     | KeepOff
+    | TellOff
     | KeepRemotes
     | KeepPlaces
     | Acknowledge

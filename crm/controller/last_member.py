@@ -19,10 +19,10 @@ from typing import Any
 from lxml import etree
 
 from crm.controller import clearing
-from crm.controller.effects import KeepOff
+from crm.controller.effects import KeepOff, TellOff
 from crm.controller.status import NodeState, Update
 from crm.controller.status.reading import node_states
-from messaging.types import View
+from messaging.types import ConfirmedOff, View
 
 
 class LastMember:
@@ -36,6 +36,18 @@ class LastMember:
     def note_fencing(self, name: str, *, runs_on: bool) -> None:
         """Note whether the last fencing of a node has only cut it off from its storage."""
         self._running = self._running | {name} if runs_on else self._running - {name}
+
+    def tell_off(self, name: str, identity: str, incarnation: int | None, view: View | None) -> list[TellOff]:
+        """Pass the confirmation that a member is off on to messaging (`messaging.last_node`).
+
+        A node that was only cut off from its storage has not booted, so it does not wait for this one.
+        """
+        if view is None or not identity.isdecimal() or name in self._running:
+            return []
+        member = view.member(int(identity))
+        if member is not None and member.incarnation != incarnation:
+            return []  # it is back
+        return [TellOff(ConfirmedOff(int(identity), incarnation, view.view_id))]
 
     def on_view(self, view: View) -> list[Update]:
         """Return the states of the nodes that are still off, if this is the first view of this crm."""

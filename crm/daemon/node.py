@@ -42,6 +42,7 @@ from crm.controller.effects import (
     LookAgain,
     Record,
     Resign,
+    TellOff,
     UseFeatures,
 )
 from crm.controller.graph import Graph
@@ -64,7 +65,7 @@ from crm.daemon.settings import DaemonSettings
 from crm.daemon.stored_remotes import StoredRemotes
 from crm.daemon.surroundings import Surroundings
 from crm.daemon.tasks import Tasks
-from crm.daemon.tiebreak_facts import TiebreakFacts, weight
+from crm.daemon.tiebreak_facts import TiebreakFacts, tell_off, weight
 from messaging.client import MessagingClient
 from messaging.types import READ_ONLY, MessagingEvent, PeerBack, PeerDeaf, PeerLate, RisksChanged, View
 
@@ -366,6 +367,8 @@ class Node:
                 self._tasks.start(automatic_changes.disable(self.cib, resource))
             case KeepRemotes(names):
                 self._in_use.save(names)
+            case TellOff(confirmation):
+                self._tasks.start(tell_off(self.group.client, confirmation))
             case Joined():
                 self.fencing.on_joined()
             case ChangesAllowed(True, quorate):

@@ -19,6 +19,7 @@ from lxml import etree
 from crm.cib import xml
 from crm.cib.settings import Reader
 from messaging.client import MessagingClient, QueryFailed
+from messaging.types import ConfirmedOff
 
 _log = logging.getLogger("vigil")
 
@@ -32,6 +33,16 @@ def weight(document: etree._Element, active: Iterable[str]) -> int:
     by_id = {primitive.get("id", ""): primitive for primitive in resources.iter("primitive")}
     reader = Reader.agreed(document)
     return sum(max(0, reader.meta(by_id[name], "priority").number) for name in names if name in by_id)
+
+
+async def tell_off(client: MessagingClient | None, confirmation: ConfirmedOff) -> None:
+    """Tell messaging that a node is off. If that fails, this node goes on needing its tie-breaker."""
+    if client is None:
+        return
+    try:
+        await client.query("node.off", **confirmation.parameters())
+    except (QueryFailed, OSError, TimeoutError) as error:
+        _log.warning("messaging does not take that a node is off: %s", error)
 
 
 class TiebreakFacts:

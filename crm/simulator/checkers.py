@@ -6,6 +6,7 @@
 - Quorum: the checker computes it independently, as long as the votes that count do not change. There are no two quorate
   views without a common member at the same time, if the mode excludes this. With two_node and ping, both halves may
   have quorum, and fencing decides. There the checker only checks the arithmetic, `wait_for_all` and the evidence.
+- The last node: one of two nodes counts the other as off only while that one cannot get quorum without meeting it.
 - Frames: a node accepts a frame only as it was sent, from the link on which it was sent, from the newest known
   incarnation of the sender, and only once.
 - Messages: each view has one order without gaps. Members that continue together have delivered the same messages. Each
@@ -75,6 +76,8 @@ class Checkers:
         self._last_members: dict[int, tuple[Member, ...]] = {}
         self.goodbyes: set[tuple[int, int]] = set()
         """Each node that was asked to leave, or whose crm has left on purpose, with its incarnation."""
+        self.left: set[tuple[int, int]] = set()
+        """Each node that was asked to leave, with its incarnation."""
         self._ballots: dict[ViewId, tuple[Member, ...]] = {}
         self._accepted: dict[ViewId, set[int]] = {}
         self.seen_all: set[tuple[int, int]] = set()
@@ -197,7 +200,28 @@ class Checkers:
             raise Violation(f"view {view.view_id} installed at n{me} without the accept of {_ids(absent)}")
         self._check_goodbyes(me, view)
         self._check_quorum(machine, view, now)
+        self.check_pair()
         self._quorate[me] = view.member_ids if view.quorate else frozenset()
+
+    def check_pair(self) -> None:
+        """Check that no node counts another as off that could get quorum without it."""
+        if self.swarm.size != 2:
+            return
+        for machine in self.machines.values():
+            for off in () if machine.core is None else machine.core.membership.voters.off:
+                if not self._must_wait(self.machines[off]):
+                    raise Violation(f"n{machine.node_id} counts n{off} as off, which could take over")
+
+    def _must_wait(self, machine: Machine) -> bool:
+        """Return whether a machine can get quorum only after it has met all others."""
+        life = (machine.node_id, machine.incarnation)
+        forgot = life not in self.seen_all or life in self.left or machine.boot_id != machine.disk.boot_id()
+        return forgot and self.swarm.config(machine.node_id).quorum.wait_for_all
+
+    def _is_last(self, view: View) -> bool:
+        """Return whether this is a view of one of two nodes, and the other cannot be a rival."""
+        absent = [machine for node_id, machine in self.machines.items() if node_id not in view.member_ids]
+        return self.swarm.size == 2 and all(map(self._must_wait, absent))
 
     def probed(self, machine: Machine, holds: bool) -> None:
         """Note what a node has found out about the ping target."""
@@ -222,13 +246,13 @@ class Checkers:
         where = f"view {view.view_id} of {_ids(view.member_ids)} at n{machine.node_id}"
         if not mode.changes_electorate and (votes * 2 < expected or (votes * 2 == expected and not mode.half_suffices)):
             raise Violation(f"quorum by {votes} of {expected} votes: {where}")
-        if mode.waits_for_all and not knows:
+        if self.swarm.waits_for_all and not knows:
             raise Violation(f"quorum before all nodes were seen: {where}")
-        if votes * 2 == expected and mode is Mode.PING:
+        if votes * 2 == expected and mode is Mode.PING and not self._is_last(view):
             self._check_evidence(view, where, now)
         if votes * 2 == expected and mode is Mode.LOWEST and 1 not in view.member_ids:
             raise Violation(f"quorum of the half without the node that decides: {where}")
-        if votes * 2 == expected and self.swarm.witnesses and not mode.changes_electorate:
+        if votes * 2 == expected and self.swarm.witnesses and not (mode.changes_electorate or self._is_last(view)):
             self._check_network(machine, view, where, now)
         if mode.excludes_two:
             self._check_alone(view, now)
@@ -276,8 +300,13 @@ class Checkers:
             theirs = other.installed
             if other.core is None or theirs is None or now < other.paused_until:
                 continue
+            if self.swarm.pair_waits and self._has_accepted_later(other.node_id, theirs):
+                continue  # like a member of that later view, it goes on until it notices the split
             if theirs.quorate and not theirs.member_ids & view.member_ids:
                 raise Violation(f"two quorate views without a common member: {view.view_id} and {theirs.view_id}")
+
+    def _has_accepted_later(self, node_id: int, view: View) -> bool:
+        return any(node_id in nodes for ballot, nodes in self._accepted.items() if ballot > view.view_id)
 
     # --- what crms are told
 

@@ -28,6 +28,7 @@ COMPILED = (
         f"messaging/{name}.py"
         for name in (
             "hearing_matrix",
+            "last_node",
             "membership",
             "messages",
             "node",

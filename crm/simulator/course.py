@@ -1,6 +1,6 @@
 """The course of one run. First there are faults anywhere, while the checkers watch (safety). Then all faults end, and
 the nodes must agree and deliver messages within a time limit (liveness). A longer part with single faults follows
-(`crm.simulator.watch`).
+(`crm.simulator.watch`). Two nodes then try the rule for the last node (`crm.simulator.last_node`).
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 
 from crm.simulator.clock import Violation
+from crm.simulator.last_node import LastNodeRounds
 from crm.simulator.machine import WALL_MS
 from crm.simulator.swarm import Fault, Mode, Swarm, draw
 from crm.simulator.watch import Watch
@@ -304,6 +305,8 @@ class Course:
         watch = Watch(self._world, self._start)
         watch.run()
         self.faults += watch.faults
+        if self._swarm.has_last_node:
+            LastNodeRounds(self._world, self._start, watch.together).run()
 
     def _spoil_arbiter(self) -> None:
         arbiter, rng = self._world.arbiter, self._rng
@@ -378,7 +381,7 @@ class Course:
         world.clock.run_until(world.now + STEP_MS)  # let the last messages be sent
         self._wait(lambda: world.agree(core), LIVENESS_MS, "a fate for every multicast")
         view = world.machines[min(core)].installed
-        lenient = self._swarm.mode.waits_for_all or self._swarm.mode.changes_electorate
+        lenient = self._swarm.waits_for_all or self._swarm.mode.changes_electorate
         if view is None or (not view.quorate and not lenient):
             raise Violation(f"liveness: {names(core)} are together and not quorate: {view.reason if view else ''}")
         if not view.quorate and core == set(world.machines):

@@ -61,6 +61,9 @@ class Disk:
         else:
             self._under_way.append((path, data))
 
+    def remove(self, path: Path) -> None:
+        self._files.pop(path, None)
+
     def wall_ms(self) -> int:
         return max(0, WALL_MS + self._clock.now + self.wall_offset_ms)
 

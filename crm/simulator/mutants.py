@@ -20,14 +20,15 @@ from messaging.evidence import Evidence
 from messaging.frame import FrameCodec, _Window
 from messaging.hearing_matrix import Matrix
 from messaging.keyring import Key
+from messaging.last_node import LastNode
 from messaging.membership import Membership
-from messaging.messages import DirectMessage, Flush, Install, Ordered, Propose
+from messaging.messages import DirectMessage, Flush, Install, Ordered, Propose, Row
 from messaging.network_state import NetworkState
 from messaging.node import Node
 from messaging.ordering import Ordering
 from messaging.persist import StateStore
 from messaging.tiebreak.qdisk_core import QuorumDiskCore
-from messaging.types import Direct, ViewId
+from messaging.types import ConfirmedOff, Direct, ViewId
 from messaging.view_numbers import ViewNumbers
 
 Patch = tuple[object, str, Callable[..., Any]]
@@ -102,6 +103,39 @@ def _old_look() -> tuple[Patch, ...]:
 def _no_settling() -> tuple[Patch, ...]:
     found = NetworkState.found
     return ((NetworkState, "found", lambda self, word, now_ms, whole: found(self, word, now_ms, whole=True)),)
+
+
+def _off_until_installed() -> tuple[Patch, ...]:
+    accept = Membership._accept
+
+    def accepted(self: Membership, propose: Propose, now_ms: int) -> None:
+        with install(Mutant("", "", lambda: ((LastNode, "meets", lambda self, members: None),))):
+            accept(self, propose, now_ms)
+
+    return ((Membership, "_accept", accepted),)
+
+
+def _late_confirmation() -> tuple[Patch, ...]:
+    confirmed = LastNode.confirmed
+
+    def believed(self: LastNode, event: ConfirmedOff, row: Row | None, now_ms: int) -> None:
+        self._met_in = event.view_id
+        confirmed(self, event, row, now_ms)
+
+    return ((LastNode, "confirmed", believed),)
+
+
+def _off_though_heard() -> tuple[Patch, ...]:
+    died = LastNode.died
+    return ((LastNode, "died", lambda self, node_id, heard_ms: died(self, node_id, 0)),)
+
+
+def _off_without_waiting() -> tuple[Patch, ...]:
+    return ((quorum, "is_waiting_pair", lambda votes, rules: len(votes) == 2),)
+
+
+def _never_off() -> tuple[Patch, ...]:
+    return _judging(lambda b, r: (replace(b, others_off=False), r))
 
 
 def _own_verdict() -> tuple[Patch, ...]:
@@ -270,13 +304,13 @@ def _begin_at_one() -> tuple[Patch, ...]:
 
 
 def _any_boot() -> tuple[Patch, ...]:
-    def read(self: StateStore) -> bool:
+    def read(self: StateStore) -> dict[str, Any]:
         try:
-            return bool(json.loads(self._machine.read(self._boot))["seen_all"])
+            return {"seen_all": json.loads(self._machine.read(self._boot))["seen_all"]}
         except (OSError, ValueError):
-            return False
+            return {}
 
-    return ((StateStore, "_read_seen_all", read),)
+    return ((StateStore, "_read_boot", read),)
 
 
 # --- whose votes count, and evidence
@@ -340,6 +374,11 @@ MUTANTS = {
         Mutant("cut-off-claims", "a half claims quorum although it has lost its network", _cut_off_claims),
         Mutant("old-look", "a half claims quorum by what it saw before the split", _old_look),
         Mutant("no-settling", "a node whose network is back does not wait until it hears the others", _no_settling),
+        Mutant("off-until-installed", "a node counts as off after a view with it was accepted", _off_until_installed),
+        Mutant("late-confirmation", "a fencing counts for a node that has been back since", _late_confirmation),
+        Mutant("off-though-heard", "a fencing counts for a node that was heard afterwards", _off_though_heard),
+        Mutant("off-without-waiting", "a node counts as off although it starts alone", _off_without_waiting),
+        Mutant("never-off", "the last node needs its tie-breaker although the other is off", _never_off),
         Mutant("own-verdict", "each member judges quorum by itself", _own_verdict),
         Mutant("old-ballot", "a ballot below one that was accepted is accepted", _old_ballot),
         Mutant("not-all-accepts", "a view is installed when more than half have accepted", _not_all_accepts),

@@ -113,6 +113,21 @@ class Swarm:
     run_in_memory: bool = True
     troubles: int = 0
     """Number of single faults in the last part of the run (`crm.simulator.watch`)."""
+    default_waiting: bool = False
+    """True if `wait_for_all` beside a tie-breaker has its default, which is on for two nodes."""
+
+    @property
+    def pair_waits(self) -> bool:
+        return self.default_waiting and self.size == 2 and self.mode in (Mode.PING, Mode.QDISK, Mode.ARBITER)
+
+    @property
+    def waits_for_all(self) -> bool:
+        return self.mode.waits_for_all or self.pair_waits
+
+    @property
+    def has_last_node(self) -> bool:
+        """Return whether one of two nodes goes on without tie-breaker and witnesses while the other is off."""
+        return self.pair_waits or self.mode is Mode.TWO_NODE
 
     @property
     def witnesses(self) -> bool:
@@ -138,7 +153,8 @@ class Swarm:
     def describe(self) -> str:
         names = ",".join(fault.value for fault in self.faults)
         return (
-            f"{self.size} nodes, {self.mode}, {self.links} link{'s' if self.links > 1 else ''}"
+            f"{self.size} nodes, {self.mode}{'+wait_for_all' if self.pair_waits else ''}, "
+            f"{self.links} link{'s' if self.links > 1 else ''}"
             f"{', frames with keys' if self.codec else ''}{', witnesses' if self.witnesses else ''}"
             f"{', disks become read-only' if self.wears_disks else ''}, "
             f"keepalive {self.timers.keepalive_ms} deadtime {self.timers.deadtime_ms}, "
@@ -169,7 +185,7 @@ class Swarm:
             quorum=QuorumConfig(
                 expected_votes=self.size,
                 two_node=self.mode is Mode.TWO_NODE,
-                wait_for_all=self.mode.waits_for_all,
+                wait_for_all=self.waits_for_all,
                 tie_breaker=tie_breaker,
                 auto_tie_breaker="lowest" if self.mode is Mode.LOWEST else "",
                 last_man_standing=self.mode is Mode.LAST_MAN,
@@ -246,6 +262,7 @@ def draw(rng: random.Random) -> Swarm:
         fault_gap_ms=pace * drawn.fault_gap_ms,
         multicast_gap_ms=pace * drawn.multicast_gap_ms,
         troubles=-(-troubles // 4) if codec else troubles,
+        default_waiting=sum(drawn.weights) % 3 != 0,
     )
 
 

@@ -100,7 +100,7 @@ class Watch:
         world, rng = self._world, self._rng
         world.note("--- watch: peace, and single faults")
         self._peace()
-        self._together()
+        self.together()
         self._talking = True
         self._talk()
         for _ in range(self._swarm.troubles):
@@ -227,7 +227,7 @@ class Watch:
                 world.detach(node_id, graceful=rng.random() < 0.5)
                 world.clock.run_until(world.now + away_ms)
                 world.attach(node_id)
-        self._together()
+        self.together()
         self._well = set()
 
     def _stay(self, node_id: int, view: View) -> None:
@@ -404,7 +404,7 @@ class Watch:
 
         self._within(quorate, 2 * self._swarm.timers.deadtime_ms, f"{trouble}: quorum of {names(members)}")
 
-    def _together(self) -> None:
+    def together(self) -> None:
         """Start the nodes that are down, and check that all nodes come together in one view.
 
         Each message must have been delivered or reported as lost.

@@ -361,6 +361,8 @@ class World:
             return
         if type(event) is LeaveRequested or (type(event) is CrmDetached and event.graceful):
             self.checkers.goodbyes.add((machine.node_id, machine.incarnation))
+        if type(event) is LeaveRequested:
+            self.checkers.left.add((machine.node_id, machine.incarnation))
         try:
             effects = core.handle(event, machine.offset_ms + self.clock.now * (PPM + machine.drift_ppm) // PPM)
         except InvariantBroken as error:

@@ -218,7 +218,7 @@ class Daemon:
                 return {"own": {}, "peers": {}}
             case "links":
                 return {"links": [], "encryption": "by corosync", "peers": [], "rejected": {}, "keys": {}}
-            case "weight.set" | "addresses.set":
+            case "weight.set" | "addresses.set" | "node.off":
                 return {}
         raise ValueError(
             f"{name} is a matter of corosync here: corosync.conf, corosync-cfgtool and corosync-quorumtool"

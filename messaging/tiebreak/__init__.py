@@ -35,7 +35,7 @@ class Surroundings:
     the nodes that would continue together if the late ones are dead. `needs`: they have quorum only with evidence, or
     the installed view depends on it. `weight`: the priority of what runs here, see `preference`. `claimants`: other
     nodes of this part that report evidence. `refused`: the cluster continues without this node, and another node may
-    have its id.
+    have its id. `last`: this node needs no evidence, because it knows that the other of two is off.
     """
 
     may_win: bool
@@ -48,6 +48,7 @@ class Surroundings:
     weight: int = 0
     claimants: frozenset[int] = frozenset()
     refused: bool = False
+    last: bool = False
 
 
 class TieBreaker(Protocol):

@@ -388,7 +388,17 @@ class QuorumDiskCore:
                 peer.buried = began_ms - peer.since_ms >= self.rest_ms
         self._seen_all_blocks = True
         self._marks = {node_id: unpack_mark(blocks[mark_block(node_id)], self.uuid, node_id) for node_id in self._nodes}
-        return self._check_mark()
+        return self._check_mark() or self._check_last()
+
+    def _check_last(self) -> list[Effect]:
+        """Give way if the node that counts as off is master with quorum. An operator has unblocked it by mistake."""
+        if not (self._surroundings.last and self.master_wins):
+            return []
+        for peer in self.peers.values():
+            state = peer.state if peer.alive and not peer.stale else None
+            if state and state.claim is Claim.MASTER and state.quorate and self.me.node_id not in state.members:
+                return [Evicted(state.name)]
+        return []
 
     def _check_own(self, before: bytes | None, now_ms: int) -> list[Effect]:
         """Report another writer of this node's block.

@@ -73,7 +73,8 @@ def report(answer: Mapping[str, Any]) -> list[str]:
         until = "it joins" if standing.roll.since == CONFIGURED else "it is back"
         says = "" if node_id in counted else f", not counted until {until}"
         seen = "" if not answer.get("wait_for_all") or node_id not in members else _seen(node_id in standing.seen_all)
-        lines.append(f"  {names[node_id]}: {votes}, {there}{says}{seen}")
+        off = ", known to be off" if node_id in standing.off else ""
+        lines.append(f"  {names[node_id]}: {votes}, {there}{off}{says}{seen}")
     rules = [
         key.replace("_", "-")
         for key in ("two_node", "wait_for_all", "last_man_standing", "allow_downscale")
@@ -257,7 +258,7 @@ def _forecast(
     sides = _sides(names, question, away)
     seeing = None if question.seeing is None else frozenset(_ids(names, question.seeing, "--seeing"))
     if question.cold:
-        standing = replace(standing, seen_all=frozenset())
+        standing = replace(standing, seen_all=frozenset(), off=frozenset())
     return forecast.forecast(standing, sides, seeing), away
 
 

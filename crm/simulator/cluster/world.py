@@ -51,7 +51,7 @@ from messaging.effects import (
     Finished,
 )
 from messaging.ipc import Kind
-from messaging.types import MessagingEvent, View
+from messaging.types import ConfirmedOff, MessagingEvent, View
 
 EPOCH_S = 1_700_000_000
 SUPERVISOR_MS = 100
@@ -364,6 +364,9 @@ class ClusterWorld(World):
                 reply["result"] = answers.status(core)
             case "quorum" if core is not None:
                 reply["result"] = answers.quorum(core)
+            case "node.off" if core is not None:
+                self.give(node_id, ConfirmedOff.read(question["parameters"]))
+                reply["result"] = {}
             case "links" if core is not None:
                 machine = self.machines[node_id]
                 now_ms = local_time(self.now, machine.offset_ms, machine.drift_ppm)
