@@ -31,7 +31,7 @@ def assume(command: Command[object], cluster: Target, after: _Element) -> tuple[
     state, power = state_in(after), command.departure is Departure.POWER
     members = [node for node in state.nodes if not node.is_remote]
     going = [node.name for node in members if node.name in command.named]
-    costs, lost, resets = _votes(cluster, after, command.named)
+    costs, lost, resets = _votes(cluster, after, command.named, power=power)
     off = going if power else []
     if resets:
         off = [*off, *(node.name for node in members if node.online and node.name not in going)]
@@ -49,10 +49,10 @@ def _switch_off(off: Collection[str], copy: DocumentTarget) -> None:
         inject.node_down(copy.load(), name)
 
 
-def _votes(cluster: Target, after: _Element, nodes: Collection[str]) -> tuple[list[Cost], bool, bool]:
+def _votes(cluster: Target, after: _Element, nodes: Collection[str], *, power: bool) -> tuple[list[Cost], bool, bool]:
     """Return the costs, whether the others lose their quorum without these nodes, and whether they are reset then."""
     try:
-        lost = quorum.lost_without(quorum.messaging(cluster, "quorum"), after, nodes)
+        lost = quorum.lost_without(quorum.messaging(cluster, "quorum"), after, nodes, cleanly=not power)
         resets = bool(lost and quorum.messaging(cluster, "watchdog").get("own", {}).get("open"))
     except ApiError as error:
         # A document has no votes. A user may fence nodes without the right to see the votes.

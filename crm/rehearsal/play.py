@@ -28,6 +28,7 @@ from crm.rehearsal.faults import Fault
 from crm.rehearsal.votes import Names, Votes
 from crm.verbs import fence_reach
 from crm.verbs.fence_reach import NO_DEFECTS, Defects
+from fencing.cluster.configuration import read_configuration
 
 MAX_TRANSITIONS: Final = forecast.MAX_ROUNDS
 FAILED: Final = 1
@@ -90,6 +91,10 @@ class Stage:
     nodes: Names
     placement: Placement
     tie_breaker: bool = True
+    silent_for_all: bool = False
+    """True if the tie-breaker was lost while all nodes were together."""
+    lost: Names = frozenset()
+    """Members that the faults so far have removed."""
     restless: bool = False
     touched: frozenset[str] = frozenset()
     done_ms: Mapping[str, int] = field(default_factory=dict)
@@ -123,7 +128,8 @@ def play(stage: Stage, fault: Fault, now: int, votes: Votes, times: Times) -> St
     if fault.kind == "resource":
         return _after_failure(stage, fault, now, votes, times)
     if fault.kind == "tie-breaker":
-        return _divided(replace(stage, tie_breaker=False), [stage.nodes], now, votes, times)
+        stage = replace(stage, tie_breaker=False, silent_for_all=stage.nodes == votes.ids.keys())
+        return _divided(stage, [stage.nodes], now, votes, times)
     if fault.kind == "node" and fault.what not in votes.ids:
         return _without_remote(stage, fault, now, votes, times)
     half = frozenset(fault.what.split(",")) & stage.nodes
@@ -164,6 +170,7 @@ def _without_remote(stage: Stage, fault: Fault, now: int, votes: Votes, times: T
 
 def _divided(stage: Stage, sides: Sequence[Names], now: int, votes: Votes, times: Times) -> Stage:
     """Return the state after the members have lost all nodes but those of their own side."""
+    votes = votes.knowing(_switched_off(stage, now), silent_for_all=stage.silent_for_all)
     quorate = votes.winners([side for side in sides if side], tie_breaker=stage.tie_breaker)
     acting = list(quorate)
     if len(sides) > 1 and unpack(stage.cib, now).options.no_quorum_policy == "ignore":
@@ -191,7 +198,16 @@ def _reduced(stage: Stage, side: Names, now: int, votes: Votes, *, quorate: bool
         lose(stage.cib, name)
     if not quorate and _has_quorum(stage.cib):
         forecast.lose_quorum(stage.cib)
-    return replace(stage, nodes=left)
+    return replace(stage, nodes=left, lost=stage.lost | (stage.nodes - left))
+
+
+def _switched_off(stage: Stage, now: int) -> Names:
+    """Return the lost members that have certainly been switched off. A storage device leaves a node running."""
+    fenced = stage.lost - stage.unfenced
+    if not fenced or not _has_quorum(stage.cib):
+        return frozenset()
+    fencing = read_configuration(stage.cib, {}, now)
+    return fenced if fencing.enabled and not any(each.unfences for each in fencing.devices) else frozenset()
 
 
 def _has_quorum(cib: _Element) -> bool:

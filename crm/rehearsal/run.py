@@ -130,7 +130,9 @@ class Rehearser:
         stage = self.after(self.start, first)
         found = [self.judge((first,), stage)]
         if self.question.double:
-            for second in self.faults[number + 1 :]:
+            # A node that is fenced first needs no tie-breaker any more, so these two are played in both orders.
+            earlier = self.faults[:number] if first.kind == "tie-breaker" else []
+            for second in [*earlier, *self.faults[number + 1 :]]:
                 if self._can_matter(first, second):
                     found.append(self.judge((first, second), self.after(stage, second)))
         return found

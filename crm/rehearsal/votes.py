@@ -5,8 +5,8 @@ This wraps `messaging.forecast` for names of nodes.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 
 from messaging import forecast
 from messaging.forecast import Standing
@@ -26,6 +26,18 @@ class Votes:
     standing: Standing | None = None
     resets: bool = False
 
+    def knowing(self, off: Iterable[str], *, silent_for_all: bool) -> Votes:
+        """Return the votes after earlier faults.
+
+        `off`: members that the others have switched off. `silent_for_all`: the tie-breaker was lost while all nodes
+        were together. A ping target then proves nothing, and each side goes on without it.
+        """
+        if self.standing is None:
+            return self
+        after = self.standing.after_departure(self.ids[name] for name in off)
+        excused = after.excused or (silent_for_all and after.rules.tie_breaker == forecast.PING)
+        return replace(self, standing=replace(after, excused=excused))
+
     def goes_on(self, members: Names, *, tie_breaker: bool = True) -> bool:
         """Return whether these nodes have quorum when all others are dead."""
         return bool(self.winners([members], tie_breaker=tie_breaker))
@@ -44,6 +56,6 @@ class Votes:
             found = [
                 by_id[side.members]
                 for side in forecast.forecast(self.standing, list(by_id), evidence)
-                if side.quorate and (tie_breaker or not side.needs_evidence)
+                if side.quorate and (tie_breaker or self.standing.excused or not side.needs_evidence)
             ]
         return sorted(found, key=lambda side: min(self.ids[name] for name in side))

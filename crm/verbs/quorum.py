@@ -113,10 +113,11 @@ def without_quorum(policy: str) -> str:
     return _WITHOUT_QUORUM.get(policy, f"does what no-quorum-policy={policy} says")
 
 
-def lost_without(answer: Mapping[str, Any], cib: _Element, leaving: Collection[str]) -> str:
+def lost_without(answer: Mapping[str, Any], cib: _Element, leaving: Collection[str], *, cleanly: bool = True) -> str:
     """Return a sentence if the members would have no quorum without these nodes, else an empty text.
 
     `answer`: from `messaging.query quorum`. Members that are shutting down already count as gone, too.
+    `cleanly`: they say goodbye. A fencing may be confirmed only after the quorum has ended.
     """
     votes, names = standing(answer)
     going = {*leaving, *_shutting_down(cib)}
@@ -125,7 +126,7 @@ def lost_without(answer: Mapping[str, Any], cib: _Element, leaving: Collection[s
     if not answer.get("quorate") or not staying or not any(names[node_id] in leaving for node_id in members):
         return ""
     seeing = frozenset(node_id for node_id, name in names.items() if name in (answer.get("evidence_at") or ()))
-    (side,) = forecast.forecast(votes, [staying], seeing)
+    (side,) = forecast.forecast(votes.after_departure(members - staying) if cleanly else votes, [staying], seeing)
     if side.quorate:
         return ""
     who = ", ".join(names[node_id] for node_id in sorted(staying))
