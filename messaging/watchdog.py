@@ -63,6 +63,20 @@ _REFUSALS = {
 log = logging.getLogger("messaging.watchdog")
 
 
+def check_present(path: str) -> None:
+    """Raise SetupError if there is no watchdog at this path. This does not open it, which would start it."""
+    try:
+        mode = Path(path).stat().st_mode
+    except OSError as error:
+        raise _unopened(path, error) from None
+    if not (stat.S_ISCHR(mode) or stat.S_ISFIFO(mode)):
+        raise SetupError(f"{path} is no watchdog: expected a character device")
+
+
+def _unopened(path: str, error: OSError) -> SetupError:
+    return SetupError(f"watchdog {path} cannot be opened: {_REFUSALS.get(error.errno or 0, error.strerror)}")
+
+
 class Device:
     """An open watchdog device.
 
@@ -81,8 +95,7 @@ class Device:
             self._pipe = stat.S_ISFIFO(Path(path).stat().st_mode)
             self._descriptor = os.open(path, os.O_WRONLY | os.O_NONBLOCK | os.O_CLOEXEC)
         except OSError as error:
-            why = _REFUSALS.get(error.errno or 0, error.strerror)
-            raise SetupError(f"watchdog {path} cannot be opened: {why}") from None
+            raise _unopened(path, error) from None
         if self._pipe:
             with contextlib.suppress(OSError):  # The next feeding reports it.
                 self.feed()

@@ -28,14 +28,12 @@ Found = Mapping[str, list[IPv4Address | IPv6Address]]
 
 def look_up(config: Config) -> dict[str, str]:
     """Return the known addresses of the host names in a configuration. Empty if it has no host names."""
-    groups = [_hosts_on(config, number) for number, link in enumerate(config.links) if link.mode != "serial"]
-    targets = [end.host for text in _targets(config) if (end := parse_endpoint(text, 1)) is not None]
-    names = {host for group in (*groups, targets) for host in group if ip_address(host) is None}
+    names = _names(config)
     if not names:
         return {}
     answers = ask(names)
     chosen = _last(config.state_dir) | {host: str(found[0]) for host, found in answers.items() if found}
-    for group in groups:
+    for group in _groups(config):
         chosen |= choose(group, answers)
     return {host: address for host, address in chosen.items() if host in names}
 
@@ -89,6 +87,26 @@ def only_here(config: Config) -> list[str]:
         for name, found in ask(names).items()
         if found and found[0].is_loopback and name != "localhost"
     ]
+
+
+def unknown(config: Config) -> list[str]:
+    """Return a problem for each host name that has no address now, and had none at the last start."""
+    new = _names(config) - _last(config.state_dir).keys()
+    found = ask(new)
+    return [
+        f"the host name {name} does not resolve: add it to /etc/hosts, or write the address itself"
+        for name in sorted(new)
+        if not found.get(name)
+    ]
+
+
+def _names(config: Config) -> set[str]:
+    targets = [end.host for text in _targets(config) if (end := parse_endpoint(text, 1)) is not None]
+    return {host for group in (*_groups(config), targets) for host in group if ip_address(host) is None}
+
+
+def _groups(config: Config) -> list[list[str]]:
+    return [_hosts_on(config, number) for number, link in enumerate(config.links) if link.mode != "serial"]
 
 
 def _hosts_on(config: Config, number: int) -> list[str]:

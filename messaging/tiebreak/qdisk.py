@@ -44,6 +44,7 @@ from messaging.tiebreak.qdisk_blocks import (
     VERSION,
     Claim,
     Label,
+    is_ours,
     pack,
     state_block,
     unpack_label,
@@ -66,8 +67,14 @@ log = logging.getLogger("messaging.qdisk")
 
 MAX_LABEL = 64
 NOT_READ = "not read yet"
+NO_LABEL = "none"
+"""Stands for the unique id of a disk that has lost its label. The nodes stop writing to it, as if it were missing."""
 IN_USE_S = 3.0
 """Seconds in which a node that uses a disk has written its state at least once."""
+
+
+class NoLabel(SetupError):
+    """Raised for a disk without a label. It counts as missing, so it keeps no node from starting."""
 
 
 class Disk:
@@ -139,7 +146,7 @@ def make(path: str, cluster: str, label: str, *, force: bool = False) -> Label:
                     f"{path} is the quorum disk {found.label!r} of cluster {found.cluster!r} already; "
                     f"--force replaces it"
                 )
-            if any(block != EMPTY for block in blocks) and not force:
+            if not force and not all(block == EMPTY or is_ours(block) for block in blocks):
                 raise SetupError(f"{path} is not empty: --force overwrites what is on it")
             if found is not None and _is_written(disk, blocks):
                 raise SetupError(
@@ -172,9 +179,7 @@ def read_label(disk: Disk, cluster: str, label: str) -> Label:
     """Return the disk's label. Raise SetupError if the disk does not belong to this cluster, or has another label."""
     found = unpack_label(disk.read(0, 1)[0])
     if found is None:
-        raise SetupError(
-            f"{disk.path} is no quorum disk; make it one, once, on one node: crm cluster mkqdisk {disk.path}"
-        )
+        raise NoLabel(f"{disk.path} is no quorum disk; make it one, once, on one node: crm cluster mkqdisk {disk.path}")
     if (found.version, found.block_size) != (VERSION, BLOCK_SIZE):
         raise SetupError(
             f"quorum disk {disk.path} has version {found.version} and blocks of {found.block_size} bytes; expected "
@@ -188,6 +193,12 @@ def read_label(disk: Disk, cluster: str, label: str) -> Label:
     if label and found.label != label:
         raise SetupError(f"quorum disk {disk.path} has the label {found.label!r}, and the configuration says {label!r}")
     return found
+
+
+def check_ours(path: str, cluster: str, label: str) -> None:
+    """Raise SetupError if a node would not start with this disk. It starts with one that is missing or has no label."""
+    with contextlib.suppress(OSError, NoLabel), contextlib.closing(Disk(path)) as disk:
+        read_label(disk, cluster, label)
 
 
 def runs(numbers: Sequence[int]) -> list[tuple[int, int]]:
@@ -215,7 +226,7 @@ def perform(disk: Disk, cycle: Cycle) -> Outcome:
         for first, count in runs((LABEL_BLOCK, *cycle.reads)):
             blocks |= zip(range(first, first + count), disk.read(first, count), strict=True)
         label = unpack_label(blocks[LABEL_BLOCK])
-        uuid_ = "" if label is None else label.uuid
+        uuid_ = NO_LABEL if label is None else label.uuid
         return Outcome(began_ms, written_ms, read_began_ms, now_ms(), blocks, before, uuid=uuid_)
     except OSError as error:
         return Outcome(began_ms, written_ms, error=f"{disk.path}: {error.strerror or error}")
@@ -254,8 +265,8 @@ class QuorumDisk:
     # --- what the daemon uses
 
     async def check(self) -> None:
-        """Check that the disk belongs to this cluster. Raise SetupError if not. A disk that does not answer yet only
-        counts as absent.
+        """Check that the disk belongs to this cluster. Raise SetupError if not. A disk that does not answer yet, or
+        has no label, only counts as absent.
         """
         self._thread = DiskThread("quorum-disk", realtime=True)
         try:
@@ -263,6 +274,8 @@ class QuorumDisk:
                 await self._open()
         except (OSError, TimeoutError) as error:
             self._absent(getattr(error, "strerror", "") or "does not answer")
+        except NoLabel as error:
+            self._absent(str(error))
 
     def start(self, on_change: Tell) -> None:
         """Begin to use the disk, unless `settle` has done so."""
@@ -328,7 +341,9 @@ class QuorumDisk:
     def trouble(self) -> str:
         """Return the disk's error; empty while it can be used."""
         error = self.status()["error"]
-        return f"{self._rules.device}: {error}" if error and error != NOT_READ else ""
+        if not error or error == NOT_READ:
+            return ""
+        return error if self._rules.device in error else f"{self._rules.device}: {error}"
 
     def close(self) -> None:
         self._heuristics.close()
@@ -373,7 +388,7 @@ class QuorumDisk:
         self._trouble = ""
 
     def _absent(self, why: str) -> None:
-        text = f"{self._rules.device}: {why}"
+        text = why if self._rules.device in why else f"{self._rules.device}: {why}"
         if text != self._trouble:
             log.error("quorum disk %s", text)
         self._trouble = text
@@ -407,7 +422,7 @@ class QuorumDisk:
         try:
             await self._open()
         except (OSError, SetupError) as error:
-            if relabelled:  # the old disk now belongs to another cluster
+            if relabelled:  # the old disk now belongs to another cluster, or was overwritten
                 self._core = None
                 before.close()
                 self._absent(str(error))

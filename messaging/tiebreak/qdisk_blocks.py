@@ -100,6 +100,11 @@ def pack(content: Label | State | Mark) -> bytes:
     return (_HEADER.pack(_MAGIC, len(text), zlib.crc32(text)) + text).ljust(BLOCK_SIZE, b"\0")
 
 
+def is_ours(block: bytes) -> bool:
+    """Return whether a node has written this block. Nodes write once more after their disk was wiped."""
+    return block.startswith(_MAGIC)
+
+
 def _unpack(block: bytes) -> dict[str, Any] | None:
     magic, length, checksum = _HEADER.unpack_from(block)
     text = block[_HEADER.size : _HEADER.size + length]

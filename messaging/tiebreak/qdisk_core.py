@@ -83,7 +83,7 @@ class Outcome:
 
     `blocks` is empty if anything failed. `written_ms` is None if the write failed; the write may still have happened,
     or happen later. `before` is the previous content of the node's own block. `uuid` is the disk's present one, empty
-    if the label cannot be read.
+    if it was not read.
     """
 
     write_began_ms: int
@@ -269,7 +269,7 @@ class QuorumDiskCore:
             effects += self._check_own(outcome.before, now_ms)
             effects += self._observe(outcome.blocks, outcome.read_began_ms, outcome.read_ms)
             if outcome.uuid not in ("", self.uuid):
-                return [*effects, *self._give_up("is void: the disk was made anew"), Relabelled()]
+                return [*effects, *self._give_up("is void: the disk was made anew, or overwritten"), Relabelled()]
             if self.claim is Claim.BID and self._written_claim is Claim.BID and now_ms < self.held_until_ms:
                 effects += self._compare()
             if not self.master_wins and self._able(now_ms):

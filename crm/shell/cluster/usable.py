@@ -9,7 +9,9 @@ from __future__ import annotations
 import json
 import os
 import tempfile
-from collections.abc import Iterator
+import threading
+from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -23,16 +25,19 @@ if TYPE_CHECKING:
 
 LEAST_BYTES: Final = 1 << 16
 """Space in bytes that the daemons need for the first files after their start."""
+DISK_LIMIT_S: Final = 3.0
+"""Time for the quorum disk to show its label."""
 
 
 def problems(config: Config) -> list[str]:
     """Return the problems that would prevent a start of the daemons."""
-    found: list[str] = []
-    try:
-        keyring.load(Path(config.key_file))
-    except SetupError as error:
-        found.extend(str(error).splitlines())
-    return [*found, *_of_arbiter(config), *_of_folders(config)]
+    return [
+        *_refusal(partial(keyring.load, Path(config.key_file))),
+        *_of_arbiter(config),
+        *_of_folders(config),
+        *_of_log(config),
+        *(() if config.messaging == "corosync" else _of_messaging(config)),
+    ]
 
 
 def of_running(run_dir: Path) -> list[str]:
@@ -80,6 +85,50 @@ def _of_folders(config: Config) -> Iterator[str]:
             if isinstance(error, PermissionError) and os.geteuid():
                 continue  # The daemons run as root, and this user does not.
             yield f"{folder} cannot be written: {error.strerror}"
+
+
+def _of_log(config: Config) -> Iterator[str]:
+    """Yield a problem if the daemons could not write their log file."""
+    if not config.paths.log_file or os.geteuid():  # The daemons run as root, and have other rights than this user.
+        return
+    log = Path(config.paths.log_file)
+    cannot = f"the log file {log} cannot be written"
+    if not log.parent.is_dir():
+        if log.parent not in (config.state_dir, config.run_dir):  # vigild makes these two
+            yield f"{cannot}: there is no folder {log.parent}"
+    elif log.is_dir() or not os.access(log if log.exists() else log.parent, os.W_OK):
+        yield f"{cannot}: it is a folder, or read-only"
+
+
+def _of_messaging(config: Config) -> Iterator[str]:
+    """Yield the problems of the names and devices that messaging needs at its start."""
+    from crm.config import hosts
+
+    yield from hosts.unknown(config)
+    if config.watchdog.device:
+        from messaging import watchdog
+
+        yield from _refusal(partial(watchdog.check_present, config.watchdog.device))
+    disk = config.quorum.tie_breaker
+    if disk.type == "qdisk":
+        from messaging.tiebreak import qdisk
+
+        # A disk that hangs keeps no node from starting, and must not hold up this command.
+        found: list[str] = []
+        check = partial(qdisk.check_ours, disk.device, config.cluster_name, disk.label)
+        reader = threading.Thread(target=lambda: found.extend(_refusal(check)), daemon=True)
+        reader.start()
+        reader.join(DISK_LIMIT_S)
+        yield from tuple(found)
+
+
+def _refusal(check: Callable[[], object]) -> list[str]:
+    """Return the lines of the error with which a daemon's own check refuses the start."""
+    try:
+        check()
+    except SetupError as error:
+        return str(error).splitlines()
+    return []
 
 
 def _of_arbiter(config: Config) -> list[str]:

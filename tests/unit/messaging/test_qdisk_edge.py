@@ -335,6 +335,27 @@ def test_a_disk_that_was_relabelled_for_another_cluster_is_left_alone(
     asyncio.run(scenario())
 
 
+@pytest.mark.parametrize("running", [True, False], ids=["under a running node", "before the start"])
+def test_a_blank_disk_is_reported_and_counts_as_missing_until_it_is_made_again(disk: Path, running: bool) -> None:
+    async def scenario() -> None:
+        one = Node(disk, 1)
+        if running:
+            await one.start()
+            await until(lambda: one.holds, "n1 is not master")
+        with disk.open("r+b") as file:
+            file.write(bytes(DISK_SIZE))
+        if not running:
+            await one.start()
+        await until(lambda: f"crm cluster mkqdisk {disk}" in one.breaker.trouble(), "it is not reported")
+        assert not one.holds
+        make(str(disk), "c", "shared")
+        await until(lambda: one.holds, "it does not come back")
+        assert not one.breaker.trouble()
+        one.breaker.close()
+
+    asyncio.run(scenario())
+
+
 def test_a_removed_node_leaves_its_block_to_the_new_owner_of_its_id(
     disk: Path, looks: Callable[[int], Awaitable[None]]
 ) -> None:

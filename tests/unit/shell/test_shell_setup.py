@@ -309,11 +309,11 @@ def test_init_with_an_arbiter_and_a_watchdog_writes_both_and_check_looks_at_the_
 ) -> None:
     kept, config = tmp_path / "arbiter", tmp_path / "vigil.toml"
     certificate = kept / "clusters" / "demo.pem"
-    words = ["--arbiter", "10.0.0.9", "--arbiter-certificate", str(certificate), "--watchdog", "/dev/watchdog"]
+    words = ["--arbiter", "10.0.0.9", "--arbiter-certificate", str(certificate), "--watchdog", "/dev/null"]
     assert init(tmp_path, *words) == 0
     loaded = configuration.load(config)
     assert (loaded.quorum.tie_breaker.type, loaded.quorum.tie_breaker.address) == ("arbiter", "10.0.0.9")
-    assert (loaded.watchdog.device, loaded.watchdog.on_quorum_loss) == ("/dev/watchdog", "reset")
+    assert (loaded.watchdog.device, loaded.watchdog.on_quorum_loss) == ("/dev/null", "reset")
 
     def check() -> str:
         code = start(["cluster", "check", "--config", str(config)])
