@@ -11,7 +11,7 @@ from typing import Final
 
 from lxml import etree
 
-from crm.cib import ownership, xml
+from crm.cib import ownership, updates, xml
 from crm.editing.grammar import comments, constraints, options, resources
 from crm.editing.grammar.attributes import Naming
 from crm.editing.grammar.inexpressible import Inexpressible
@@ -87,7 +87,9 @@ def naming_of(document: etree._Element) -> Naming:
         return Naming()
     references = configuration.xpath(".//*[@id-ref]/@id-ref")
     found = frozenset(str(reference) for reference in references) if isinstance(references, list) else frozenset()
-    # Without its id, a saved maintenance window would return as an ordinary set when the text is loaded.
+    # Without their ids, a maintenance window and the standby of an update would return as ordinary settings when the
+    # text is loaded.
+    found |= {pair.get("id", "") for pair in configuration.iterfind("nodes/node/*/nvpair") if updates.is_standby(pair)}
     ruled = (rule.getparent() for rule in configuration.iter("rule"))
     return Naming(found | {each.get("id", "") for each in ruled if each is not None and ownership.is_window(each)})
 

@@ -17,7 +17,7 @@ import typer
 from lxml import etree
 
 from agents.secrecy import shown
-from crm.cib import options, xml
+from crm.cib import options, ownership, xml
 from crm.cib import schema as schemas
 from crm.commands.values import SetByPath
 from crm.editing import difference, single_values
@@ -214,6 +214,8 @@ def save(
         raise ShellError("there is no file to write to; expected save [xml] [ID...] FILE")
     configuration = changes.current(shell)
     name, objects = _file_and_objects(configuration, rest)
+    configuration = Configuration(configuration.root)
+    ownership.take(configuration.root, (ownership.Kind.UPDATE,))  # The file outlives a rolling update.
     text = _translate(lambda: configuration.text(objects, as_xml=as_xml))
     if name == "-":
         print(text, end="")

@@ -11,7 +11,7 @@ from typing import Final
 
 from lxml import etree
 
-from crm.cib import options, schema, values, xml
+from crm.cib import options, ownership, schema, values, xml
 from crm.cib.ownership import OF_THE_DAEMONS
 from crm.cib.report import Severity
 from crm.cib.upgrades import Conversion
@@ -62,6 +62,7 @@ AGENTS: Final = {
 def convert(cib: etree._Element) -> tuple[etree._Element, list[str]]:
     """Return the document, and a line for each setting that Pacemaker does not have."""
     copy = deepcopy(cib)
+    ownership.take(copy, (ownership.Kind.UPDATE,))  # Nothing would end its standby there.
     lost = list(_syntax(copy))
     for status in copy.findall("status"):
         copy.remove(status)
