@@ -98,10 +98,18 @@ class Cluster:
             raise NotNow("the members have changed while the record was stored")
 
     def publish(
-        self, view: View, report: Report, condition: Condition | None = None, score: str = "", details: str = ""
+        self,
+        view: View,
+        report: Report,
+        condition: Condition | None = None,
+        score: str = "",
+        details: str = "",
+        warnings: Mapping[str, str] | None = None,
     ) -> None:
         """Set the attributes of this node that differ from the view. Empty values delete them."""
         name = self._given.instance
+        for each in (record.LOWERED, record.UNSYNCED, record.KEPT, record.UNARCHIVED):
+            self.set(view, each.format(name), (warnings or {}).get(each, ""))
         self.set(view, self._report, facts.text_of(report), private=True)
         self.set(view, f"{measurement.PREFIX}{name}", details, private=True)
         self.set(view, f"master-{name}", score)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from enum import StrEnum
 from typing import Any, Final, NamedTuple
 
@@ -26,6 +27,88 @@ def lsn_of(text: str) -> int:
     return int(high, 16) << 32 | int(low, 16)
 
 
+class Control(NamedTuple):
+    """The control file of a copy. `recovered`: how far its recovery has come at least. `limits`: see `LIMITS`."""
+
+    state: str
+    checkpoint: Position
+    recovered: Position = NOWHERE
+    limits: Mapping[str, int] = {}
+    minimal_wal: bool = False
+    in_backup: bool = False
+    segment_bytes: int = 16 << 20
+    next_oid: int = 0
+
+    @property
+    def ran_as_primary(self) -> bool:
+        return self.state not in ("in archive recovery", "shut down in recovery")
+
+    @property
+    def is_closed(self) -> bool:
+        """Whether it was shut down cleanly, as a primary."""
+        return self.state == "shut down"
+
+    @property
+    def timeline(self) -> int:
+        return max(self.checkpoint.timeline, self.recovered.timeline)
+
+
+LIMITS: Final = {
+    "max_connections": "max_connections",
+    "max_prepared_transactions": "max_prepared_xacts",
+    "max_locks_per_transaction": "max_locks_per_xact",
+    "max_wal_senders": "max_wal_senders",
+    "max_worker_processes": "max_worker_processes",
+}
+"""The settings that may not be lower on a standby than on its primary, with their names in pg_controldata."""
+
+
+def parse_control(text: str) -> Control:
+    """Return what pg_controldata has printed. Raise KeyError or ValueError for another text."""
+    each = {name: value.strip() for name, _, value in (line.partition(":") for line in text.splitlines())}
+    return Control(
+        each["Database cluster state"],
+        Position(int(each["Latest checkpoint's TimeLineID"]), lsn_of(each["Latest checkpoint location"])),
+        Position(int(each["Min recovery ending loc's timeline"]), lsn_of(each["Minimum recovery ending location"])),
+        {name: int(each[f"{field} setting"]) for name, field in LIMITS.items()},
+        each["wal_level setting"] == "minimal",
+        bool(lsn_of(each["Backup start location"])),
+        int(each["Bytes per WAL segment"]),
+        int(each["Latest checkpoint's NextOID"]),
+    )
+
+
+class Hold(StrEnum):
+    """What the replay of a standby waits for."""
+
+    NONE = ""
+    NO_WAL = "the replay finds no more WAL"
+    READER = "a query holds back the replay"
+    PAUSE = "the replay is paused"
+    DELAY = "recovery_min_apply_delay holds back the replay"
+    ARCHIVE = "the replay waits for restore_command"
+
+
+class Past(NamedTuple):
+    """What has happened to a copy (`origins`).
+
+    `led`: whether the cluster has last used it as a primary; None if that is unknown. `timeline`: the last that was
+    seen. `end`: its last checkpoint, if the cluster has shut it down as a primary. `outside`: it was writable without
+    the cluster. `doubtful`: it may have acknowledged writes that no other copy has. `stuck`: an LSN beyond which it has
+    confirmed WAL that it could not replay. `failed`: its last promotion has failed. `restoring`: it is a backup that
+    has neither been promoted nor followed a primary.
+    """
+
+    led: bool | None = None
+    timeline: int = 0
+    end: Position = NOWHERE
+    outside: bool = False
+    doubtful: bool = False
+    stuck: int = 0
+    failed: bool = False
+    restoring: bool = False
+
+
 class Stage(StrEnum):
     """Progress of a repair. Each stage is on the disk before its work begins."""
 
@@ -46,6 +129,7 @@ class Notes(NamedTuple):
     `record`: the newest that it knows as agreed. `floor`: a position that all entitled copies of that era have reached.
     `era`: that of its own data, or 0 if they are from before the cluster. `wal` and `tablespaces`: the folders outside
     the data folder, during a copy. `superseded`: folders with former data, to delete when this copy is entitled.
+    `kept`: those that only a person may delete. `attempt`: the record from before a promotion that has not ended.
     """
 
     record: Record | None = None
@@ -55,13 +139,17 @@ class Notes(NamedTuple):
     wal: str = ""
     tablespaces: tuple[str, ...] = ()
     superseded: tuple[str, ...] = ()
+    kept: tuple[str, ...] = ()
+    past: Past = Past()
+    attempt: Record | None = None
 
 
 class Source(NamedTuple):
     """What a primary offers.
 
     `forks`: the ends of its earlier timelines. `oldest`: the beginning of the WAL that it still has. `slots`: the nodes
-    that can connect. `checkpointed`: its control file shows the present timeline, as pg_rewind needs it.
+    that can connect. `checkpointed`: its control file shows the present timeline, as pg_rewind needs it. `resumed`: the
+    checkpoint from which it has gone on without a new timeline, or 0.
     """
 
     position: Position
@@ -69,12 +157,15 @@ class Source(NamedTuple):
     oldest: int
     slots: tuple[str, ...]
     checkpointed: bool
+    resumed: int = 0
 
 
 class Report(NamedTuple):
     """What a node tells the others in a private attribute. The cluster forgets it when the node leaves.
 
-    `informed`: it cannot have missed a record. `broken`: its copy needs a repair.
+    `informed`: it cannot have missed a record. `broken`: its copy needs a repair. `claims`: the database has to go on
+    from its copy. `unfit`: it should not be promoted, even if the record names it. `rogue`: it is writable without the
+    cluster.
     """
 
     record: Record | None = None
@@ -83,14 +174,19 @@ class Report(NamedTuple):
     running: bool = False
     broken: bool = False
     source: Source | None = None
+    claims: bool = False
+    unfit: bool = False
+    rogue: bool = False
 
 
 class Copy(NamedTuple):
     """The data of this node. `database` is empty if there are none.
 
     `position`: what the server has replayed or written, if it is known. `received`: the end of its WAL. `began`: the
-    LSN at which its timeline began. `stalled`: it has not advanced for a while. `rewinds`: attempts that did not help.
-    `independent`: it is not set up as a standby.
+    LSN at which its timeline began. `stalled`: its replay has found no WAL for a while. `rewinds`: attempts that did
+    not help. `independent`: it is not set up as a standby. `unreplayed`: it has confirmed records beyond its position.
+    `lagging`: that has lasted. `spoilt`: a restart has not helped it. `full`: its disk has no room for a new timeline.
+    `targeted`: a recovery target is in force.
     """
 
     database: str = ""
@@ -101,6 +197,12 @@ class Copy(NamedTuple):
     stalled: bool = False
     rewinds: int = 0
     independent: bool = False
+    hold: Hold = Hold.NONE
+    unreplayed: bool = False
+    lagging: bool = False
+    spoilt: bool = False
+    full: bool = False
+    targeted: bool = False
 
 
 def text_of(value: Notes | Report) -> str:
@@ -108,6 +210,8 @@ def text_of(value: Notes | Report) -> str:
     fields = value._asdict() | {"record": value.record.text() if value.record else ""}
     if isinstance(value, Report) and value.source:
         fields["source"] = value.source._asdict()
+    if isinstance(value, Notes):
+        fields |= {"past": value.past._asdict(), "attempt": value.attempt.text() if value.attempt else ""}
     return json.dumps(fields, separators=(",", ":"))
 
 
@@ -116,8 +220,14 @@ def parse_notes(text: str) -> Notes | None:
     try:
         each = json.loads(text)
         tablespaces, superseded = tuple(each["tablespaces"]), tuple(each["superseded"])
-        return Notes(*_known(each), int(each["era"]), Stage(each["stage"]), each["wal"], tablespaces, superseded)
-    except (KeyError, TypeError, ValueError):
+        notes = Notes(*_known(each), int(each["era"]), Stage(each["stage"]), each["wal"], tablespaces, superseded)
+        past = Past(**{name: value for name, value in each.get("past", {}).items() if name in Past._fields})
+        return notes._replace(
+            kept=tuple(each.get("kept", ())),
+            past=past._replace(end=Position(*past.end)),
+            attempt=record.parse(each.get("attempt", "")),
+        )
+    except (AttributeError, KeyError, TypeError, ValueError):
         return None
 
 
@@ -126,7 +236,8 @@ def parse_report(text: str) -> Report | None:
     try:
         each = json.loads(text)
         source = _source(each["source"]) if each["source"] else None
-        return Report(*_known(each), each["informed"], each["running"], each["broken"], source)
+        later = (bool(each.get(name)) for name in ("claims", "unfit", "rogue"))
+        return Report(*_known(each), each["informed"], each["running"], each["broken"], source, *later)
     except (KeyError, TypeError, ValueError):
         return None
 
@@ -137,6 +248,5 @@ def _known(fields: Any) -> tuple[Record | None, Position]:
 
 def _source(fields: Any) -> Source:
     forks = tuple(Position(*each) for each in fields["forks"])
-    return Source(
-        Position(*fields["position"]), forks, fields["oldest"], tuple(fields["slots"]), fields["checkpointed"]
-    )
+    position, slots = Position(*fields["position"]), tuple(fields["slots"])
+    return Source(position, forks, fields["oldest"], slots, fields["checkpointed"], fields.get("resumed", 0))

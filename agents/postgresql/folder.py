@@ -4,19 +4,23 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 import sys
+from collections.abc import Mapping
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from agents.postgresql import facts
+from agents.postgresql import facts, replay
 from agents.postgresql.account import Account
-from agents.postgresql.facts import Notes, Position, lsn_of
+from agents.postgresql.facts import Control, Notes, Position, lsn_of
+from agents.postgresql.origins import Traces
 from agents.postgresql.parameters import Parameters
-from agents.sdk import NotInstalled
+from agents.postgresql.replay import PAGE_BYTES
+from agents.sdk import AgentFailure, NotInstalled
 
 FIRST_NORMAL_OID: Final = 16384
 """All that initdb creates has a lower object id (PostgreSQL's manual: OID Assignment)."""
-WAL_PAGE_BYTES: Final = 8192
 _SEGMENT: Final = re.compile("[0-9A-F]{24}")
 
 
@@ -26,6 +30,7 @@ class Folder:
         self._given = given
         self._account = account
         self._notes: Notes | None = None
+        self._control: tuple[bytes, Control] | None = None
 
     @property
     def notes(self) -> Notes:
@@ -41,6 +46,9 @@ class Folder:
             write(self._given.notes_dir / "notes.json", facts.text_of(notes))
             self._notes = notes
 
+    def note_past(self, past: facts.Past) -> None:
+        self.note(self.notes._replace(past=past))
+
     def database(self) -> str:
         """Return the system identifier, which is the first field of the control file. Empty without a database."""
         try:
@@ -49,22 +57,60 @@ class Folder:
             return ""
         return str(number or "")
 
-    def control(self) -> dict[str, str]:
-        """Return the fields that pg_controldata prints."""
-        lines = self._account.run(self._given.programs_dir / "pg_controldata", self.path).splitlines()
-        return {name: value.strip() for name, _, value in (line.partition(":") for line in lines)}
-
-    def checkpoint(self) -> Position:
-        control = self.control()
-        return Position(int(control["Latest checkpoint's TimeLineID"]), lsn_of(control["Latest checkpoint location"]))
+    def control(self) -> Control:
+        content = (self.path / "global/pg_control").read_bytes()
+        if self._control is None or self._control[0] != content:
+            said = self._account.run(self._given.programs_dir / "pg_controldata", self.path)
+            try:
+                self._control = content, facts.parse_control(said)
+            except (KeyError, ValueError):
+                raise AgentFailure(f"pg_controldata cannot read {self.path}: {said[:200]}") from None
+        return self._control[1]
 
     def recovered(self) -> Position | None:
         """Return how far a standby has come at least, if it is past its crash recovery and its base backup."""
         control = self.control()
-        if control["Database cluster state"] != "in archive recovery" or lsn_of(control["Backup start location"]):
-            return None
-        timeline = int(control["Min recovery ending loc's timeline"])
-        return Position(timeline, lsn_of(control["Minimum recovery ending location"])) if timeline else None
+        consistent = control.state == "in archive recovery" and not control.in_backup
+        return control.recovered if consistent and control.recovered.timeline else None
+
+    def traces(self) -> Traces:
+        files = ((self.path / name).exists() for name in ("standby.signal", "recovery.signal", "backup_label"))
+        return Traces(self.control(), self.had_foreign_start(), *files)
+
+    def had_foreign_start(self) -> bool:
+        """Return whether the last start was not the agent's, which alone names the data on the command line."""
+        words = read(self.path / "postmaster.opts")
+        return bool(words) and '"data_directory=' not in words
+
+    def has_unlogged_tables(self) -> bool:
+        return any(any(self.path.glob(f"{place}/*/*_init")) for place in ("base", "pg_tblspc/*/*"))
+
+    def is_full(self) -> bool:
+        """Return whether the disk of the WAL lacks the room for the first segment of a new timeline."""
+        return shutil.disk_usage(self.path / "pg_wal").free <= self._segment_bytes()
+
+    def has_unreplayed(self, position: Position, received: int) -> bool:
+        """Return whether the WAL up to `received` has more than a fragment of a record beyond a position."""
+        if received <= position.lsn or received % PAGE_BYTES:
+            return received > position.lsn
+        size = self._segment_bytes()
+        place = replay.next_record(position.lsn, size)
+        number = f"{place >> 32:08X}{place % (1 << 32) // size:08X}"
+        for timeline in (position.timeline, *(fork.timeline for fork in reversed(self.forks(position.timeline)))):
+            with suppress(FileNotFoundError), (self.path / f"pg_wal/{timeline:08X}{number}").open("rb") as file:
+                file.seek(place % size)
+                return not replay.is_fragment(
+                    place, file.read(replay.HEADER_BYTES).ljust(replay.HEADER_BYTES, b"\0"), received
+                )
+        return True
+
+    def newest_history(self) -> int:
+        """Return the highest timeline that has a history file."""
+        names = (each.stem for each in self.path.glob("pg_wal/*.history"))
+        return max((int(name, 16) for name in names if re.fullmatch("[0-9A-F]{8}", name)), default=1)
+
+    def _segment_bytes(self) -> int:
+        return (self._control[1] if self._control else self.control()).segment_bytes
 
     def is_unused(self) -> bool:
         """Return whether nothing was created since initdb. After a crash only the files may show it."""
@@ -73,7 +119,7 @@ class Folder:
         # initdb makes two copies of template1.
         if len(tables) != 3 or any(each != tables[0] for each in tables) or entries(self.path / "pg_tblspc"):
             return False
-        return int(self.control()["Latest checkpoint's NextOID"]) < FIRST_NORMAL_OID
+        return self.control().next_oid < FIRST_NORMAL_OID
 
     def forks(self, timeline: int) -> tuple[Position, ...]:
         """Return the ends of the timelines before this one."""
@@ -93,7 +139,7 @@ class Folder:
         forks = self.forks(int(newest[:8], 16)) if newest else ()
         if not forks or not (size := (wal / newest).stat().st_size):
             return
-        page = (forks[-1].lsn - 1) // WAL_PAGE_BYTES * WAL_PAGE_BYTES
+        page = (forks[-1].lsn - 1) // PAGE_BYTES * PAGE_BYTES
         number = f"{page >> 32:08X}{page % (1 << 32) // size:08X}"
         old, new = wal / f"{forks[-1].timeline:08X}{number}", wal / f"{newest[:8]}{number}"
         if old.exists() and new.exists() and _has_page(old, page, size) and not _has_page(new, page, size):
@@ -118,6 +164,13 @@ class Folder:
         if not (signal := self.path / "standby.signal").exists():
             write(signal, "")
 
+    def allow_writable_start(self) -> None:
+        (self.path / "standby.signal").unlink(missing_ok=True)
+
+    def end_restore(self) -> None:
+        """Remove what marks the data as a restored backup. PostgreSQL leaves it if standby.signal exists, too."""
+        (self.path / "recovery.signal").unlink(missing_ok=True)
+
     def linked(self, pattern: str) -> tuple[str, ...]:
         """Return the folders that links in the data folder lead to."""
         return tuple(str(each.resolve()) for each in self.path.glob(pattern) if each.is_symlink())
@@ -135,6 +188,15 @@ def _has_page(segment: Path, lsn: int, segment_bytes: int) -> bool:
 
 def entries(folder: Path) -> list[Path]:
     return sorted(folder.iterdir()) if folder.exists() else []
+
+
+def relink(moved: Mapping[Path, Path]) -> None:
+    """Let data that were set aside point to their own WAL and tablespaces, and not to those of their replacement."""
+    for aside in moved.values():
+        for link in (aside / "pg_wal", *aside.glob("pg_tblspc/*")):
+            if link.is_symlink() and (target := moved.get(link.resolve())):
+                link.unlink()
+                link.symlink_to(target)
 
 
 def read(path: Path) -> str:

@@ -4,33 +4,46 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
 from typing import Final
 
-from agents.postgresql import rules
-from agents.postgresql.facts import Copy, Position, Stage
+from agents.postgresql import origins, rules
+from agents.postgresql.archive import Backlog
+from agents.postgresql.facts import LIMITS, Copy, Hold, Past, Position, Stage
 from agents.postgresql.folder import entries
+from agents.postgresql.origins import Start
 from agents.postgresql.primary import keep_slots
 from agents.postgresql.record import Record
 from agents.postgresql.repairs import Repairs
-from agents.postgresql.rules import Knowledge, Repair
+from agents.postgresql.replay import Replay
+from agents.postgresql.rules import NOBODY, Knowledge, Repair
 from agents.postgresql.server import Seen, Server
+from agents.postgresql.settings import LIST, list_text, slot_of
 from agents.postgresql.verdict import Verdict
 from agents.sdk import AgentFailure, State
 
 START_S: Final = 5.0
 """Time that a start waits for connections. A longer recovery goes on in the background."""
-STALL_S: Final = 5.0
-"""Time without new WAL after which a standby is compared with the oldest WAL of the primary."""
+RESTART_S: Final = 5.0
+"""Time for the clean shutdown of a standby that the keeper restarts."""
 
 
 class Instance:
-    """The results of the last look are `copy`, `failure` (empty if none) and `is_writable` (the last known role)."""
+    """The results of the last look are `copy`, `failure` (empty if none) and `is_writable` (the last known role).
+
+    `is_resting`: the server stays shut down until its promotion, or until another primary serves. `resumed`: the
+    checkpoint at which it has last started without a recovery.
+    """
 
     def __init__(self, server: Server) -> None:
         self.copy = Copy()
         self.failure = ""
         self.is_writable = False
+        self.is_resting = False
+        self.resumed = 0
         self.repairs = Repairs(server)
+        self.backlog = Backlog(server)
         self._server = server
         self._folder = server.folder
         self._me = server.given.node
@@ -38,13 +51,20 @@ class Instance:
         self._start_error = ""
         self._starting_until_s = time.monotonic() + START_S
         self._before_restart: Position | None = None
-        self._advanced_s = time.monotonic()
+        self._replay = Replay(server.given.standby_timeout)
+        self._confirmed = Position(0, 0)
+        self._restarted_at: Position | None = None
         self._unused = ""
         self._tidied: object = None
 
     @property
     def is_starting(self) -> bool:
         return not self.failure and time.monotonic() < self._starting_until_s
+
+    @property
+    def has_stray_target(self) -> bool:
+        """Whether a start by hand, or by an earlier version, has left a recovery target in force."""
+        return self.copy.targeted and not self._folder.notes.past.restoring
 
     @property
     def verdict(self) -> Verdict:
@@ -65,17 +85,53 @@ class Instance:
             seen = None if self.repairs.doing else self._see(database)
         except (AgentFailure, OSError) as error:
             self.failure = str(error)
-        if seen is None or seen.received != self.copy.received:
-            self._advanced_s = time.monotonic()
         if seen is None:
             self.copy = Copy(database, independent=bool(database) and self._folder.is_independent())
             return
         began = self.copy.began
         if self.copy.position is None or self.copy.position.timeline != seen.position.timeline:
             began = next((fork.lsn for fork in reversed(self._folder.forks(seen.position.timeline))), None)
-        stalled = time.monotonic() > self._advanced_s + STALL_S
         self.is_writable = seen.writable
-        self.copy = Copy(database, seen.position, seen.received, began, seen.streaming, stalled, self.repairs.rewinds)
+        copy = Copy(database, seen.position, seen.received, began, seen.streaming, rewinds=self.repairs.rewinds)
+        self.copy = copy
+        if not seen.writable:
+            with suppress(AgentFailure, OSError):
+                self.copy = self._judge_replay(copy, seen)
+
+    def _judge_replay(self, copy: Copy, seen: Seen) -> Copy:
+        folder, replay, position = self._folder, self._replay, seen.position
+        if self._server.connection is None:
+            hold = Hold.NO_WAL if self._should_run else Hold.PAUSE
+            replay.see(time.monotonic(), position.lsn, position.lsn, hold, unreplayed=False)
+            return copy._replace(stalled=replay.starved, full=folder.is_full())
+        # A server forgets at a restart what it has confirmed.
+        known = self._confirmed.lsn if self._confirmed.timeline == position.timeline else 0
+        self._confirmed = Position(position.timeline, received := max(known, seen.received))
+        unreplayed = folder.has_unreplayed(position, received)
+        replay.see(time.monotonic(), position.lsn, received, seen.hold, unreplayed=unreplayed)
+        return copy._replace(
+            stalled=replay.starved,
+            hold=seen.hold,
+            unreplayed=unreplayed,
+            lagging=replay.lagging,
+            spoilt=replay.starved and unreplayed and self._restarted_at == position,
+            full=folder.is_full(),
+            targeted=seen.targeted,
+        )
+
+    def note_past(self) -> None:
+        """Note what others may have done to the copy. No promotion may be open."""
+        folder, copy, past = self._folder, self.copy, self._folder.notes.past
+        if self.repairs.doing or not copy.database or not folder.notes.stage.can_run:
+            return
+        if self._server.connection is not None and copy.position is not None:
+            foreign = folder.had_foreign_start()
+            past = origins.running(past, copy.position, writable=self.is_writable, foreign=foreign)
+            if copy.stalled and copy.unreplayed:
+                past = past._replace(stuck=copy.position.lsn)
+        elif self._server.postmaster() is None and not self._should_run:
+            past = origins.examined(past, folder.traces())
+        folder.note_past(past)
 
     def _see(self, database: str) -> Seen | None:
         server, rewound = self._server, self._folder.notes.stage is Stage.REWOUND
@@ -89,7 +145,7 @@ class Instance:
         elif not database:
             raise AgentFailure(f"the database in {self._folder.path} has vanished")
         else:
-            self._should_run = True
+            self._should_run, self.is_resting = True, False
             # Somebody may have ended only the keeper's session.
             if seen := server.look() or (server.look() if self.is_writable else None):
                 self._starting_until_s, self._before_restart = 0, None
@@ -108,7 +164,9 @@ class Instance:
         if self.repairs.doing or folder.notes.stage is Stage.CLEARING:
             return ""
         if not database:
-            if folder.notes.stage.can_run and (found := entries(folder.path)):
+            if folder.notes.stage.can_run and (
+                found := [each for each in entries(folder.path) if not _is_wal_link(each)]
+            ):
                 return f"{folder.path} has {found[0].name} but no database; expected a database or an empty folder"
             return f"{folder.path} has no database, but this node is first_primary" if chosen and not record else ""
         if record is None or chosen or database in (record.database, self._unused):
@@ -127,13 +185,16 @@ class Instance:
             return
         # A base backup that has never run has a label. So somebody has put these data in the place of the copy.
         if folder.notes.stage is Stage.COPYING and self.copy.database and not (folder.path / "backup_label").exists():
-            folder.note(folder.notes._replace(stage=Stage.READY, era=0, superseded=()))
+            folder.note(folder.notes._replace(stage=Stage.READY, era=0, superseded=(), past=Past()))
+            self.note_past()
         repair = rules.repair(self._me, known, folder.notes, self.copy)
         if not self._should_run:
             self._starting_until_s = 0
             if self.copy.database and folder.notes.stage.can_run and (chosen or (record and not repair)):
-                self._start()
+                self._begin(known, chosen=chosen)
                 return
+        elif not repair and self.unblock():
+            return
         if self._server.connection not in (None, self._tidied):
             keep_slots(self._server, (), ())  # Nobody advances the slots of a former primary.
             self._tidied = self._server.connection
@@ -141,17 +202,91 @@ class Instance:
             return
         if record.primary not in addresses:
             raise AgentFailure(f"the address of {record.primary} is unknown; expected it in the parameter addresses")
+        # The WAL of a stranger or of another era is not the database's.
+        foreign = folder.notes.past.outside or folder.notes.era != record.era or not folder.notes.stage.can_run
+        saved = foreign or self.backlog.save()
         if repair is None and self._me in known.source.slots:
             self._stream(record, addresses[record.primary])
-        elif repair and rules.may_repair(self._me, known) and self.repairs.may_begin:
+        elif repair and saved and rules.may_repair(self._me, known) and self.repairs.may_begin:
             self._repair(repair, record, addresses[record.primary])
 
-    def _start(self) -> None:
+    def _begin(self, known: Knowledge, *, chosen: bool) -> None:
+        """Start the server, or let it rest."""
+        folder, traces, past = self._folder, self._folder.traces(), self._folder.notes.past
+        if chosen and origins.is_restore(past, traces):
+            folder.note_past(past._replace(restoring=True))
+            self.start(Start.RESTORE)
+            return
+        if past.restoring and known.source is None:
+            return  # A start would replay beyond the target, and the operator may yet name this copy.
+        folder.note_past(past._replace(restoring=False))
+        last = chosen or self.is_resting or (known.record is not None and known.record.primary == self._me)
+        if last and known.source is None and traces.control.is_closed and not traces.backup_label:
+            with suppress(AgentFailure):  # The start reports a wrong configuration.
+                self.is_resting = self.is_resting or origins.needs_direct_start(
+                    traces.control, self._server.limits(), unlogged=folder.has_unlogged_tables()
+                )
+            if self.is_resting:
+                self._before_restart = traces.control.checkpoint
+                folder.forbid_writable_start()
+                return
+        self.start(Start.STANDBY)
+
+    def start(self, how: Start, *, hurried: bool = False) -> None:
+        """Start a server that follows nobody."""
+        server, folder = self._server, self._folder
         self._should_run, self._starting_until_s, self._start_error = True, time.monotonic() + START_S, ""
+        self.is_resting, self._replay = False, Replay(server.given.standby_timeout)
         try:
-            self._server.start()
-        except OSError as error:
+            server.stop(0)
+            server.settings.prepare()
+            if how is not Start.RESTORE:
+                server.settings.forget_targets()
+                folder.end_restore()
+            control = folder.control()
+            overrides = origins.overrides(how, control, server.limits(), hurried=hurried)
+            self.resumed = control.checkpoint.lsn if how is Start.DIRECT else 0
+            if how is Start.DIRECT:
+                folder.allow_writable_start()
+            else:
+                folder.forbid_writable_start()
+                folder.forget_unfinished_segment()
+                folder.forget_unreached_timelines()
+                if folder.notes.attempt is None:
+                    # A server that somebody promotes by hand acknowledges nothing.
+                    server.settings.wait_for((NOBODY,))
+            server.start(overrides)
+        except (AgentFailure, OSError) as error:
             self.failure = self._start_error = f"PostgreSQL cannot be started: {error}"
+
+    def restart(self, reason: str, *, hurried: bool = False) -> None:
+        self._server.log(f"restarting the standby: {reason}")
+        self._server.stop(0 if hurried else RESTART_S)
+        self._before_restart = None
+        self.start(Start.RESTORE if self._folder.notes.past.restoring else Start.STANDBY, hurried=hurried)
+
+    def halt(self) -> None:
+        """End a server that is not writable. The next round starts it again."""
+        self._server.stop(0)
+        if not self.is_resting:
+            self.stopped(None)
+
+    def unblock(self) -> bool:
+        """Restart a standby whose replay cannot go on otherwise. Return whether it was done."""
+        copy, reason = self.copy, ""
+        if self.has_stray_target:
+            reason = "a recovery target is in force"
+        elif copy.hold is Hold.PAUSE and origins.raised(self._folder.control(), self._limits_in_force()):
+            reason = "its primary has higher limits"
+        elif copy.stalled and copy.unreplayed and not copy.spoilt:
+            reason, self._restarted_at = "it cannot replay the WAL that it has confirmed", copy.position
+        if reason:
+            self.restart(reason)
+        return bool(reason)
+
+    def _limits_in_force(self) -> dict[str, int]:
+        [values] = self._server.query("SELECT " + ", ".join(f"current_setting('{name}')" for name in LIMITS))
+        return dict(zip(LIMITS, map(int, values), strict=True))
 
     def _stream(self, record: Record, address: str) -> None:
         server, folder = self._server, self._folder
@@ -160,10 +295,13 @@ class Instance:
         # The timeout ends the sender for a frozen standby. A shutdown of the primary would wait for it.
         options = f"-cwal_sender_timeout={server.given.standby_timeout * 1000:.0f}"
         connection = server.settings.connection(address, application_name=self._me, options=options)
-        if server.takes_signals() and server.settings.change({"primary_conninfo": connection}):
+        wanted = {"primary_conninfo": connection, "primary_slot_name": slot_of(self._me), LIST: list_text((NOBODY,))}
+        if server.takes_signals() and server.settings.change(wanted):
             server.reload()
         if self._me in record.standbys and self.copy.streaming:
-            folder.note(folder.notes._replace(era=record.era))
+            # It has replayed up to the primary's mark, so the primary has all that it has.
+            past = folder.notes.past._replace(doubtful=folder.had_foreign_start(), failed=False, restoring=False)
+            folder.note(folder.notes._replace(era=record.era, past=past))
             self.repairs.tidy()
 
     def _repair(self, repair: Repair, record: Record, address: str) -> None:
@@ -174,5 +312,10 @@ class Instance:
             superseded = rules.is_superseded(record, self._folder.notes, self.copy)
             self.repairs.copy(connection, record.era, superseded=superseded)
         self._should_run, self._before_restart, self._starting_until_s = False, None, 0
+        self.is_resting, self._confirmed, self._restarted_at = False, Position(0, 0), None
         self._server.disconnect()
         self._server.log(f"{repair.name.lower()} from {record.primary}")
+
+
+def _is_wal_link(path: Path) -> bool:
+    return path.name == "pg_wal" and path.is_symlink()

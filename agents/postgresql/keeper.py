@@ -2,9 +2,9 @@
 
 Theory of operation. Each round reads the cluster and then the server, does the work of the role, publishes the node's
 attributes, and writes the verdict for the monitor. Between two rounds the keeper serves the agent's `promote` and
-`demote`, so nothing happens at the same time. It never changes the role by itself, and does not restart a server that
-has failed: the cluster decides that. It may be killed at any moment. The server runs on, and the next monitor starts
-another keeper.
+`demote`, so nothing happens at the same time. It keeps the role that the cluster has given, and does not restart a
+server that has failed: the cluster decides that. It may be killed at any moment. The server runs on, and the next
+monitor starts another keeper.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ import os
 import select
 import socket
 import time
+from collections.abc import Mapping
 from contextlib import chdir, closing, suppress
 from pathlib import Path
 from typing import Final
@@ -21,13 +22,15 @@ from agents.measurement import Measurement
 from agents.postgresql import rules, verdict
 from agents.postgresql.account import privileged
 from agents.postgresql.cluster import Cluster, NoQuorum, NotNow, View
-from agents.postgresql.facts import Report
+from agents.postgresql.facts import Hold, Report
 from agents.postgresql.instance import Instance
 from agents.postgresql.parameters import Parameters
-from agents.postgresql.primary import REPORT_S, Primary, keep_slots
-from agents.postgresql.record import MEANINGS, TAKE_OVER, Condition
-from agents.postgresql.rules import Knowledge, Mode
+from agents.postgresql.primary import REPORT_S, Primary
+from agents.postgresql.promotion import Promotion
+from agents.postgresql.record import KEPT, LOWERED, MEANINGS, PROMOTABLE, TAKE_OVER, UNARCHIVED, UNSYNCED, Condition
+from agents.postgresql.rules import NEVER, Knowledge, Mode
 from agents.postgresql.server import Server
+from agents.postgresql.settings import is_settled
 from agents.postgresql.verdict import Verdict
 from agents.sdk import AgentFailure, Misconfigured, NotInstalled, State
 
@@ -37,19 +40,25 @@ BUSY_S: Final = 0.1
 EAGER_S: Final = 2.0
 ROUND_LIMIT_S: Final = 30.0
 """Time for a round, besides `server_timeout`. After it, the monitor replaces the keeper."""
-PRIMARY_SCORE: Final = "1001"
-STANDBY_SCORE: Final = "1000"
-NEVER: Final = "-INFINITY"
-"""No constraint outweighs this promotion score."""
+RESUME_S: Final = 5.0
+"""Time for the cluster to act when its primary has come back as a standby. In maintenance it does not."""
+_UNSYNCED: Final = """SELECT name || '=off' FROM unnest('{fsync,full_page_writes}'::text[]) name
+    WHERE current_setting(name) = 'off'"""
+_BROKEN: Final = (Condition.OLD, Condition.UNUSABLE, Condition.REWINDING, Condition.COPYING, Condition.STRANGER)
 
 
 class Keeper:
-    def __init__(self, server: Server) -> None:
+    def __init__(self, server: Server, cluster: Cluster) -> None:
         self._given = server.given
         self._me = server.given.node
         self._server = server
-        self._cluster = Cluster(server.given)
+        self._cluster = cluster
         self._instance = Instance(server)
+        self._promotion = Promotion(server, cluster, self._instance)
+        self._promoted = False
+        self._writable_s = 0.0
+        self._unsynced = ""
+        self._hba = Path()
         self._primary: Primary | None = None
         self._refusal: Verdict | None = None
         self._trouble = ""
@@ -59,18 +68,18 @@ class Keeper:
 
     def run(self, requests: socket.socket) -> None:
         while True:
-            self._round()
+            self.round()
             pause_s = BUSY_S if time.monotonic() < self._changed_s + EAGER_S else CALM_S
             # The connection becomes readable when the server ends.
             watched = [each.fileno() for each in (requests, self._server.connection) if each is not None]
             if requests.fileno() in select.select(watched, [], [], pause_s)[0]:
                 with suppress(ConnectionError), requests.accept()[0] as agent:
                     if request := agent.recv(256).decode():
-                        agent.sendall(f"{self._serve(*request.split())}\n".encode(errors="replace"))
+                        agent.sendall(f"{self.serve(*request.split())}\n".encode(errors="replace"))
 
     # --- a round
 
-    def _round(self) -> None:
+    def round(self) -> None:
         trouble = ""
         try:
             view, known = self._look()
@@ -86,36 +95,65 @@ class Keeper:
         if self._refusal or not self._instance.is_starting:
             self._give_verdict()
 
-    def _look(self) -> tuple[View, Knowledge]:
+    def _look(self, *, examine: bool = True) -> tuple[View, Knowledge]:
         try:
             view = self._cluster.view()
         finally:
             self._instance.look()  # It comes second, so that the copy is not older than the floor.
         if not self._instance.is_writable:
-            self._end_term()
+            self.end_term()
         folder = self._server.folder
         notes = rules.learn(folder.notes, view.reports.values())
         with suppress(OSError):  # A node with a full disk still has to withdraw its score.
             folder.note(notes)
+        if examine and not self._promotion.is_open:
+            with suppress(AgentFailure, OSError):
+                self._instance.note_past()
         return view, rules.know(self._me, view.stored, notes, view.reports, len(view.nodes))
 
     def _work(self, view: View, known: Knowledge) -> None:
         instance, chosen = self._instance, self._is_chosen(view, known)
+        if self._promotion.is_open:
+            self._promotion.settle(view, known)
+            if not instance.is_writable:
+                self._changed_s = time.monotonic()
+                return
         self._refusal = self._objection(view, known, chosen)
         if self._refusal or instance.failure:
             return
         addresses = self._cluster.addresses()
         if not instance.is_writable:
             instance.follow(known, addresses, chosen=chosen)
+            self._resume(view, known)
         elif instance.copy.position is not None:
-            self._primary = self._primary or Primary(self._server, self._cluster)
+            self._promoted, self._writable_s = True, time.monotonic()
+            self._primary = self._primary or Primary(self._server, self._cluster, instance.resumed)
             if self._primary.work(view, known, instance.copy.position):
                 self._changed_s = time.monotonic()
-        if self._server.connection is not None and self._admitted != (self._server.connection, addresses):
-            [[hba]] = self._server.query("SHOW hba_file")
-            if self._server.settings.admit(Path(hba), addresses.values()):
-                self._server.reload()
-            self._admitted = self._server.connection, addresses
+        if self._server.connection is not None:
+            self._admit(addresses)
+            self._unsynced = ", ".join(each for [each] in self._server.query(_UNSYNCED))
+        instance.backlog.send()
+
+    def _admit(self, addresses: Mapping[str, str]) -> None:
+        """Keep the agent's lines in pg_hba.conf, which others write, too."""
+        server, is_new = self._server, self._admitted is not self._server.connection
+        if is_new:
+            self._hba, self._admitted = Path(server.query("SHOW hba_file")[0][0]), server.connection
+        if (is_new or is_settled(self._hba)) and server.settings.admit(self._hba, addresses.values()):
+            server.reload()
+
+    def _resume(self, view: View, known: Knowledge) -> None:
+        """Promote the primary again, if a crashed backend or a restart by hand has made it a standby."""
+        if known.record is None or known.record.primary != self._me:
+            self._promoted = False
+        if not self._promoted or self._server.connection is None or time.monotonic() < self._writable_s + RESUME_S:
+            return
+        # An operator who swaps the roles by hand has promoted another copy, or lets this one follow.
+        self._promoted = False
+        if not self._instance.copy.streaming and not any(report.rogue for report in view.reports.values()):
+            self._server.log("the primary has restarted as a standby, and is promoted again")
+            self._promote(time.monotonic() + ROUND_LIMIT_S / 2)
 
     def _is_chosen(self, view: View, known: Knowledge) -> bool:
         """Return whether the operator has named this copy as the database."""
@@ -136,16 +174,28 @@ class Keeper:
     def _publish(self, view: View, known: Knowledge) -> None:
         instance, notes, primary = self._instance, self._server.folder.notes, self._primary
         condition = self._condition(view, known)
-        score = PRIMARY_SCORE if known.record and known.record.primary == self._me else STANDBY_SCORE
-        if condition not in (Condition.ENTITLED, Condition.BLOCKED):
-            score = NEVER
-        broken = condition in (Condition.OLD, Condition.UNUSABLE, Condition.REWINDING, Condition.COPYING)
-        source = primary.source if primary and score != NEVER else None
-        report = Report(notes.record, notes.floor, known.informed, True, broken, source)
+        score = rules.score(self._me, known, condition)
+        report = Report(
+            notes.record,
+            notes.floor,
+            known.informed,
+            running=True,
+            broken=condition in _BROKEN,
+            source=primary.source if primary and score != NEVER else None,
+            claims=rules.claims(known, notes, condition, chosen=self._is_chosen(view, known)),
+            unfit=condition not in (Condition.ENTITLED, Condition.BLOCKED, Condition.LAGGING, Condition.RECOVERING),
+            rogue=instance.is_writable and self._refusal is not None,
+        )
+        warnings = {
+            LOWERED: primary.lowered if primary else "",
+            UNSYNCED: self._unsynced,
+            KEPT: ", ".join(each for each in notes.kept if Path(each).exists()),
+            UNARCHIVED: str(instance.backlog.path) if instance.backlog.has_failed else "",
+        }
         details = "" if condition is Condition.ENTITLED else self._details(known)
         if (situation := (condition, known.record, view.present, bool(known.source))) != self._situation:
             self._situation, self._changed_s = situation, time.monotonic()
-        self._cluster.publish(view, report, condition, score, details)
+        self._cluster.publish(view, report, condition, score, details, warnings)
         if known.source or instance.is_writable:
             self._cluster.set(view, TAKE_OVER.format(self._given.instance), "")
 
@@ -161,10 +211,19 @@ class Keeper:
     def _details(self, known: Knowledge) -> str:
         copy, source = self._instance.copy, known.source
         lag_bytes = max(0, source.position.lsn - copy.received) if source and copy.streaming else None
-        problem = self._instance.repairs.progress() or self._trouble
+        problem = self._instance.repairs.progress() or self._trouble or self._obstacle(known)
         if lag_bytes is None and not problem:
             return ""
         return Measurement(int(time.time() // REPORT_S * REPORT_S), lag_bytes=lag_bytes, problem=problem).text()
+
+    def _obstacle(self, known: Knowledge) -> str:
+        """Return why a standby does not follow, as far as its server says."""
+        copy = self._instance.copy
+        if copy.hold not in (Hold.NONE, Hold.NO_WAL):
+            return copy.hold
+        if copy.targeted and copy.stalled:
+            return "the archive ends before the recovery target"
+        return self._server.connection_error() if known.source and copy.position and not copy.streaming else ""
 
     def _give_verdict(self) -> None:
         with privileged():
@@ -173,12 +232,18 @@ class Keeper:
 
     # --- the agent's requests
 
-    def _serve(self, action: str, deadline: str) -> str:
+    def serve(self, action: str, deadline: str) -> str:
         """Return why a request has failed; empty after a success."""
         self._server.log(action)
         try:
             (self._promote if action == "promote" else self._demote)(float(deadline))
         except (AgentFailure, OSError) as error:
+            self._server.log(str(error))
+            if self._promotion.is_open:
+                # The cluster goes on at once, so the others need their entitlement now.
+                with suppress(AgentFailure, OSError):
+                    self._promotion.settle(*self._look())
+                    self._publish(*self._look())
             return str(error)
         finally:
             self._changed_s = time.monotonic()
@@ -200,18 +265,21 @@ class Keeper:
     def _try_promotion(self, deadline: float) -> None:
         view, known = self._look()
         instance, server, chosen = self._instance, self._server, self._is_chosen(view, known)
+        if instance.is_writable and not self._objection(view, known, chosen):
+            return
+        if instance.is_writable:
+            raise AgentFailure(f"{self._me} is not promoted: it {MEANINGS[Condition.STRANGER]}")
         if instance.is_starting:
             self._work(view, known)
             raise NotNow("PostgreSQL is starting")
+        if (condition := self._condition(view, known)) not in PROMOTABLE:
+            raise AgentFailure(f"{self._me} is not promoted: it {MEANINGS[condition]}")
+        self._promotion.prepare(chosen=chosen)
         mode, notes = Mode(self._given.replication), server.folder.notes
         steps = rules.promote(self._me, known, notes, instance.copy, mode, chosen=chosen, now_s=int(time.time()))
-        if (condition := self._condition(view, known)) is not Condition.ENTITLED or not steps:
-            raise AgentFailure(f"{self._me} is not promoted: it {MEANINGS[condition]}")
-        if known.record and server.connection is not None:
-            # The checkpoint after the promotion would remove WAL that the others need.
-            keep_slots(server, view.nodes, known.record.entitled)
-        Primary(server, self._cluster).carry_out(steps, view, deadline)
+        self._promotion.carry_out(steps, view, known, deadline)
         instance.look()
+        self._promoted, self._writable_s = True, time.monotonic()
 
     def _demote(self, deadline: float) -> None:
         """Shut the primary down. The next round starts it as a standby, so the new primary does not wait for that."""
@@ -223,19 +291,19 @@ class Keeper:
                 if connection.has_answered(max(0, deadline - time.monotonic()) / 3):
                     connection.rows()
         server.stop((deadline - time.monotonic()) * 2 / 3 if healthy else 0)
-        self._end_term()
-        end, self._refusal = self._instance.copy.position, None
+        self.end_term()
+        end, self._refusal, self._promoted = self._instance.copy.position, None, False
         with suppress(AgentFailure, OSError):
             if primary and healthy and self._given.replication == Mode.ASYNC:
                 # A planned switch loses nothing, because only a standby with the last WAL is above this floor.
-                end = primary.floor = max(primary.floor, server.folder.checkpoint())
+                end = primary.floor = max(primary.floor, server.folder.control().checkpoint)
             if primary:
                 primary.note_floor()
         self._instance.stopped(end and max(end, server.folder.notes.floor))
         with suppress(AgentFailure, OSError):
-            self._publish(*self._look())
+            self._publish(*self._look(examine=False))  # Clients wait, and the next round does that.
 
-    def _end_term(self) -> None:
+    def end_term(self) -> None:
         if self._primary is not None:
             self._primary.close()
         self._primary = None
@@ -257,4 +325,4 @@ def main() -> None:
         server.account.make_folder(given.log_path.parent, 0o750)
         given.log_path.touch(0o640)
         server.settings.write_password()
-        Keeper(server).run(requests)
+        Keeper(server, Cluster(given)).run(requests)

@@ -41,6 +41,11 @@ class Parameters(Agent):
     replace_unused: bool = parameter(
         "Set another database aside if nothing was ever created in it. Debian's package makes one", default=False
     )
+    keep_lost_writes: bool = parameter(
+        "Set the data of a former primary aside instead of rewinding them, if async or a lowered synchronous_commit "
+        "has acknowledged writes without a standby",
+        default=True,
+    )
     clients: str = parameter("Networks whose clients may log in with a password, such as 192.0.2.0/24", default="")
     addresses: str = parameter(
         "Addresses for replication, such as: n1=192.0.2.1 n2=192.0.2.2. Default: a link of the cluster", default=""

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Mapping
 from contextlib import closing
 from typing import Final, NamedTuple
 
-from agents.postgresql import rules
+from agents.postgresql import origins, rules
 from agents.postgresql.cluster import Cluster, View
 from agents.postgresql.facts import NOWHERE, Position, Report, Source, lsn_of
 from agents.postgresql.pace import Pace
@@ -22,6 +22,8 @@ from agents.postgresql.wire import Connection
 
 REPORT_S: Final = 5.0
 """Time between two reports of the position and the floor. Each costs every node a write to its disk."""
+INSPECT_S: Final = 2.0
+"""Time between two looks at the settings that lower the durability."""
 MAX_FORKS: Final = 64
 """Number of earlier timelines in a report. A standby on an older one is copied."""
 _SCRAM_ITERATIONS: Final = 4096
@@ -35,6 +37,14 @@ _LOOK: Final = f"""SELECT timeline_id, checkpoint_lsn, current_setting('{LIST}')
 _SLOTS: Final = f"""SELECT slot_name, active, wal_status, application_name, state, flush_lsn, replay_lsn, sync_priority
     FROM pg_get_replication_slots() LEFT JOIN pg_stat_replication ON pid = active_pid
     WHERE starts_with(slot_name, '{SLOT_PREFIX}')"""
+
+
+_LOWERED: Final = """SELECT 'synchronous_commit=' || reset_val FROM pg_settings
+    WHERE name = 'synchronous_commit' AND reset_val NOT IN ('on', 'remote_apply')
+UNION SELECT each || coalesce(' for the role ' || rolname, '') || coalesce(' in the database ' || datname, '')
+    FROM pg_db_role_setting LEFT JOIN pg_roles ON pg_roles.oid = setrole
+    LEFT JOIN pg_database ON pg_database.oid = setdatabase, unnest(setconfig) each
+    WHERE each ~* '^synchronous_commit=(?!(on|true|yes|1|remote_apply)$)' ORDER BY 1"""
 
 
 class Slot(NamedTuple):
@@ -51,12 +61,18 @@ class Slot(NamedTuple):
 
 
 class Primary:
-    """One term as the primary. `source`: what it offers. `floor`: the highest so far, which the notes follow."""
+    """One term as the primary. `source`: what it offers. `floor`: the highest so far, which the notes follow.
 
-    def __init__(self, server: Server, cluster: Cluster) -> None:
+    `lowered`: the settings with which commits do not wait for the standbys.
+    """
+
+    def __init__(self, server: Server, cluster: Cluster, resumed: int) -> None:
         given = server.given
         self.source: Source | None = None
         self.floor = NOWHERE
+        self.lowered = ""
+        self._resumed = resumed
+        self._inspected_s = -INSPECT_S
         self._server = server
         self._cluster = cluster
         self._mode = Mode(given.replication)
@@ -80,6 +96,7 @@ class Primary:
         if self.source is None:
             server.folder.forbid_writable_start()
             self._create_role()
+        self._inspect(position.timeline)
         waited = self._read_list()
         self._finish_checkpoint()
         [[timeline, checkpoint, in_force, segment_bytes]] = server.query(_LOOK)
@@ -92,7 +109,7 @@ class Primary:
         if (floor := rules.floor(record, waited, replayed, lsn_of(checkpoint))) > (forks[-1].lsn if forks else 0):
             self.floor = max(self.floor, Position(position.timeline, floor))
         checkpointed = int(timeline) == position.timeline
-        self._offer(Source(position, forks, 0, tuple(sorted(slots)), checkpointed), int(segment_bytes))
+        self._offer(Source(position, forks, 0, tuple(sorted(slots)), checkpointed, self._resumed), int(segment_bytes))
         if known.broken and not checkpointed:
             self._begin_checkpoint(marking=False)
         if server.postmaster() is None:
@@ -100,11 +117,11 @@ class Primary:
         steps = rules.lead(known, self._mode, waited, {node: replayed[node] for node in fit}, self._mark)
         ranks = ((senders[node].priority, str(rank)) for rank, node in enumerate(waited, 1) if node in senders)
         obeyed = in_force == list_text(waited) and all(found == wanted for found, wanted in ranks)
-        self.carry_out((step for step in steps if obeyed or step is not Do.MARK), view)
+        self._carry_out((step for step in steps if obeyed or step is not Do.MARK), view)
         return bool(steps)
 
-    def carry_out(self, steps: Iterable[Step], view: View, deadline: float = 0) -> None:
-        """Carry out steps in their order. An exception ends them. `deadline` is for a promotion."""
+    def _carry_out(self, steps: Iterable[Step], view: View) -> None:
+        """Carry out steps in their order. An exception ends them."""
         server, folder = self._server, self._server.folder
         for step in steps:
             match step:
@@ -114,7 +131,7 @@ class Primary:
                     server.log(f"stored {record.text()}")
                 case WaitFor(names):
                     self._waited = None
-                    server.settings.change({LIST: list_text(names), "primary_conninfo": ""})
+                    server.settings.wait_for(names)
                     self._read_list()
                 case Do.MARK if self._mode is Mode.ASYNC:
                     self._take_mark()
@@ -122,8 +139,13 @@ class Primary:
                     # Backends learn from the checkpointer that there is a list at all. A busy one reads it late, but
                     # before its next checkpoint.
                     self._begin_checkpoint(marking=True)
-                case Do.PROMOTE:
-                    server.promote(deadline)
+
+    def _inspect(self, timeline: int) -> None:
+        server, folder = self._server, self._server.folder
+        if self._mode is not Mode.ASYNC and time.monotonic() > self._inspected_s + INSPECT_S:
+            self.lowered, self._inspected_s = ", ".join(each for [each] in server.query(_LOWERED)), time.monotonic()
+        alone = server.given.keep_lost_writes and (self._mode is Mode.ASYNC or bool(self.lowered))
+        folder.note_past(origins.leading(folder.notes.past, timeline, lowered=alone))
 
     def note_floor(self) -> None:
         folder = self._server.folder

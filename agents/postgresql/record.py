@@ -11,6 +11,14 @@ PROPERTY_SET: Final = "{}_replication"
 """Id of its set. No file and no rollback changes a set with such an id (`crm.cib.ownership`)."""
 TAKE_OVER: Final = "{}-take-over"
 """Transient node attribute with which an operator makes a copy the database, whatever it lacks."""
+LOWERED: Final = "{}-lowered"
+"""Transient attribute of the primary: the settings with which it acknowledges writes that no standby has."""
+UNSYNCED: Final = "{}-unsynced"
+"""Transient node attribute: the settings with which a power cut can damage this copy."""
+KEPT: Final = "{}-kept"
+"""Transient node attribute: the folders with data that the database may lack."""
+UNARCHIVED: Final = "{}-unarchived"
+"""Transient node attribute: the folder with WAL that this former primary cannot archive."""
 
 
 class Record(NamedTuple):
@@ -68,6 +76,12 @@ class Condition(StrEnum):
     UNUSABLE = "unusable"
     REWINDING = "rewinding"
     COPYING = "copying"
+    LAGGING = "lagging"
+    FULL = "full"
+    UNPROVEN = "unproven"
+    STRANGER = "stranger"
+    RESTORED = "restored"
+    OUTRANKED = "outranked"
 
 
 MEANINGS: Final = {
@@ -82,5 +96,13 @@ MEANINGS: Final = {
     Condition.UNUSABLE: "has no usable copy, and waits for the primary",
     Condition.REWINDING: "rewinds its data to follow the new primary",
     Condition.COPYING: "copies the database from the primary",
+    Condition.LAGGING: "receives the committed rows, but lags in replaying them",
+    Condition.FULL: "has no room for the WAL of a promotion",
+    Condition.UNPROVEN: "has failed at its last promotion",
+    Condition.STRANGER: "was writable without the cluster, so its data may differ",
+    Condition.RESTORED: "has a restored backup, and waits for a take-over or a primary",
+    Condition.OUTRANKED: "leaves the promotion to a copy that was restored, or that has served by hand",
 }
 """Each text continues a sentence that begins with the name of the node."""
+PROMOTABLE: Final = (Condition.ENTITLED, Condition.LAGGING, Condition.FULL, Condition.UNPROVEN)
+"""The conditions of a copy that has every acknowledged write. Only the first is fit for a planned switch."""

@@ -14,8 +14,8 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from agents.postgresql.facts import Stage
-from agents.postgresql.folder import entries, last_lines, read
+from agents.postgresql.facts import Past, Stage
+from agents.postgresql.folder import entries, last_lines, read, relink
 from agents.postgresql.record import Condition
 from agents.postgresql.server import Server
 from agents.sdk import AgentFailure
@@ -95,7 +95,7 @@ class Repairs:
             raise
         self.rewinds += 1
         self._folder.forbid_writable_start()
-        self.enter(Stage.REWOUND)
+        self._folder.note(self._folder.notes._replace(stage=Stage.REWOUND, past=Past(led=False)))
 
     def _copy(self, connection: str, era: int, superseded: bool) -> Iterator[None]:
         folder, programs = self._folder, self._server.given.programs_dir
@@ -108,7 +108,7 @@ class Repairs:
         options = ("--checkpoint=fast", "--progress", "--no-password", "--no-manifest", *wal)
         yield from self._run(programs / "pg_basebackup", "-D", folder.path, "-d", connection, *options)
         folder.forbid_writable_start()
-        folder.note(folder.notes._replace(stage=Stage.READY, era=era))
+        folder.note(folder.notes._replace(stage=Stage.READY, era=era, past=Past(led=False)))
         self.rewinds = 0
 
     def _clear(self, superseded: bool) -> Iterator[None]:
@@ -119,6 +119,10 @@ class Repairs:
         if not unfinished and folder.notes.stage is not Stage.CLEARING:
             wal, tablespaces = "".join(folder.linked("pg_wal")), folder.linked("pg_tblspc/*")
             folder.note(folder.notes._replace(stage=Stage.CLEARING, wal=wal, tablespaces=tablespaces))
+        if not folder.database() and [each.name for each in entries(folder.path)] == ["pg_wal"] and folder.notes.wal:
+            (folder.path / "pg_wal").unlink()  # The link only says where the WAL belongs.
+        precious = not superseded and not (folder.database() and folder.is_unused())
+        moved: dict[Path, Path] = {}
         for each in map(Path, filter(None, (str(folder.path.resolve()), folder.notes.wal, *folder.notes.tablespaces))):
             if not (content := entries(each)):
                 continue
@@ -131,11 +135,15 @@ class Repairs:
                 continue
             aside = Path(f"{each}.aside-{time.strftime('%Y%m%dT%H%M%S')}")
             account.make_folder(aside)
+            moved[each] = aside
             if superseded:
                 folder.note(folder.notes._replace(superseded=(*folder.notes.superseded, str(aside))))
+            elif precious:
+                folder.note(folder.notes._replace(kept=(*folder.notes.kept, str(aside))))
             self._server.log(f"moving the contents of {each} to {aside}")
             yield from self._run("mv", "-t", aside, "--", *content)
             yield from self._run("sync", "--file-system", aside)
+            relink(moved)
         account.make_folder(folder.path)
         folder.path.chmod(0o700)
 
@@ -143,6 +151,8 @@ class Repairs:
         """Wait for a clean shutdown, which pg_rewind needs."""
         while self._server.begin_shutdown():
             yield
+            if self._server.waits_in_vain():
+                break
         self._server.stop(0)
 
     def _run(self, *words: object) -> Iterator[None]:

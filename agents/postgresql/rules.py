@@ -6,12 +6,16 @@ all standbys of a list, and the steps come in an order that may end anywhere:
     add a standby     wait for it; mark the position; store it when it has reached the mark
     drop a standby    store the record without it; then stop waiting for it
     promote           store a record that names only this node; then promote
+    give back         stop the server; prove that it was never writable; then store the former record again
 
 So each primary has followed the one before it, and no timeline is begun twice.
 
 The record in the CIB can be old, after a restored backup or when a node starts alone. So each node also notes the last
 agreed record on its disk, and reports it. Only an entitled node writes the next record. So a record is the last one if
 none of its nodes knows a later one. Data can be old, too, if somebody has restored them. The floor shows that.
+
+A copy that was writable without the cluster is a stranger, unless it is the last primary. It is never promoted, and its
+data are kept. So are those of any copy that may have acknowledged a write which the primary lacks.
 """
 
 from __future__ import annotations
@@ -20,13 +24,20 @@ from collections.abc import Collection, Mapping
 from enum import Enum, StrEnum, auto
 from typing import Final, NamedTuple
 
-from agents.postgresql.facts import NOWHERE, Copy, Notes, Position, Report, Source
-from agents.postgresql.record import Condition, Record
+from agents.postgresql.facts import NOWHERE, Copy, Hold, Notes, Position, Report, Source
+from agents.postgresql.record import PROMOTABLE, Condition, Record
 
 NOBODY: Final = "(no standby)"
 """A name that no standby has. A commit that waits for it is not acknowledged."""
 MAX_REWINDS: Final = 2
 """Number of rewinds without success after which the database is copied."""
+CHECKPOINT_BYTES: Final = 256
+"""The most that the record of a checkpoint takes in the WAL."""
+PRIMARY_SCORE: Final = "1001"
+STANDBY_SCORE: Final = "1000"
+RESERVE_SCORE: Final = "500"
+NEVER: Final = "-INFINITY"
+"""No constraint outweighs this promotion score."""
 
 
 class Mode(StrEnum):
@@ -68,7 +79,8 @@ class Knowledge(NamedTuple):
     """The newest record and its floor.
 
     `informed`: there is no later record. `agreed`: the CIB has it, and its writer has seen the write succeed.
-    `source`: its primary, if that serves. `broken`: the nodes whose copies need a repair.
+    `source`: its primary, if that serves. `broken`: the nodes whose copies need a repair. `outranked`: the
+    database has to go on from another copy. `replaceable`: another copy is fit for a promotion.
     """
 
     record: Record | None
@@ -77,6 +89,8 @@ class Knowledge(NamedTuple):
     agreed: bool
     source: Source | None
     broken: frozenset[str]
+    outranked: bool = False
+    replaceable: bool = False
 
 
 def binds(nodes: Collection[str], present: Collection[str], off: Collection[str]) -> bool:
@@ -106,6 +120,7 @@ def know(me: str, stored: Record | None, notes: Notes, reports: Mapping[str, Rep
     # A majority has a member that was present at the last change. That proves nothing if the CIB was set back.
     witnessed = record == stored and (reports.get(me, Report()).informed or 2 * len(heard) > nodes)
     leader = reports.get(record.primary, Report())
+    others = {node: report for node, report in reports.items() if node != me and report.running}
     return Knowledge(
         record,
         notes.floor if noted and noted.era == record.era else NOWHERE,
@@ -113,6 +128,8 @@ def know(me: str, stored: Record | None, notes: Notes, reports: Mapping[str, Rep
         agreed=stored == noted,
         source=leader.source if leader.record == record else None,
         broken=frozenset(node for node, report in reports.items() if report.broken),
+        outranked=not leader.source and any(each.claims for each in others.values()),
+        replaceable=any(node in record.entitled and not (each.broken or each.unfit) for node, each in others.items()),
     )
 
 
@@ -120,13 +137,19 @@ def know(me: str, stored: Record | None, notes: Notes, reports: Mapping[str, Rep
 
 
 def condition(me: str, known: Knowledge, notes: Notes, copy: Copy, *, chosen: bool = False) -> Condition:
-    """Return ENTITLED if this copy may be promoted, or else the reason. `chosen`: the operator has named it."""
+    """Return one of PROMOTABLE, or why this copy may not be promoted. `chosen`: the operator has named it."""
+    past = notes.past
     if not copy.database or not notes.stage.can_run:
         return Condition.UNUSABLE
     if chosen:
-        return Condition.ENTITLED if copy.position else Condition.RECOVERING
+        arrived = not past.restoring or copy.hold is (Hold.PAUSE if copy.targeted else Hold.NO_WAL)
+        return Condition.ENTITLED if copy.position and arrived else Condition.RECOVERING
+    if known.record and copy.database == known.record.database and is_stranger(me, known.record, notes):
+        return Condition.STRANGER
     if known.record is None or repair(me, known, notes, copy):
         return Condition.UNUSABLE
+    if past.restoring:
+        return Condition.RESTORED
     if me not in known.record.entitled:
         return Condition.BEHIND if copy.streaming else Condition.DISCONNECTED
     if copy.position is None:
@@ -136,23 +159,67 @@ def condition(me: str, known: Knowledge, notes: Notes, copy: Copy, *, chosen: bo
         shared = copy.began  # A recovery to an earlier point in time begins a higher timeline, too.
     if copy.position.timeline < known.floor.timeline or shared < known.floor.lsn:
         return Condition.OLD
-    return Condition.ENTITLED if known.informed else Condition.UNINFORMED
+    if copy.position < past.end or copy.position.lsn <= past.stuck:
+        return Condition.OLD
+    if not known.informed:
+        return Condition.UNINFORMED
+    if known.outranked:
+        return Condition.OUTRANKED
+    if past.failed or copy.full:
+        return Condition.FULL if copy.full else Condition.UNPROVEN
+    return Condition.LAGGING if copy.lagging else Condition.ENTITLED
+
+
+def is_stranger(me: str, record: Record, notes: Notes) -> bool:
+    """Return whether the history of a copy may differ from the database's. The last primary has only continued it."""
+    return notes.past.outside and me != record.primary
+
+
+def claims(known: Knowledge, notes: Notes, found: Condition, *, chosen: bool) -> bool:
+    """Return whether the others have to leave the promotion to this copy, because they lack what a person wants."""
+    continued = notes.past.outside and found in (Condition.ENTITLED, Condition.RECOVERING)
+    return known.source is None and not notes.past.failed and (continued or (chosen and found is not Condition.FAILED))
+
+
+def score(me: str, known: Knowledge, found: Condition) -> str:
+    """Return the promotion score. A promotion that is likely to fail is tried only if no other is possible."""
+    if found in (Condition.ENTITLED, Condition.BLOCKED):
+        return PRIMARY_SCORE if known.record and known.record.primary == me else STANDBY_SCORE
+    last_resort = found in PROMOTABLE and not known.replaceable
+    return RESERVE_SCORE if found is Condition.LAGGING or last_resort else NEVER
 
 
 def promote(
     me: str, known: Knowledge, notes: Notes, copy: Copy, mode: Mode, *, chosen: bool, now_s: int
 ) -> tuple[Step, ...]:
-    """Return the steps of a promotion; none if this copy is not entitled."""
+    """Return the steps of a promotion; none if this copy is not entitled, or has not replayed what it has confirmed."""
     last = known.record
-    if last and condition(me, known, notes, copy) is Condition.ENTITLED:
+    if last and condition(me, known, notes, copy) in PROMOTABLE and not (chosen and notes.past.outside):
         era, serial = last.era, last.serial + 1
-    elif condition(me, known, notes, copy, chosen=chosen) is Condition.ENTITLED:
+    elif chosen and condition(me, known, notes, copy, chosen=True) is Condition.ENTITLED:
         # The time lets this choice outrank an era that only absent nodes know.
         era, serial = max(now_s, last.era + 1 if last else 1), 1
     else:
         return ()
     record = Record(copy.database, era, serial, me, (), mode is not Mode.ASYNC)
-    return Store(record), WaitFor(_list((), (), mode)), Do.PROMOTE
+    return () if must_replay(copy, chosen=chosen) else (Store(record), WaitFor(_list((), (), mode)), Do.PROMOTE)
+
+
+def must_replay(copy: Copy, *, chosen: bool) -> bool:
+    """Return whether a new timeline could begin before confirmed WAL. A take-over gives up what cannot be replayed."""
+    return copy.unreplayed and not (chosen and copy.stalled)
+
+
+def is_promoting(me: str, record: Record | None, before: Record) -> bool:
+    """Return whether a record is that of this node's promotion, which began at `before`."""
+    return bool(record and record.entitled == (me,) and record.version > before.version)
+
+
+def given_back(record: Record, before: Record) -> Record | None:
+    """Return the record after a promotion that never took a write; None if it stays, as after a take-over."""
+    if before.era != record.era or before.entitled == record.entitled:
+        return None
+    return before._replace(serial=record.serial + 1)
 
 
 # --- the primary ------------------------------------------------------------------------------------------------------
@@ -208,7 +275,7 @@ def repair(me: str, known: Knowledge, notes: Notes, copy: Copy) -> Repair | None
     record, source = known.record, known.source
     if record is None:
         return None
-    if copy.database != record.database or not notes.stage.can_run:
+    if copy.database != record.database or not notes.stage.can_run or is_stranger(me, record, notes):
         return Repair.COPY
     # Machines from one image share identifier and timeline. No position shows that each has written its own WAL.
     stranger = copy.independent if notes.era == 0 else notes.era != record.era
@@ -218,6 +285,8 @@ def repair(me: str, known: Knowledge, notes: Notes, copy: Copy) -> Repair | None
         return None
     if _has_diverged(copy.position, copy.began, source):
         return Repair.REWIND if is_superseded(record, notes, copy) and copy.rewinds < MAX_REWINDS else Repair.COPY
+    if copy.spoilt or _has_outrun(notes, copy, source):
+        return Repair.COPY
     return Repair.COPY if copy.stalled and copy.received < source.oldest else None
 
 
@@ -228,8 +297,18 @@ def may_repair(me: str, known: Knowledge) -> bool:
 
 
 def is_superseded(record: Record, notes: Notes, copy: Copy) -> bool:
-    """Return whether the primary has all that matters of a copy. Any other copy is kept when it is replaced."""
-    return notes.era == record.era and copy.database in ("", record.database)
+    """Return whether the primary has all that a copy has acknowledged. Any other copy is kept when it is replaced."""
+    past = notes.past
+    if notes.era != record.era or copy.database not in ("", record.database):
+        return False
+    return not (past.outside or past.doubtful or copy.spoilt)
+
+
+def _has_outrun(notes: Notes, copy: Copy, source: Source) -> bool:
+    """Return whether a standby from before the adoption has WAL that the adopted copy lacked."""
+    if notes.era or copy.streaming or not source.resumed or copy.position is None:
+        return False
+    return copy.position.timeline == source.position.timeline and copy.position.lsn > source.resumed + CHECKPOINT_BYTES
 
 
 def _has_diverged(position: Position, began: int | None, source: Source) -> bool:

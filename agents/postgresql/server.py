@@ -7,14 +7,16 @@ import re
 import signal
 import subprocess
 import time
+from collections.abc import Mapping
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from agents.postgresql import wire
+from agents.postgresql import replay, wire
 from agents.postgresql.account import Account
-from agents.postgresql.facts import Position, lsn_of
+from agents.postgresql.facts import LIMITS, Hold, Position, lsn_of
 from agents.postgresql.folder import Folder, last_lines, read
+from agents.postgresql.origins import TARGETS
 from agents.postgresql.parameters import Parameters
 from agents.postgresql.settings import Settings
 from agents.postgresql.wire import Connection, SqlError
@@ -30,7 +32,6 @@ IMMEDIATE_S: Final = 3.0
 _SESSION: Final = {
     "database": "postgres",
     "application_name": "vigil keeper",
-    "synchronous_commit": "local",
     "search_path": "pg_catalog",
     "statement_timeout": "0",
     "default_transaction_read_only": "off",
@@ -40,10 +41,14 @@ _SESSION: Final = {
     "log_min_duration_statement": "-1",
     "log_min_error_statement": "panic",
 }
-_LOOK: Final = """SELECT pg_last_wal_replay_lsn(), pg_last_wal_receive_lsn(),
+_TARGETED: Final = " || ".join(f"current_setting('{name}')" for name in TARGETS)
+_LOOK: Final = f"""SELECT pg_last_wal_replay_lsn(), pg_last_wal_receive_lsn(),
     (SELECT received_tli FROM pg_stat_wal_receiver WHERE status = 'streaming'),
     CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_flush_lsn() END,
-    CASE WHEN NOT pg_is_in_recovery() THEN pg_walfile_name(pg_current_wal_flush_lsn()) END"""
+    CASE WHEN NOT pg_is_in_recovery() THEN pg_walfile_name(pg_current_wal_flush_lsn()) END,
+    CASE WHEN pg_is_in_recovery() THEN
+        (SELECT wait_event_type || ' ' || wait_event FROM pg_stat_get_activity(NULL) WHERE backend_type = 'startup')
+    END, {_TARGETED}"""
 
 
 class Seen(NamedTuple):
@@ -51,6 +56,8 @@ class Seen(NamedTuple):
     position: Position
     received: int
     streaming: bool = False
+    hold: Hold = Hold.NONE
+    targeted: bool = False
 
 
 class Server:
@@ -65,6 +72,7 @@ class Server:
         self._socket = f"{given.socket_dir}/.s.PGSQL.{given.port}"
         self._child: subprocess.Popen[bytes] | None = None
         self._knocked_s = 0.0
+        self._admitted_s = -PATIENCE_S
         self._hangs = False
         self._replayed: Position | None = None
 
@@ -97,32 +105,62 @@ class Server:
         except OSError:
             return False
 
-    def start(self) -> None:
-        """Start a standby that follows nobody."""
+    def configured(self, name: str) -> str:
+        """Return the value that the files give to a setting."""
+        program, *options = self._command({})  # The program checks its user, unless -C comes first.
+        return self.account.run(program, "-C", name, *options).rpartition("\n")[2]
+
+    def limits(self) -> dict[str, int]:
+        """Return the configured values of `LIMITS`."""
+        try:
+            return {name: int(self.configured(name)) for name in LIMITS}
+        except ValueError as error:
+            raise AgentFailure(f"the configuration cannot be read: {error}") from None
+
+    def start(self, overrides: Mapping[str, str]) -> None:
         given = self.given
-        self.stop(0)
         self._hangs = False
         # After a boot, another process can have the id that this file names.
         (given.pgdata / "postmaster.pid").unlink(missing_ok=True)
-        self.folder.forbid_writable_start()
-        self.folder.forget_unfinished_segment()
-        self.folder.forget_unreached_timelines()
-        self.settings.prepare_standby()
-        files = ("-c", f"config_file={given.config_path}", "-c", f"data_directory={given.pgdata}")
         with given.log_path.open("ab") as log:
-            words = (given.programs_dir / "postgres", "-D", given.pgdata, *files)
-            self._child = self.account.spawn(words, log, detached=True)
+            self._child = self.account.spawn(self._command(overrides), log, detached=True)
+
+    def _command(self, overrides: Mapping[str, str]) -> list[object]:
+        given = self.given
+        values = {"config_file": given.config_path, "data_directory": given.pgdata, **overrides}
+        options = (word for name, value in values.items() for word in ("-c", f"{name}={value}"))
+        return [given.programs_dir / "postgres", "-D", given.pgdata, *options]
 
     def stop(self, limit_s: float) -> None:
         """End all processes. A shutdown within the limit is clean, and sends all WAL to the connected standbys."""
         self.disconnect()
         if limit_s > 0 and self.begin_shutdown() and not self._ends(PATIENCE_S):
-            self._send_all(signal.SIGCONT)
-            self._ends(limit_s - PATIENCE_S)
+            self.wake()
+            deadline = time.monotonic() + limit_s - PATIENCE_S
+            while time.monotonic() < deadline and not self.waits_in_vain():
+                self._ends(PATIENCE_S / 4)
         deadline = time.monotonic() + IMMEDIATE_S
         while self._send_all(signal.SIGQUIT if time.monotonic() < deadline else signal.SIGKILL, signal.SIGCONT):
             time.sleep(5 * LOOK_S)
         self._ends(IMMEDIATE_S)
+
+    def waits_in_vain(self) -> bool:
+        """Return whether a shutdown has done all that protects the data. It may still wait for the archiver.
+
+        It would also wait for subscribers and backups, so this ends their senders.
+        """
+        senders = False
+        for pid in self.processes():
+            with suppress(OSError):
+                title = Path(f"/proc/{pid}/cmdline").read_bytes()
+                if b" walsender %b " % self.given.replication_user.encode() in title:
+                    senders = True
+                elif b" walsender " in title:
+                    os.kill(pid, signal.SIGTERM)
+        with suppress(AgentFailure, OSError):
+            if not senders and self.folder.control().state.startswith("shut down"):
+                return True
+        return self.postmaster() is None
 
     def begin_shutdown(self) -> bool:
         """Ask for a clean shutdown. Return whether the server still runs."""
@@ -133,24 +171,18 @@ class Server:
         """Return whether the postmaster has written its file. Before it has its handlers, a reload would end it."""
         return (self.folder.path / "postmaster.pid").exists()
 
-    def promote(self, deadline: float) -> None:
-        """End the recovery. The server first replays all WAL that it has."""
+    def end_recovery(self) -> None:
+        """Ask for the promotion. The server first replays all WAL that it has."""
         (self.folder.path / "promote").touch()
-        self.send(signal.SIGUSR1)
-        began, nudge_s = time.monotonic(), 0.05
-        while not ((seen := self.look()) and seen.writable):
-            if time.monotonic() > deadline or self.postmaster() is None:
-                raise AgentFailure(f"PostgreSQL has not finished its promotion{self.last_error()}")
-            if time.monotonic() > began + nudge_s:
-                self.reload()  # The recovery may sleep until its next attempt to connect.
-                if nudge_s > PATIENCE_S:
-                    self._send_all(signal.SIGCONT)
-                nudge_s *= 2
-            time.sleep(LOOK_S)
-        self.folder.forbid_writable_start()
+        if self.takes_signals():
+            self.send(signal.SIGUSR1)
 
     def reload(self) -> None:
-        self.send(signal.SIGHUP)
+        if self.takes_signals():
+            self.send(signal.SIGHUP)
+
+    def wake(self) -> None:
+        self._send_all(signal.SIGCONT)
 
     def send(self, number: signal.Signals) -> bool:
         if (pid := self.postmaster()) is not None:
@@ -180,6 +212,12 @@ class Server:
         errors = re.findall(r"(?m)(?:FATAL:|PANIC:|^postgres:) +(?!the database system is|terminating)(.*)", lines)
         return f"{f': {errors[-1]}' if errors else ''} (see {self.given.log_path})"
 
+    def connection_error(self) -> str:
+        """Return why a standby could not connect or stream, according to the end of its log."""
+        lines = "\n".join(last_lines(self.given.log_path)[-8:])
+        found = re.findall(r"could not (?:connect to the primary|start WAL streaming|receive data)[^:]*: (.*)", lines)
+        return str(found[-1]).rpartition("failed: ")[2].removeprefix("FATAL:").strip() if found else ""
+
     # --- SQL
 
     def connect(self, **more: str) -> Connection:
@@ -197,6 +235,8 @@ class Server:
             if self.connection is None:
                 self.connection = self.connect()
                 self._check_identity(self.connection)
+                # After a SET, pg_settings still shows the value that other sessions get.
+                self.connection.query("SET synchronous_commit = local")
             return self.connection.query(sql)
         except (OSError, AgentFailure):
             self.disconnect()
@@ -216,11 +256,12 @@ class Server:
                 # A demotion waits for this round, so a server that already hangs gets little time.
                 wire.knock(self._socket, PATIENCE_S if self._hangs else self.given.server_timeout)
                 self._knocked_s, self._hangs = time.monotonic(), False
-            [[replayed, received, timeline, written, file]] = self.query(_LOOK)
+            [[replayed, received, timeline, written, file, waits, target]] = self.query(_LOOK)
             if written:
                 return Seen(True, Position(int(file[:8], 16), lsn_of(written)), lsn_of(written))
             position = self._position(lsn_of(replayed), int(timeline or 0))
-            return Seen(False, position, max(position.lsn, lsn_of(received)), bool(timeline))
+            hold = replay.hold_of(*waits.partition(" ")[::2])
+            return Seen(False, position, max(position.lsn, lsn_of(received)), bool(timeline), hold, bool(target))
         except (TimeoutError, BlockingIOError):
             self._hangs = True
             raise AgentFailure(f"PostgreSQL has not answered for {self.given.server_timeout:g} s") from None
@@ -229,6 +270,13 @@ class Server:
         except SqlError as error:
             if error.state.startswith("57"):  # operator intervention: it starts, stops, or has ended the session
                 return None
+            if error.state.startswith("28") and self.settings.admit_keeper(Path(self.configured("hba_file"))):
+                self.log(f"added a line for {self.given.user} to pg_hba.conf, because {error}")
+                self.reload()
+                self._admitted_s = time.monotonic()
+            if error.state.startswith("28") and time.monotonic() < self._admitted_s + PATIENCE_S:
+                time.sleep(5 * LOOK_S)
+                return self.look()
             raise
 
     def _position(self, lsn: int, timeline: int) -> Position:

@@ -8,19 +8,22 @@ from __future__ import annotations
 import ipaddress
 import re
 import shutil
+import time
 import zlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 from typing import Final
 
 from agents.postgresql.folder import read, write
+from agents.postgresql.origins import TARGETS
 from agents.postgresql.parameters import Parameters
-from agents.postgresql.rules import NOBODY
 
 LIST: Final = "synchronous_standby_names"
 SLOT_PREFIX: Final = "vigil_"
 REWIND_WAL_MB: Final = 128
 """WAL that each node keeps. pg_rewind reads it back to the last checkpoint before the fork."""
+SETTLED_S: Final = 1.0
+"""Age from which pg_hba.conf is taken as complete. Another program may still write a younger one."""
 _OURS: Final = "  # written by ocf:vigil:PostgreSQL"
 
 
@@ -30,8 +33,8 @@ class Settings:
         self._file = given.pgdata / "postgresql.auto.conf"
         self._passwords = given.notes_dir / "pgpass"
 
-    def prepare_standby(self) -> None:
-        """Write the settings for a start. A server that somebody promotes by hand acknowledges nothing with them."""
+    def prepare(self) -> None:
+        """Write the settings that a server needs in both roles."""
         given = self._given
         slot_mb = given.max_slot_mb or shutil.disk_usage(given.pgdata / "pg_wal").free // 4 >> 20
         self.change(
@@ -46,12 +49,17 @@ class Settings:
                 "max_slot_wal_keep_size": f"{slot_mb}MB",
                 "wal_keep_size": self.value("wal_keep_size") or f"{min(REWIND_WAL_MB, slot_mb)}MB",
                 "wal_retrieve_retry_interval": "1s",
-                "recovery_target_timeline": "latest",
                 "primary_slot_name": slot_of(given.node),
                 "primary_conninfo": "",
-                LIST: list_text((NOBODY,)),
             }
         )
+
+    def wait_for(self, names: tuple[str, ...]) -> None:
+        self.change({LIST: list_text(names), "primary_conninfo": ""})
+
+    def forget_targets(self) -> None:
+        """Remove what a restore has left, so that no copy and no backup inherits it."""
+        self.change({}, (*TARGETS, *(f"recovery_target_{name}" for name in ("action", "inclusive", "timeline"))))
 
     def value(self, name: str) -> str:
         found = re.findall(rf"(?m)^{name} = '(.*)'$", read(self._file))
@@ -63,10 +71,10 @@ class Settings:
         names = tuple(re.findall('"([^"]*)"', text))
         return names if text == list_text(names) else (text.join("()"),)
 
-    def change(self, values: Mapping[str, str]) -> bool:
+    def change(self, values: Mapping[str, str], removed: Collection[str] = ()) -> bool:
         """Write settings. Return whether the file has changed."""
         lines = read(self._file).splitlines()
-        wanted = [line for line in lines if line.partition("=")[0].strip().lower() not in values]
+        wanted = [line for line in lines if re.split(r"[\s=]", line.strip().lower())[0] not in {*values, *removed}]
         for name, value in values.items():
             escaped = value.replace("\\", "\\\\").replace("'", "''").replace("\n", "\\n")
             wanted.append(f"{name} = '{escaped}'")
@@ -80,8 +88,19 @@ class Settings:
         role = f'"{self._given.replication_user}"'
         nodes = [_rule("replication,postgres", role, each) for each in sorted(addresses)]
         clients = [_rule("all", "all", each) for each in self._given.clients.split()]
-        own = [line for line in read(hba).splitlines() if not line.endswith(_OURS)]
-        return _write_lines(hba, [*nodes, *own, *clients])
+        lines = read(hba).splitlines()
+        keeper = [line for line in lines if line == self._keeper_rule]
+        own = [line for line in lines if not line.endswith(_OURS)]
+        return _write_lines(hba, [*keeper, *nodes, *own, *clients])
+
+    def admit_keeper(self, hba: Path) -> bool:
+        """Let the owner of the data log in on the socket. Return whether the file has changed."""
+        others = (line for line in read(hba).splitlines() if line != self._keeper_rule)
+        return _write_lines(hba, [self._keeper_rule, *others])
+
+    @property
+    def _keeper_rule(self) -> str:
+        return f'local postgres "{self._given.user}" peer{_OURS}'
 
     def write_password(self) -> None:
         escaped = re.sub(r"[\\:]", r"\\\g<0>", self._given.password)
@@ -96,6 +115,10 @@ class Settings:
         limits = {"connect_timeout": 5, "keepalives_idle": 4, "keepalives_interval": 2, "keepalives_count": 4}
         pairs = {**fields, "dbname": "postgres", **limits, **more}.items()
         return " ".join(name + "=" + re.sub(r"[\\' ]", r"\\\g<0>", str(value)) for name, value in pairs)
+
+
+def is_settled(path: Path) -> bool:
+    return path.exists() and abs(time.time() - path.stat().st_mtime) >= SETTLED_S
 
 
 def list_text(names: tuple[str, ...]) -> str:

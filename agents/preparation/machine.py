@@ -144,8 +144,10 @@ class Server:
             file.write(text)
         Path(file.name).replace(path)
 
-    def set_aside(self) -> None:
-        """Move the data of the stopped server to a new folder. The old one stays, because it can be a mount point."""
+    def set_aside(self) -> Path | None:
+        """Move the data of the stopped server to a new folder, and return it. The old one may be a mount point."""
         if entries := [each for each in self.folder.glob("*") if each.name != "lost+found"]:
             name = f"{self.folder.name}.before-vigil.{time.strftime('%Y%m%d')}."
-            run("mv", "--", *entries, tempfile.mkdtemp(prefix=name, dir=self.folder.parent))
+            run("mv", "--", *entries, aside := tempfile.mkdtemp(prefix=name, dir=self.folder.parent))
+            return Path(aside)
+        return None

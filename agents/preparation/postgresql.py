@@ -4,24 +4,21 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 import zlib
+from dataclasses import replace
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 from agents.postgresql.account import Account
 from agents.postgresql.agent import OLDEST_VERSION
-from agents.postgresql.folder import Folder
+from agents.postgresql.facts import LIMITS
+from agents.postgresql.folder import Folder, relink
 from agents.postgresql.parameters import Parameters
 from agents.preparation import network
 from agents.preparation.job import Found, Job, Obstacle
 from agents.preparation.machine import Server, has_systemd, need, run
 from agents.sdk import AgentFailure
-
-_SIZES: Final = (
-    *("max_connections", "max_prepared_transactions", "max_locks_per_transaction"),
-    *("max_wal_senders", "max_worker_processes"),
-)
-"""A standby does not start if one of these is lower than on its primary (PostgreSQL's manual: Hot Standby)."""
 
 
 def _instance(job: Job) -> dict[str, Any]:
@@ -63,7 +60,7 @@ def inspect(job: Job) -> Found:
     config = Path(instance["configdir"])
     hba = Path(own.get("hba_file", config / "pg_hba.conf"))
     shared = {"version": version, "folder": str(server.folder), "port": server.port, str(hba): _rules(hba)}
-    shared |= {name: str(own.get(name, "the default")) for name in _SIZES}
+    shared |= {name: str(own.get(name, "the default")) for name in LIMITS}
     shared |= {"config": str(config / "postgresql.conf"), "network": network.network_of(job.ip)}
     return Found(problems, shared, used, bool(server.processes()))
 
@@ -85,7 +82,16 @@ def offer(job: Job) -> str:
 def copy(job: Job) -> None:
     instance = _instance(job)
     _take_over(instance)
-    _server(instance).set_aside()
+    server = _server(instance)
+    link = server.folder / "pg_wal"
+    wal = link.resolve() if link.is_symlink() else None
+    aside = server.set_aside()
+    if wal is not None and aside is not None:
+        # The link stays, and tells the agent where the WAL of the new copy belongs.
+        if wal_aside := replace(server, folder=wal).set_aside():
+            shutil.chown(wal_aside, server.user)
+            relink({server.folder: aside, wal: wal_aside})
+        link.symlink_to(wal)
 
 
 def finish(job: Job) -> None:

@@ -232,6 +232,9 @@ def _failures(state: ClusterState, switch: Switch) -> set[tuple[str, int]]:
 
 
 def _whereabouts(state: ClusterState, switch: Switch) -> str:
-    primaries = ", ".join(moves.active_on(find(state, switch.resource), promoted=True))
+    rsc = find(state, switch.resource)
+    # A failed promotion counts as promoted until the instance is demoted.
+    failed = {node.name for leaf in rsc.leaves() if leaf.failed for node in leaf.active_nodes}
+    primaries = ", ".join(node for node in moves.active_on(rsc, promoted=True) if node not in failed)
     where = f"The primary is {primaries}" if primaries else "The cluster chooses a primary"
     return f"{where}. For details:  crm why {switch.resource}"

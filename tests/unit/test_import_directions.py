@@ -125,6 +125,7 @@ ALLOWED: dict[str, set[str]] = {
         *("crm.availability", "crm.config", "agents", "agents.durations", "fencing", "fencing.cluster", "messaging"),
     },
     "crm.verbs": {
+        "agents.postgresql.record",
         *("crm.availability", "crm.events"),
         *("crm.api", "crm.cib", "crm.policy", "crm.config", "crm.controller", "fencing.cluster"),
         *("messaging", "agents", "agents.durations", "fencing", "fencing.poison"),

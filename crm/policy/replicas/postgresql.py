@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-from agents.postgresql.record import MEANINGS, PROPERTY, TAKE_OVER, Condition, Record, parse
+from agents.postgresql.record import LOWERED, MEANINGS, PROMOTABLE, PROPERTY, TAKE_OVER, Condition, Record, parse
 from crm.cib.settings import Reader
 from crm.policy.model import ClusterState, Node
 from crm.policy.replicas.records import MEASURED, Progress, Reading
@@ -33,9 +33,23 @@ def reading(state: ClusterState, name: str, node: Node) -> Reading:
         return Reading(Progress.BEHIND, MEANINGS[Condition.BEHIND])
     if condition is None:
         return Reading(Progress.UNKNOWN, "has not yet checked its copy")
+    if node.name != record.primary and (settings := lowered(state, name)):
+        return Reading(Progress.FOLLOWS, f"follows the primary; with {settings}, a crash can lose the last rows")
     if record.synchronous or node.name == record.primary:
         return Reading(Progress.CURRENT, MEANINGS[Condition.ENTITLED])
     return Reading(Progress.FOLLOWS, "follows the primary; a crash of the primary can lose the last rows")
+
+
+def lowered(state: ClusterState, name: str) -> str:
+    """Return the settings with which the primary acknowledges writes that no standby has."""
+    found = (node.attributes.get(LOWERED.format(name), "") for node in state.nodes if node.online)
+    return next(filter(None, found), "")
+
+
+def is_reserve(state: ClusterState, name: str, node: Node) -> bool:
+    """Return whether a copy has every acknowledged write, even if it is not fit for a planned switch."""
+    record = record_of(state, name)
+    return record is not None and node.name in record.entitled and _condition(name, node) in PROMOTABLE
 
 
 def blockade(name: str, primaries: Collection[Node]) -> str:
@@ -47,7 +61,7 @@ def blockade(name: str, primaries: Collection[Node]) -> str:
 def without_primary(state: ClusterState, name: str, running: Collection[Node]) -> str:
     """Return sentences about the copies that could be promoted, if none of those that run can."""
     record = record_of(state, name)
-    if record is None or not running or any(reading(state, name, node).progress.is_safe for node in running):
+    if record is None or not running or any(is_reserve(state, name, node) for node in running):
         return ""
     absent = " or ".join(sorted(set(record.entitled) - {node.name for node in running}))
     return (

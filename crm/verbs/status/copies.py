@@ -6,6 +6,7 @@ import shlex
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
+from agents.postgresql import record
 from crm.policy.model import ClusterState
 from crm.policy.replicas import copies, postgresql, records
 from crm.policy.replicas.copies import Copies
@@ -17,6 +18,33 @@ from crm.verbs.status.model import Level, Notice
 from crm.verbs.status.remedy import Remedy, Step
 
 _GUIDE: Final = "docs/guide/replication.md"
+_POSTGRESQL: Final = (
+    (
+        record.LOWERED,
+        Code.DURABILITY_LOWERED,
+        "{node} acknowledges writes that no standby has, because of {value}",
+        "Set synchronous_commit to on, with ALTER SYSTEM, ALTER ROLE or ALTER DATABASE.",
+    ),
+    (
+        record.UNSYNCED,
+        Code.DURABILITY_LOWERED,
+        "a power cut can damage the copy on {node}, because of {value}",
+        "Switch the setting on, and reload PostgreSQL.",
+    ),
+    (
+        record.KEPT,
+        Code.DATA_KEPT_ASIDE,
+        "{node} had data that the primary may lack. They are kept in {value}",
+        "Take from them what you need, then delete them (docs/agents/postgresql.md).",
+    ),
+    (
+        record.UNARCHIVED,
+        Code.WAL_UNARCHIVED,
+        "{node} cannot archive the last WAL of its time as the primary. It is kept in {value}",
+        "Repair archive_command. Or take a new base backup, and delete these files.",
+    ),
+)
+"""The node attributes in which `ocf:vigil:PostgreSQL` warns, with the code, reason and remedy of each."""
 
 
 def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
@@ -26,6 +54,7 @@ def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
         yield from _split_brain(data)
         yield from _suspended(data)
         yield from bans(data)
+        yield from _of_postgresql(data)
         explained = {*_split(data), *(node for ban in data.bans for node in ban.banned)}
         for each in standbys:
             if each.instance == data.name and each.endangers and each.node not in explained:
@@ -99,12 +128,23 @@ def _suspended(data: Copies) -> Iterator[Notice]:
             yield _notice(data, Code.WRITES_SUSPENDED, reason, steps, Level.ERROR)
 
 
+def _of_postgresql(data: Copies) -> Iterator[Notice]:
+    for node in data.running if data.agent == records.POSTGRESQL else ():
+        for attribute, code, reason, remedy in _POSTGRESQL:
+            if value := node.attributes.get(attribute.format(data.name)):
+                yield _notice(data, code, reason.format(node=node.name, value=value), remedy)
+
+
 def _device(data: Copies) -> str:
     return shlex.quote(data.parameters.get("drbd_resource", "RESOURCE"))
 
 
 def _unsafe(data: Copies, standby: Standby) -> Notice:
     state = f"{standby.node} {standby.text}"
+    node = data.state.nodes_by_name[standby.node.lower()]
+    if data.agent == records.POSTGRESQL and postgresql.is_reserve(data.state, data.name, node):
+        reason = f"{state}. It has every acknowledged write, but a failover to it may be slow or fail"
+        return _notice(data, Code.REPLICA_BEHIND, reason, f"Check the log of {data.name} on {standby.node}.")
     if standby.progress is Progress.BEHIND:
         reason = f"{state}. It cannot replace {standby.primary} without a loss"
         remedy = Step(

@@ -52,6 +52,9 @@ class Code(StrEnum):
     SPLIT_BRAIN = "split-brain"
     WRITES_SUSPENDED = "writes-suspended"
     LAST_COPY = "last-copy"
+    DURABILITY_LOWERED = "durability-lowered"
+    DATA_KEPT_ASIDE = "data-kept-aside"
+    WAL_UNARCHIVED = "wal-unarchived"
 
     NODE_LOST = "node-lost"
     NODE_OFFLINE = "node-offline"

@@ -10,8 +10,8 @@ import itertools
 import random
 from dataclasses import dataclass, field
 
-from agents.postgresql import rules
-from agents.postgresql.facts import Copy, Notes, Position, Report, Source, Stage
+from agents.postgresql import origins, rules
+from agents.postgresql.facts import Control, Copy, Notes, Past, Position, Report, Source, Stage
 from agents.postgresql.record import Record
 from agents.postgresql.rules import Do, Knowledge, Mode, Repair, Step, Store, WaitFor
 
@@ -35,6 +35,8 @@ class Node:
     steps: list[Step | Repair] = field(default_factory=list)
     read: int = 0
     mark: int | None = None
+    by_hand: bool = False
+    before: Record | None = None
 
     @property
     def copy(self) -> Copy:
@@ -48,10 +50,14 @@ class World:
         self.nodes[0].log = ((1, 0),)
         self.acknowledged: set[tuple[int, int]] = set()
         self.timelines = {1}
+        self.by_hand: set[tuple[int, int]] = set()
+        self.kept: set[tuple[int, int]] = set()
+        self.given_back = 0
         self._numbers = itertools.count(1)
         self._records: list[Record | None] = [None]
         self._work = [self.decide] * 4 + [self.step] * 4 + [self.stream] * 3 + [self.write, self.write, self.elect]
         self._faults = [self.power_cut, self.cut_off, self.kill_keeper, self.demote, self.fence, self.lose_data]
+        self._faults.append(self.run_by_hand)
         self._calm = True
 
     def run(self, events: int) -> None:
@@ -81,6 +87,7 @@ class World:
         assert record is not None
         assert len(record.entitled) == len(self.nodes), f"not healed: {record}"
         assert all(self.acknowledged <= set(node.log) for node in self.nodes), "lost writes"
+        assert self.by_hand <= self.kept.union(self.nodes[0].log), "lost writes by hand"
 
     # --- the cluster
 
@@ -106,10 +113,10 @@ class World:
 
     def elect(self, node: Node) -> None:
         busy = any(each.writable or Do.PROMOTE in each.steps for each in self._with(node))
-        if self._quorate(node) and not busy and not node.steps:
+        if self._quorate(node) and not busy and not node.steps and not node.notes.attempt:
             self.fence(node)
             known = self._know(node)
-            chosen = known.record is None and node is self.nodes[0]
+            chosen, node.before = known.record is None and node is self.nodes[0], known.record
             node.steps = [*rules.promote(node.name, known, node.notes, node.copy, self.mode, chosen=chosen, now_s=1)]
 
     def _store(self, node: Node, record: Record) -> bool:
@@ -127,6 +134,9 @@ class World:
 
     def _know(self, node: Node) -> Knowledge:
         reports = {each.name: each.report for each in self._with(node) if each.report}
+        if node.by_hand:
+            traces = origins.Traces(Control("shut down", Position(1, 1)), foreign=True)
+            node.notes, node.by_hand = node.notes._replace(past=origins.examined(node.notes.past, traces)), False
         node.notes, node.read = rules.learn(node.notes, reports.values()), node.cib[0]
         return rules.know(node.name, node.cib[1], node.notes, reports, len(self.nodes))
 
@@ -134,9 +144,16 @@ class World:
         if node.steps:
             return
         known = self._know(node)
+        if before := node.notes.attempt:
+            back = rules.is_promoting(node.name, known.record, before) and rules.given_back(known.record, before)
+            node.notes = rules.learn(node.notes, [Report(back or None)])._replace(attempt=None)
+            self.given_back += bool(back and self._store(node, back))
+            return
         source = self._lead(node, known) if node.writable else None
         repair = rules.repair(node.name, known, node.notes, node.copy)
         if repair and rules.may_repair(node.name, known):
+            if repair is Repair.COPY and not rules.is_superseded(known.record, node.notes, node.copy):
+                self.kept.update(node.log)
             node.notes = node.notes._replace(stage=Stage.REWINDING if repair is Repair.REWIND else Stage.COPYING)
             node.torn, node.steps = True, [repair]
             assert any(map(self._is_complete, self.nodes)), "lost the only copy"
@@ -157,13 +174,18 @@ class World:
         match node.steps.pop(0) if node.steps else None:
             case Store(record) if self._store(node, record):
                 node.notes = rules.learn(node.notes, [Report(record)])._replace(era=record.era)
+                if Do.PROMOTE in node.steps:
+                    node.notes = node.notes._replace(attempt=node.before)
             case Store():
                 node.steps = []
             case WaitFor(names):
                 node.waited, node.mark = names, None
             case Do.MARK:
                 node.mark = len(node.log)
+            case Do.PROMOTE if not self._calm and self.random.random() < 0.2:
+                pass  # The server fails before it is writable.
             case Do.PROMOTE:
+                node.notes = node.notes._replace(attempt=None, past=Past(led=True))
                 assert self._is_complete(node), f"lost writes at the promotion of {node.name}"
                 timeline = node.log[-1][0] + 1
                 assert timeline not in self.timelines, "lost a timeline"
@@ -171,7 +193,7 @@ class World:
                 node.log, node.writable = (*node.log, (timeline, 0)), True
             case Repair() if primary := self._primary(node):
                 node.log, node.torn = primary.log, False
-                node.notes = node.notes._replace(stage=Stage.READY, era=primary.notes.era)
+                node.notes = node.notes._replace(stage=Stage.READY, era=primary.notes.era, past=Past(led=False))
 
     # --- PostgreSQL
 
@@ -221,8 +243,25 @@ class World:
         newest = max(each.version for other in self.nodes if (each := other.notes.record))
         floor = max(each.notes.floor.lsn for each in self.nodes)
         others = {each.name for each in self.nodes if each is not node and len(each.log) >= max(1, floor)}
+        records += [each.notes.attempt._replace(era=newest[0] + 1) for each in self.nodes if each.notes.attempt]
+        if self.by_hand.difference(self.kept).intersection(node.log):
+            return
         if all(others.intersection(each.entitled) for each in records if each.version >= newest):
             node.log = node.log[: self.random.choice((0, max(0, node.notes.floor.lsn - 1)))]
+
+    def run_by_hand(self, node: Node) -> None:
+        """Write on a copy that no record names, without the cluster. Its timeline stays the same."""
+        records = [each for other in self.nodes for each in (other.cib[1], other.notes.record) if each]
+        named = any(node.name in each.entitled for each in records) or any(each.writable for each in self.nodes)
+        if (
+            node.log
+            and not node.torn
+            and not named
+            and not any(each.steps or each.notes.attempt for each in self.nodes)
+        ):
+            self.power_cut(node)
+            node.log, node.by_hand = (*node.log, (node.log[-1][0], next(self._numbers))), True
+            self.by_hand.add(node.log[-1])
 
     def restore_cluster(self) -> None:
         """Restore an old CIB on all nodes. More than two nodes have to meet once, as the manual says."""

@@ -10,12 +10,13 @@ import pytest
 from postgresql_model import World
 
 from agents.postgresql import facts, record, rules
-from agents.postgresql.facts import NOWHERE, Copy, Notes, Position, Report, Source, Stage
+from agents.postgresql.facts import NOWHERE, Copy, Notes, Past, Position, Report, Source, Stage
 from agents.postgresql.pace import Pace
 from agents.postgresql.record import Condition, Record
 from agents.postgresql.rules import Do, Knowledge, Mode, Repair, Store
 
 EVENTS = 1500
+NODES = ("n0", "n1")
 PAIR = Record("db", 7, 3, "n1", ("n2",), True)
 ALONE = PAIR._replace(serial=4, standbys=())
 SOURCE = Source(Position(3, 900), (Position(1, 100), Position(2, 500)), 300, ("n2",), True)
@@ -30,13 +31,15 @@ def at(timeline: int, lsn: int, **more: Any) -> Copy:
 @pytest.mark.parametrize("mode", [Mode.SYNC, Mode.STRICT])
 @pytest.mark.parametrize("size", [2, 3, 4])
 def test_no_acknowledged_write_is_lost_and_all_copies_heal(size: int, mode: Mode) -> None:
-    promotions = 0
+    promotions = given_back = 0
     for seed in range(40):
         world = World(seed, size, mode)
         world.run(EVENTS)
         promotions += len(world.timelines) - 2
+        given_back += world.given_back
         assert world.acknowledged, f"seed {seed}"
     assert promotions > 100
+    assert given_back > 0
 
 
 MISTAKES: dict[str, tuple[str, Callable[..., Any]]] = {
@@ -44,6 +47,8 @@ MISTAKES: dict[str, tuple[str, Callable[..., Any]]] = {
     "stores a standby before the mark": ("lead", lambda right, *given: right(*given[:-1], 0)),
     "goes on alone before the fencing": ("binds", lambda *_: True),
     "believes any record": ("know", lambda right, *given: right(*given)._replace(informed=True)),
+    "rewinds any copy": ("is_superseded", lambda *_: True),
+    "gives back to all": ("given_back", lambda _, now, before: now._replace(serial=now.serial + 1, standbys=NODES)),
     "has no floor": ("know", lambda right, *given: right(*given)._replace(floor=NOWHERE)),
 }
 
@@ -143,8 +148,19 @@ def test_an_asynchronous_standby_is_judged_by_its_lag() -> None:
 
 def test_stored_texts_are_read_back_and_damaged_ones_raise_nothing() -> None:
     chance = random.Random(1)
-    notes = Notes(PAIR, Position(2, 5), 7, Stage.CLEARING, "/w al", ("/t",), ('/"x',))
-    report = Report(ALONE, Position(2, 5), True, True, False, SOURCE)
+    notes = Notes(
+        PAIR,
+        Position(2, 5),
+        7,
+        Stage.CLEARING,
+        "/w al",
+        ("/t",),
+        ('/"x',),
+        ("/k",),
+        Past(True, 2, Position(2, 9), True),
+        ALONE,
+    )
+    report = Report(ALONE, Position(2, 5), True, True, False, SOURCE, claims=True)
     for value, text, parse in (
         (PAIR, PAIR.text(), record.parse),
         (notes, facts.text_of(notes), facts.parse_notes),

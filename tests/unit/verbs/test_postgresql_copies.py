@@ -87,3 +87,18 @@ def test_an_earlier_configuration_does_not_bring_its_record_back() -> None:
     earlier = database(PAIR).cib
     ownership.carry_over(database(ALONE).cib, earlier)
     assert postgresql.record_of(state_in(earlier), "data") == ALONE
+
+
+def test_lowered_durability_and_kept_data_are_findings() -> None:
+    paper = database()
+    paper.set("n1", "data-lowered", "synchronous_commit=local")
+    paper.set("n2", "data-kept", "/srv/db.aside-1")
+    assert progress(paper.cib) == "follows"
+    assert "synchronous_commit=local" in paper.findings()["durability-lowered"]
+    assert "/srv/db.aside-1" in paper.findings()["data-kept-aside"]
+
+
+def test_a_standby_that_lags_in_its_replay_is_not_current_but_has_the_writes() -> None:
+    paper = database(standby="lagging")
+    assert progress(paper.cib) == "behind"
+    assert "has every acknowledged write" in paper.findings()["replica-behind"]
