@@ -34,7 +34,8 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from crm.cib import xml
-from crm.controller import clearing, membership, properties, remote, status, surprises
+from crm.cib.looks import UNWATCHED
+from crm.controller import clearing, looking, membership, properties, remote, status, surprises
 from crm.controller.dispatch import FENCING_PATIENCE_MS, FENCING_RETRY_MS, Dispatch, Hands
 from crm.controller.effects import AddNodes, CibPort, Decide, Disable, Effect, Record, Resign, UseFeatures
 from crm.controller.election import Facts, common_features
@@ -117,6 +118,7 @@ class Coordinator:
     _fence_again_ms: int | None = None
     """When fencing is tried again after `fencing-max-attempts` have failed."""
     _rounds: Rounds = field(default_factory=Rounds)
+    _looking: looking.Looking = field(default_factory=looking.Looking)
     _again_ms: int | None = None
     """When a plan that has failed is tried again."""
     _setback: int = 0
@@ -226,6 +228,7 @@ class Coordinator:
                 matched.add(result.transition_key)
                 if action is not None:
                     self.memory.pace.attempted(action.key, result.ok)
+                    self._looking.on_result(action, result, changes)
                 if result.ok:
                     self.transition.confirm(number)
                 else:
@@ -233,11 +236,13 @@ class Coordinator:
                     self._setback = max(self._setback, 1)
         for refusal in changes.refused:
             effects += self._on_refused(refusal, changes.causes)
+        if looking.sets("maintenance", effective):
+            effects += self._mark(self._looking.on_settings(self.cib.document, now_ms))
         if changes.expected:
             # Decisions may begin once the membership of this view is in the status section.
             if sender == self.me and any(isinstance(update, Quorum) for update in changes.updates):
                 effects += self._on_membership(changes.reason, changed=bool(effective))
-            if changes.results and effective and not matched:
+            if (changes.results and effective and not matched) or looking.sets(UNWATCHED, effective):
                 # No action waits for this. Examples are a cleared fail count, and an unfencing of a former DC.
                 self._later(changes.reason, changes.causes)
         elif surprises.connected_as_planned(self.transition, changes, effective):
@@ -252,6 +257,11 @@ class Coordinator:
                 # its resources alone nevertheless, if it had no connection to it.
                 self._later(changes.reason, changes.causes)
         return effects + self.pump(now_ms)
+
+    def _mark(self, updates: list[Update], causes: Causes = ()) -> list[Effect]:
+        """Publish changes of the attribute `#unwatched`. A decision follows when they are delivered."""
+        reason = "the list of unwatched resources has changed"
+        return self.hands.publish(Changes(tuple(updates), (), reason, True, causes=causes)) if updates else []
 
     def _on_membership(self, reason: str, *, changed: bool) -> list[Effect]:
         """Allow decisions, because the membership has been written. Write it again if it is outdated already."""
@@ -329,7 +339,7 @@ class Coordinator:
         self.memory.fencing_failures.clear()
         self._reconfigured = True
         self.need(reason, (cause,))
-        effects = self._add_strangers()
+        effects = self._add_strangers() + self._mark(self._looking.on_settings(self.cib.document, now_ms), (cause,))
         if never_met:  # The decision follows when these changes are delivered.
             return effects + self.hands.publish(replace(remote.changes_when_never_met(never_met), causes=(cause,)))
         return effects + self.pump(now_ms)
@@ -357,6 +367,11 @@ class Coordinator:
             failed = Record("decision_failed", {"transition": number, "error": graph}, causal.name_of(causes))
             return [failed, *self._resign(now_ms)]
         self.memory.failed_decisions = 0
+        graph, marks = self._looking.on_decision(self.cib.document, graph, current=self._need is None)
+        return self._mark(marks, causes) + self._use_decision(number, graph, causes, epoch_ms, now_ms)
+
+    def _use_decision(self, number: int, graph: Graph, causes: Causes, epoch_ms: int, now_ms: int) -> list[Effect]:
+        """Begin the transition of a decision, unless the decision is outdated or its plan has to wait."""
         if self._need is not None and self._overtaken < MAX_OVERTAKEN:
             self._overtaken += 1
             self._need_causes = causal.joined(causes, self._need_causes)
@@ -595,6 +610,7 @@ class Coordinator:
             self._deciding = self.memory.transitions
             self._connecting_since_ms, self._reconfigured = 0, False
             self._asked_ms = now_ms
+            self._looking.on_asked()
             if self._need != NEXT_ROUND:
                 self._rounds = Rounds()
             panics = self.memory.had_quorum and not self.view.quorate

@@ -28,11 +28,13 @@ from typing import TYPE_CHECKING, Final, NoReturn
 
 from agents.dataclass_cache import kept
 from agents.syscalls import release_free_memory
+from crm.cib.looks import MARKS
 from crm.daemon.xml_attribute import attribute
 
 if TYPE_CHECKING:
     from crm.daemon.documents import Documents
     from crm.daemon.small_changes import SmallChanges
+    from crm.policy.looks import Marks
     from crm.policy.schedule import Transition
 
 QUESTION: Final = struct.Struct("!QqI")
@@ -126,18 +128,18 @@ def decide(
     If a change affects only a part of the cluster, `standing` is used to decide for that part alone.
     """
     try:
+        from crm.policy.looks import with_looks
         from crm.policy.schedule import schedule
 
         part = None if standing is None else _decide_part(document, epoch_s, standing)
         if part is not None:
             return OK, part
-        transition = schedule(documents.read(document), epoch_s, masked=False)
+        transition, marks = with_looks(schedule(documents.read(document), epoch_s, masked=False))
         if standing is not None:
             standing.offer(document, epoch_s, transition)
         reasons = fencing_reasons(transition)
-        return OK, with_series(
-            with_reasons(transition.to_xml(), reasons), series_of(transition, bool(reasons))
-        ).encode()
+        graph = with_marks(with_reasons(transition.to_xml(), reasons), marks)
+        return OK, with_series(graph, series_of(transition, bool(reasons))).encode()
     except Exception as error:
         return _failed(error)
 
@@ -160,8 +162,15 @@ def in_pieces(verdict: int, text: bytes) -> tuple[int, bytes]:
 def _decide_part(document: bytes, epoch_s: int, standing: SmallChanges) -> bytes | None:
     """Return the graph for a part of the cluster; None when all of it has to be scheduled, also after an error here."""
     try:
+        from crm.policy.looks import with_looks
+
         part = standing.decide(document, epoch_s)
-        return None if part is None else with_series(standing.graph(part), series_of(part, fences=False)).encode()
+        if part is None:
+            return None
+        part, marks = with_looks(part, whole=False)
+        if marks.added or marks.settled:
+            return None
+        return with_series(standing.graph(part), series_of(part, fences=False)).encode()
     except Exception:
         import logging
 
@@ -223,6 +232,14 @@ def with_reasons(graph: str, reasons: dict[str, str]) -> str:
     if not reasons:
         return graph
     return graph.replace("<transition_graph", f"<transition_graph {attribute('reasons', json.dumps(reasons))}", 1)
+
+
+def with_marks(graph: str, marks: Marks) -> str:
+    """Return the graph with the changes of the nodes' attribute `#unwatched` at its root, if there are any."""
+    if not (marks.added or marks.settled):
+        return graph
+    text = attribute(MARKS, json.dumps([marks.added, marks.settled]))
+    return graph.replace("<transition_graph", f"<transition_graph {text}", 1)
 
 
 def _read(channel: socket.socket, length: int) -> bytes | None:

@@ -23,7 +23,8 @@ failure on, its first check is postponed, each time twice as long (`backoff`). I
 nothing waits for it, and the load on the node stays low.
 
 `crm.executor.results` says what the answer of an agent means for its resource. `crm.executor.definitions` says which
-agent and parameters apply after the configuration has changed.
+agent and parameters apply after the configuration has changed. `crm.executor.blindness` says which answers need a
+confirmation, and `crm.executor.looks` which results of a look are recorded.
 
 Fence devices are not probed by running an agent. They count as started if this executor started them.
 
@@ -42,7 +43,8 @@ from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResul
 from crm.cib.empty_histories import IF_ACTIVE
 from crm.cib.history import is_pending
 from crm.cib.live_migrations import ORDERED
-from crm.executor import definitions, history, results, state
+from crm.cib.looks import LOOK, OCCASION, Keep
+from crm.executor import blindness, definitions, history, looks, results, state
 from crm.executor.history import Entry
 from crm.executor.resource import FORGOTTEN, UNTRIED, Job, Recurring, Repeat, Resource
 from crm.executor.types import (
@@ -65,7 +67,7 @@ MAX_QUEUED: Final = 256
 MAX_UNFINISHED: Final = 5
 SPREAD_LIMIT_MS: Final = 1_000
 """Milliseconds after a restart within which all recurring operations start again. They do not start all at once."""
-_ONCE: Final = (f"{META}start_delay", META + ORDERED)
+_ONCE: Final = (f"{META}start_delay", META + ORDERED, META + LOOK, META + OCCASION)
 """Parameters that apply only to one order, not to the orders that are derived from it."""
 HARMLESS: Final = frozenset(("monitor", "notify", "validate-all", "meta-data"))
 """Actions that do not change the state of the resource."""
@@ -188,10 +190,15 @@ class Executor:
         if resource is None or resource.running is None or resource.running.call_id != call_id:
             raise InvariantBroken(f"result for call {call_id}, which is not running")
         job = resource.running
-        if job.first_answer is not None:
+        if job.unconfirmed is not None:
+            result = blindness.confirmed(job.order, job.unconfirmed, result)
+        elif job.first_answer is not None:
             result = self._looked_twice(resource, job, job.first_answer, result)
         elif not job.over and (again := definitions.second_look(resource, job.order, result)):
             job.first_answer = result
+            return self._send(resource, job, job.sent_ms, again)
+        if job.unconfirmed is None and (again := blindness.confirmation(resource, job.order, result)):
+            job.unconfirmed = result
             return self._send(resource, job, job.sent_ms, again)
         resource.running = None
         result = replace(result, queued_ms=max(0, job.sent_ms - job.queued_ms))
@@ -281,7 +288,7 @@ class Executor:
             if saved is None:
                 continue
             self._last_call = max(self._last_call, saved.last_call)
-            resource = Resource(saved.resource, saved.agent, unfinished=dict(saved.unfinished))
+            resource = Resource(saved.resource, saved.agent, unfinished=dict(saved.unfinished), blind=saved.blind)
             self._resources[saved.resource] = resource
             if not saved.in_flight:
                 resource.role_rc, resource.proven = saved.role_rc, saved.proven
@@ -325,6 +332,7 @@ class Executor:
                 definition=each.definition,
                 left=True,
                 proven=each.proven,
+                blind=each.blind,
             )
             for each in running
         )
@@ -413,6 +421,8 @@ class Executor:
     def _ended(self, resource: Resource, job: Job, result: OperationResult, now_ms: int, epoch_s: int) -> list[Effect]:
         order = job.order
         resource.unfinished.pop(order.action, None)
+        if not job.over and order.action != "notify":
+            resource.blind = blindness.is_blind_after(resource, order, result)
         if job.check:
             return self._checked(resource, job, result)
         if job.over:
@@ -420,11 +430,19 @@ class Executor:
         if order.action == "notify":
             # A notification only informs. Nothing may depend on the agent's answer.
             return [_report(order, order.target_rc, ExecStatus.DONE, text=result.exit_reason)]
+        effects: list[Effect] = []
+        if order.meta(LOOK) is not None:
+            result = looks.understood(resource, result)
+            if not looks.is_news(resource, order, result):
+                return [_without_news(order, result)]
+            effects += self._end_repeats(resource)  # The cluster orders those that fit the new state.
+            for entry_id in looks.outdated_entries(resource):
+                del resource.entries[entry_id]
+                resource.over.add(entry_id)
         takes_over = definitions.takes_over(resource, job, result)
         resource.active |= order.meta(ORDERED) is not None
         result = results.judged(resource, order, result)
         call_id = job.call_id
-        effects: list[Effect] = []
         repeat = resource.repeats.get((order.action, order.interval_ms)) if order.interval_ms else None
         if repeat is not None:
             repeat.call_id = call_id = repeat.call_id or call_id
@@ -455,6 +473,7 @@ class Executor:
         for kept in (entry, failure):
             if kept is not None:
                 resource.entries[kept["id"]] = kept
+                resource.over.discard(kept["id"])
         report = _report(
             order,
             result.rc,
@@ -583,6 +602,7 @@ class Executor:
             former=definitions.replaced_by(resource, running) if running and in_flight else None,
             unfinished=resource.unfinished,
             proven=resource.proven,
+            blind=resource.blind,
         )
         return Persist(resource.id, state.dump(saved))
 
@@ -630,6 +650,13 @@ def _report(
         forget_resource=forget_resource,
         text=text,
     )
+
+
+def _without_news(look: Order, result: OperationResult) -> Report:
+    """Return the report of a look that leaves the history as it is. A transition goes on after it."""
+    if look.meta(LOOK) == Keep.NOTHING:
+        return _report(look, result.rc, result.status, text=result.exit_reason)
+    return _report(look, look.target_rc, ExecStatus.DONE, text=result.exit_reason)
 
 
 def _forgets_device(order: Order) -> bool:

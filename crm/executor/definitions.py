@@ -48,7 +48,7 @@ def replaced_by(resource: Resource, order: Order) -> Order | None:
 
 def second_look(resource: Resource, order: Order, result: OperationResult) -> Order | None:
     """Return the same monitor with the former definition, if the new one has not found the resource. Otherwise None."""
-    known = None if order.action != "monitor" or _is_running(result) else replaced_by(resource, order)
+    known = None if order.action != "monitor" or is_running(result) else replaced_by(resource, order)
     return None if known is None else _with_definition(order, known)
 
 
@@ -61,7 +61,7 @@ def may_still_run(resource: Resource, order: Order, former: OperationResult) -> 
     """
     gone = former.status is ExecStatus.NOT_INSTALLED and order.agent != resource.agent
     unanswered = former.status is ExecStatus.ERROR and former.rc == OcfCode.UNKNOWN_ERROR
-    return _is_running(former) or gone or unanswered or (resource.proven and former.rc in _FAILED)
+    return is_running(former) or gone or unanswered or (resource.proven and former.rc in _FAILED)
 
 
 def after_second_look(resource: Resource, order: Order, former: OperationResult) -> OperationResult:
@@ -69,7 +69,7 @@ def after_second_look(resource: Resource, order: Order, former: OperationResult)
 
     It is a failure, so the cluster stops the resource and starts it with the new definition.
     """
-    if _is_running(former):
+    if is_running(former):
         what = "parameters" if order.agent == resource.agent else f"agent {resource.agent}"
         reason = f"{order.resource} still runs with its former {what}"
     elif former.status is ExecStatus.NOT_INSTALLED:
@@ -89,12 +89,12 @@ def takes_over(resource: Resource, job: Job, result: OperationResult) -> bool:
     if job.found_as_started:
         return False
     if order.interval_ms:  # A monitor of the role Stopped may find a resource that somebody has started by hand.
-        return not resource.active and _is_running(result)
+        return not resource.active and is_running(result)
     if resource.definition is None or not resource.active:
         return True
     if order.action == "monitor":  # A probe that fails has seen nothing. It replaces only a doubtful definition.
         replaces = not resource.proven and result.rc != OcfCode.NOT_INSTALLED
-        return replaces or _is_running(result) or result.rc == OcfCode.NOT_RUNNING
+        return replaces or is_running(result) or result.rc == OcfCode.NOT_RUNNING
     return result.ok and order.action != "migrate_to"
 
 
@@ -102,10 +102,10 @@ def is_proven(before: bool, order: Order, result: OperationResult) -> bool:
     """Return the value of `Resource.proven` after a result."""
     if order.action in ("start", "migrate_from"):
         return result.ok
-    return order.action != "stop" and (before or (order.action == "monitor" and _is_running(result)))
+    return order.action != "stop" and (before or (order.action == "monitor" and is_running(result)))
 
 
-def _is_running(result: OperationResult) -> bool:
+def is_running(result: OperationResult) -> bool:
     """Return whether a monitor has seen the resource."""
     return result.status is ExecStatus.DONE and result.rc in _RUNNING
 

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from agents.types import AgentId, ExecStatus, OcfCode, OperationResult
+from crm.cib.looks import LOOK
 from crm.executor import backoff
 from crm.executor.history import Entry
 from crm.executor.types import Order
@@ -36,11 +37,13 @@ class Job:
     """The result of a monitor with a changed definition, while it runs again with the former one."""
     found_as_started: bool = False
     """Whether the resource may still run, according to that second run."""
+    unconfirmed: OperationResult | None = None
+    """The answer of a blind agent, while a monitor confirms it (`crm.executor.blindness`)."""
 
     @property
     def silent(self) -> bool:
-        """Whether the job leaves no entry in the history."""
-        return self.check or self.over or self.order.action == "notify"
+        """Whether the job may leave no entry in the history."""
+        return self.check or self.over or self.order.action == "notify" or self.order.meta(LOOK) is not None
 
 
 @dataclass(slots=True)
@@ -75,6 +78,8 @@ class Resource:
     definition: Order | None = None
     proven: bool = False
     """Whether `definition` has run the resource, and no stop has been tried since."""
+    blind: bool = False
+    """Whether the agent has said "not installed" while the resource may run, and has not seen its state since."""
     over: set[str] = field(default_factory=set)
     health: backoff.Health = UNTRIED
     unfinished: dict[str, int] = field(default_factory=dict)

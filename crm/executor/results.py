@@ -53,7 +53,7 @@ def _without_false_absence(resource: Resource, order: Order, result: OperationRe
     looks = order.action in ("monitor", RELOAD)
     refused = looks and result.rc == OcfCode.INVALID_PARAM
     broken = order.action == "stop" and result.rc in SHELL_FAILED
-    if not (_absent(result) or refused or broken):
+    if not (is_absent(result) or refused or broken):
         return result
     if order.interval_ms:
         # A failed monitor of the role Stopped would count as a second active copy, and restart the real one.
@@ -73,7 +73,7 @@ def _without_false_absence(resource: Resource, order: Order, result: OperationRe
     return result if refused else replace(result, rc=int(OcfCode.NOT_INSTALLED))
 
 
-def _absent(result: OperationResult) -> bool:
+def is_absent(result: OperationResult) -> bool:
     """Return whether the service or its agent is missing, or the agent may not be executed."""
     unusable = result.rc == OcfCode.INSUFFICIENT_PRIV and result.status is ExecStatus.ERROR
     return unusable or result.rc == OcfCode.NOT_INSTALLED
@@ -85,7 +85,7 @@ def active_after(before: bool, order: Order, result: OperationResult) -> bool:
     if order.action == "monitor":
         if done and result.rc == OcfCode.NOT_RUNNING:
             return False
-        return before if _absent(result) or result.rc == OcfCode.INVALID_PARAM else True
+        return before if is_absent(result) or result.rc == OcfCode.INVALID_PARAM else True
     if order.action == "stop":
         return not (done and result.rc == OcfCode.OK)
     if order.agent.standard == Standard.STONITH:
@@ -93,7 +93,7 @@ def active_after(before: bool, order: Order, result: OperationResult) -> bool:
     if order.action == "migrate_from":
         return True  # The resource has already arrived, even if its agent is missing here.
     never_ran = order.action == "start" and result.status is ExecStatus.CANCELLED
-    return before if never_ran or _absent(result) else True
+    return before if never_ran or is_absent(result) else True
 
 
 _SHOWN_ROLES: Final[Mapping[int, int]] = {

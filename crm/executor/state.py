@@ -49,6 +49,7 @@ class Saved:
     unfinished: Mapping[str, int] = field(default_factory=dict)
     proven: bool = False
     former: Order | None = None
+    blind: bool = False
 
 
 def dump(saved: Saved) -> str:
@@ -65,6 +66,7 @@ def dump(saved: Saved) -> str:
         "definition": None if saved.definition is None else _order(saved.definition),
         **({"left": True} if saved.left else {}),
         **({"proven": True} if saved.proven else {}),
+        **({"blind": True} if saved.blind else {}),
         **({"former": _order(saved.former)} if saved.former else {}),
         **({"unfinished": dict(saved.unfinished)} if saved.unfinished else {}),
     }
@@ -92,6 +94,7 @@ def load(text: str) -> Saved | None:
             definition=None if data["definition"] is None else _read_order(data["definition"]),
             left=bool(data.get("left")),
             proven=bool(data.get("proven")),
+            blind=bool(data.get("blind")),
             former=_read_order(data["former"]) if "former" in data else None,
             unfinished={action: int(count) for action, count in data.get("unfinished", {}).items()},
         )

@@ -218,8 +218,13 @@ def _is_being_reached(plan: Plan, node: Node | None) -> bool:
 
 def _is_discovered(plan: Plan, rsc: Primitive, node: Node) -> bool:
     """Return whether the configuration lets the cluster look for a resource on a node."""
+    return _is_searched(plan, node) and may_be_sought(plan, rsc, node)
+
+
+def may_be_sought(plan: Plan, rsc: Primitive, node: Node) -> bool:
+    """Return whether `resource-discovery` and the kind of a node allow a probe there."""
     i = rsc.index
-    if not _is_searched(plan, node):
+    if not node.probes_allowed:
         return False
     if node.is_guest and any(isinstance(each, Primitive) and each.is_connection for each in rsc.launched):
         return False

@@ -19,6 +19,7 @@ from agents.ledger import Orphan
 from agents.paths import AgentPaths
 from agents.runner import Runner
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
+from crm.cib.looks import LOOK
 from crm.simulator.cluster.box import PROMOTED, STARTED, Box, Job
 from crm.simulator.cluster.loop import CURRENT
 from crm.simulator.cluster.moment import Moment
@@ -123,9 +124,14 @@ class SimulatedRunner(Runner):
         if job in self._box.jobs:
             self._box.jobs.remove(job)
 
+    def _dice_for(self, operation: Operation) -> random.Random:
+        """Return the random generator for an operation. Looks have their own, so they change no other operation."""
+        is_look = f"CRM_meta_{LOOK}" in operation.meta
+        return self._world.dice.of(f"looks on {self._box.name}") if is_look else self._rng
+
     def _begin(self, job: Job) -> None:
-        world, rng = self._world, self._rng
-        took_ms = world.temper.takes_ms(rng)
+        world, rng = self._world, self._dice_for(job.operation)
+        took_ms = NEVER_MS if job.operation.resource in self._box.missing.answers else world.temper.takes_ms(rng)
         limit_ms = job.operation.timeout_ms or NEVER_MS
         if took_ms > limit_ms:
             if rng.random() < 0.5:  # it may have done its work before it hung
@@ -173,7 +179,7 @@ class SimulatedRunner(Runner):
         """Let an operation have its effect, and return its result."""
         if not job.alive:
             return _result(OcfCode.UNKNOWN_ERROR)
-        operation, box, rng = job.operation, self._box, self._rng
+        operation, box, rng = job.operation, self._box, self._dice_for(job.operation)
         name = operation.resource
         failing = self._world.temper.fails(operation.action, rng)
         if not box.storage and operation.action in NEEDS_STORAGE:
@@ -189,6 +195,7 @@ class SimulatedRunner(Runner):
             case "stop":
                 if not failing:
                     box.running.pop(name, None)
+                    box.by_hand.discard(name)
             case "promote":
                 box.started_by[name] = service_of(operation)
                 if not failing:
@@ -211,6 +218,7 @@ class SimulatedRunner(Runner):
 
     def _activate(self, name: str, role: str) -> None:
         self._box.running[name] = role
+        self._box.by_hand.discard(name)
         self._world.watch.active(self._box, name)
         if self._world.configuration.is_promotable(name):
             self._world.set_promotion_score(self._box, name, PROMOTION_SCORE)

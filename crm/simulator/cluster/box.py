@@ -69,6 +69,8 @@ class Box:
     """For each resource, the service that it last started here (`agents.service_of`)."""
     guests: set[str] = field(default_factory=set)
     """Running resources that arrived by live migration, and that the crm here has not noticed yet."""
+    by_hand: set[str] = field(default_factory=set)
+    """Resources that a person has started, and that no agent has started or stopped since."""
     jobs: list[Job] = field(default_factory=list)
     writes: list[Write] = field(default_factory=list)
     process: Process | None = None
@@ -107,6 +109,17 @@ class Box:
     def crm_up(self) -> bool:
         return self.process is not None and self.process.alive
 
+    def start_by_hand(self, name: str) -> None:
+        """Start a resource without the cluster."""
+        self.running[name] = STARTED
+        self.started_by.pop(name, None)
+        self.by_hand.add(name)
+
+    def stop_by_hand(self, name: str) -> None:
+        """Stop a resource without the cluster."""
+        self.running.pop(name, None)
+        self.by_hand.discard(name)
+
     def power_on(self) -> None:
         self.powered = True
         self.boots += 1
@@ -120,6 +133,7 @@ class Box:
         self.running.clear()
         self.left_running = frozenset()
         self.guests.clear()
+        self.by_hand.clear()
         for job in self.jobs:
             job.alive = False
         self.jobs.clear()

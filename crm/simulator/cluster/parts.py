@@ -86,6 +86,10 @@ class Missing:
     agents: set[str] = field(default_factory=set)
     programs: set[str] = field(default_factory=set)
     mounts: set[str] = field(default_factory=set)
+    files: set[str] = field(default_factory=set)
+    """Resources without their settings. As with VirtualDomain, a stop succeeds and a probe finds nothing."""
+    answers: set[str] = field(default_factory=set)
+    """Resources whose agent hangs."""
 
     @property
     def stops_nothing(self) -> bool:
@@ -97,6 +101,11 @@ class Missing:
         name = operation.agent.type
         if name in self.agents:
             return OperationResult(OcfCode.NOT_INSTALLED, ExecStatus.NOT_INSTALLED, f"{name} is not installed")
+        if operation.resource in self.files:
+            is_probe = operation.action == "monitor" and not operation.interval_ms
+            if operation.action == "stop" or is_probe:
+                return OperationResult(OcfCode.NOT_RUNNING if is_probe else OcfCode.OK)
+            return OperationResult(OcfCode.NOT_INSTALLED, exit_reason="its configuration file is missing")
         begins = operation.action in ("start", "promote", "migrate_from")
         if name in self.programs and operation.agent.standard != Standard.STONITH:
             if begins:

@@ -344,7 +344,7 @@ class Watch:
 
     def begun(self, box: Box, core: Executor) -> None:
         """Check that a new crm process counts all resources that run on its machine as active."""
-        wrong = set(box.running) & set(core._resources) - set(core.active_resources()) - box.guests
+        wrong = set(box.running) & set(core._resources) - set(core.active_resources()) - box.guests - box.by_hand
         if wrong:
             self._fail(f"a crm begins with a wrong idea: {', '.join(sorted(wrong))} runs on {box.name}")
 

@@ -1,0 +1,204 @@
+"""The one rule for knowledge that may be old: where somebody else may have acted, the cluster looks before it acts.
+
+Theory of operation. `OCCASIONS` is the table of these situations. Each row finds the resources and nodes to look at,
+and names the actions that wait. `crm.policy.looks` adds the looks to the DC's graph. A look that brings news enters the
+status section and ends the transition, so the next decision knows it.
+
+The rows read only the CIB and the finished plan. So it does not matter which client or timer has ended a maintenance,
+or which member was the DC when it began: the DC notes in each node's attribute `#unwatched` what is not managed.
+
+The executor applies the same rule to an agent that cannot see its service (`crm.executor.blindness`).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+from enum import Enum, auto
+from functools import cached_property
+from typing import Final
+
+from crm.cib import looks
+from crm.cib.history import NOT_RUNNING
+from crm.cib.looks import EVERYTHING, THIS_NODE
+from crm.cib.states import State, state_of
+from crm.policy.actions.model import Action
+from crm.policy.model import ClusterState, Node, Primitive
+from crm.policy.resources.meta import is_fence_device
+
+_PROMOTED: Final = 8
+_BEGINNING: Final = ("start", "promote")
+
+
+class Wait(Enum):
+    """The actions that wait for a look."""
+
+    START = auto()
+    """The start and the promotion. The stop after a failure runs beside the looks, so a recovery takes no longer."""
+    SERVICE = auto()
+    """All actions of the service, and those that are ordered before them."""
+    TOGETHER = auto()
+    """As `SERVICE`, but for the looks at all services of this kind, because one result can change the place of all."""
+
+
+class Situation:
+    """The state of a cluster and the actions of its graph, arranged for the rows of the table."""
+
+    def __init__(self, state: ClusterState, actions: list[Action]) -> None:
+        self.state = state
+        self.actions = actions
+
+    @cached_property
+    def instances(self) -> dict[str, list[Primitive]]:
+        """The primitives that can run without the cluster, by the id of their history."""
+        found: dict[str, list[Primitive]] = {}
+        for rsc in self.state.all_resources:
+            if isinstance(rsc, Primitive) and not (rsc.is_deleted or rsc.is_connection or is_fence_device(rsc)):
+                found.setdefault(name_of(rsc), []).append(rsc)
+        return found
+
+    @cached_property
+    def unmanaged(self) -> frozenset[str]:
+        """The ids of the primitives that the cluster leaves to a person, on any node."""
+        return frozenset(each.config_id for alike in self.instances.values() for each in alike if _is_left(each))
+
+    @cached_property
+    def manages_nothing(self) -> bool:
+        alike = self.instances.values()
+        return bool(self.unmanaged) and not any(each.managed and not each.removed for some in alike for each in some)
+
+    @cached_property
+    def beginning(self) -> frozenset[str]:
+        """The resources that the graph starts or promotes. A further instance of an anonymous clone does not count."""
+        return frozenset(
+            name_of(each.rsc)
+            for each in self.actions
+            if each.task in _BEGINNING and isinstance(each.rsc, Primitive)
+            if each.rsc.unique or each.task == "promote"
+        )
+
+    def left_alone_on(self, node: Node) -> frozenset[str]:
+        """Return the words of `#unwatched` that hold for a node now."""
+        words = frozenset((EVERYTHING,)) if self.manages_nothing else self.unmanaged
+        return words | {THIS_NODE} if node.maintenance and self.instances else words
+
+    def elsewhere(self, name: str) -> Iterator[tuple[str, Node]]:
+        """Yield a resource with each node on which it does not count as active. For a clone, yield all nodes."""
+        rsc = self.instances[name][0]
+        return ((name, node) for node in self.state.nodes if not rsc.unique or node not in rsc.active_nodes)
+
+
+def name_of(rsc: Primitive) -> str:
+    """Return the id of a primitive's history. The instances of an anonymous clone share it."""
+    return rsc.id if rsc.unique else rsc.config_id
+
+
+def state_on(instances: Iterable[Primitive], node: Node) -> State:
+    """Return the state of a resource on a node."""
+    return state_of(next((each.history[node].xml for each in instances if node in each.history), None))
+
+
+def lacks_software(instances: Iterable[Primitive], node: Node) -> bool:
+    """Return whether the latest probe on a node has missed the software or the settings of a resource."""
+    histories = (each.history[node].entries for each in instances if node in each.history)
+    return any(entries and entries[-1].finds_no_software for entries in histories)
+
+
+def _is_left(rsc: Primitive) -> bool:
+    return not rsc.managed and not rsc.removed
+
+
+# --- the occasions ----------------------------------------------------------------------------------------------------
+
+
+def _managed_again(situation: Situation) -> Iterator[tuple[str, Node]]:
+    """Yield what the cluster manages again, after maintenance, `is-managed=false` or a failure that blocked it."""
+    for node in situation.state.nodes:
+        marked = looks.unwatched(node.attributes)
+        ended = marked - situation.left_alone_on(node) if marked and not situation.manages_nothing else frozenset()
+        whole = not ended.isdisjoint((EVERYTHING, THIS_NODE))
+        for name, alike in situation.instances.items() if ended else ():
+            if (whole or alike[0].config_id in ended) and any(each.managed for each in alike):
+                yield name, node
+
+
+def _vanished(situation: Situation) -> Iterator[Primitive]:
+    """Yield the resources that start or are promoted, after a monitor has missed them or their promoted role."""
+    for failed in situation.state.failed_ops:
+        rsc, entry = failed.resource, failed.entry
+        if entry.operation != "monitor" or not entry.interval_ms or entry.rc not in (0, NOT_RUNNING):
+            continue
+        missed = entry.expected_rc == _PROMOTED or (rsc.unique and entry.expected_rc == 0 and entry.rc == NOT_RUNNING)
+        if missed and _awaits_recovery(situation, rsc):
+            yield rsc
+
+
+def _awaits_recovery(situation: Situation, rsc: Primitive) -> bool:
+    """Return whether the graph begins a resource that has not been well since its failure."""
+    name = name_of(rsc)
+    if name not in situation.beginning or name not in situation.instances:
+        return False
+    alike = situation.instances[name]
+    places = [(each, node) for each in alike for node in (each.active_nodes if each.unique else each.promoted_on)]
+    return not places or any(each.failed or state_on([each], node) is State.DIED for each, node in places)
+
+
+def _is_machine(rsc: Primitive) -> bool:
+    return rsc.allow_migrate or bool(rsc.launched)
+
+
+def _vanished_service(situation: Situation) -> Iterator[tuple[str, Node]]:
+    for rsc in _vanished(situation):
+        yield from () if _is_machine(rsc) else situation.elsewhere(name_of(rsc))
+
+
+def _vanished_machine(situation: Situation) -> Iterator[tuple[str, Node]]:
+    for rsc in _vanished(situation):
+        yield from situation.elsewhere(name_of(rsc)) if _is_machine(rsc) else ()
+
+
+def _found_elsewhere(situation: Situation) -> Iterator[tuple[str, Node]]:
+    """Yield the node that a resource has vanished from, if it runs on another one.
+
+    It counts as failed there until a stop or a probe. So `multiple-active` would restart the only copy.
+    """
+    for failed in situation.state.failed_ops:
+        rsc = failed.resource
+        if len(rsc.active_nodes) > 1 and rsc.unique and rsc.id in situation.instances:
+            states = {node: state_on([rsc], node) for node in rsc.active_nodes}
+            if states.get(failed.node) is State.DIED and State.ACTIVE in states.values():
+                yield rsc.id, failed.node
+
+
+def _migration_failed(situation: Situation) -> Iterator[tuple[str, Node]]:
+    for failed in situation.state.failed_ops:
+        if failed.entry.operation in ("migrate_to", "migrate_from") and _awaits_recovery(situation, failed.resource):
+            yield from situation.elsewhere(name_of(failed.resource))
+
+
+def _host_lost(situation: Situation) -> Iterator[tuple[str, Node]]:
+    """Yield the machines of a lost node. A person may have migrated them, and then switched the node off."""
+    for node in situation.state.nodes:
+        for rsc in node.running if node.unclean else ():
+            if rsc.allow_migrate and rsc.unique and rsc.id in situation.beginning and rsc.id in situation.instances:
+                yield from situation.elsewhere(rsc.id)
+
+
+@dataclass(frozen=True, slots=True)
+class Occasion:
+    """A situation in which the status section may be outdated. `places` yields the id of a history, and a node."""
+
+    name: str
+    places: Callable[[Situation], Iterable[tuple[str, Node]]]
+    wait: Wait
+
+
+OCCASIONS: Final = (
+    Occasion(looks.MANAGED_AGAIN, _managed_again, Wait.TOGETHER),
+    Occasion("found-elsewhere", _found_elsewhere, Wait.SERVICE),
+    Occasion("machine-vanished", _vanished_machine, Wait.SERVICE),
+    Occasion("vanished", _vanished_service, Wait.START),
+    Occasion("migration-failed", _migration_failed, Wait.START),
+    Occasion("host-lost", _host_lost, Wait.START),
+)
+"""If several rows name the same resource and node, the first one counts."""
