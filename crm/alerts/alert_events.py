@@ -80,6 +80,9 @@ def of_record(record: Record, node_ids: Mapping[str, str]) -> Iterator[AlertEven
         case "maintenance_ending":
             for result in record["changes"]:
                 yield replace(_resource({**result, "node": record["node"], "cause": record["cause"]}), urgent=True)
+        case "spare_checked":
+            probe = {"operation": "monitor", "interval_ms": 0, "target_rc": 7, "exec_ms": 0, "ok": False}
+            yield _resource({**record, **probe, "node": record["on"]})
         case "attributes":
             for node, name, value in record["values"]:
                 variables = _variables(record, node=node, attribute_name=name, attribute_value=value or "")

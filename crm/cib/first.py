@@ -3,6 +3,9 @@
 `resource-stickiness=1` keeps a service where it is as long as nothing says otherwise. Without it, a service moves
 because an unrelated one was started. crmsh and pcs set the same. Clusters that exist, imports and takeovers keep their
 own values.
+
+`spare-check-default=recover` lets the cluster end a second copy that somebody has started. An older cluster lacks this
+record, so its upgrade interrupts nothing. A file that replaces the configuration does not remove it.
 """
 
 from __future__ import annotations
@@ -13,11 +16,13 @@ from lxml import etree
 
 from crm.cib import schema, xml
 from crm.cib.lineage import Lineage
+from crm.cib.nvpairs import FIRST_OPTIONS, OPTIONS
 from crm.cib.replica import durable_bytes
 from crm.cib.store import CibStore
 from crm.cib.xml import Version
 
 DEFAULTS: Final = {"resource-stickiness": "1"}
+PROPERTIES: Final = {"spare-check-default": "recover"}
 
 
 def save(store: CibStore, cluster: str) -> None:
@@ -28,6 +33,9 @@ def save(store: CibStore, cluster: str) -> None:
     holder = etree.SubElement(etree.SubElement(configuration, "rsc_defaults"), "meta_attributes", {"id": "rsc-options"})
     for name, value in DEFAULTS.items():
         etree.SubElement(holder, "nvpair", {"id": f"rsc-options-{name}", "name": name, "value": value})
+    properties = etree.SubElement(xml.ensure_section(document, "crm_config"), OPTIONS, {"id": FIRST_OPTIONS})
+    for name, value in PROPERTIES.items():
+        etree.SubElement(properties, "nvpair", {"id": f"{FIRST_OPTIONS}-{name}", "name": name, "value": value})
     xml.set_version(document, Version(0, 1, 0))
     data = durable_bytes(document)
     store.load()

@@ -14,6 +14,8 @@ from typing import TYPE_CHECKING, Final
 if TYPE_CHECKING:
     from collections.abc import Iterator, Mapping
 
+    from crm.cib.settings import Reader
+
 LOOK: Final = "look"
 """The meta-attribute that makes a probe a look. Its value is a `Keep`."""
 OCCASION: Final = "look_occasion"
@@ -33,6 +35,10 @@ THIS_NODE: Final = "@"
 MARKS: Final = "unwatched"
 """The attribute of a graph with the words to add and those to remove, each by node id, as JSON."""
 
+WANTED: Final = "look_wanted"
+"""The meta-attribute of a check that says whether the constraints let its resource run on its node."""
+STRETCH: Final = "stretch"
+"""The attribute of a list of checks: the number of intervals that one round takes."""
 FOUND: Final = "#spare-"
 """The prefix of the transient attribute with a `Finding`. The id of the resource's history follows."""
 
@@ -70,6 +76,12 @@ def findings(attributes: Mapping[str, str]) -> Iterator[tuple[str, Finding]]:
     for name, value in attributes.items():
         if name.startswith(FOUND) and value in tuple(Finding):
             yield name.removeprefix(FOUND), Finding(value)
+
+
+def recovers(settings: Reader) -> bool:
+    """Return whether the cluster acts on a second copy that a check has found. Otherwise it only reports it."""
+    chosen = settings.option("spare-check-action")
+    return (chosen if chosen.is_valid else settings.option("spare-check-default")).word == "recover"
 
 
 def is_own(attribute: str) -> bool:

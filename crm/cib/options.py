@@ -254,6 +254,25 @@ CLUSTER_PROPERTIES: Final = _table(
         "`crm resource clear`.",
     ),
     Option("rules-in-effect", TEXT, "", "The sets whose date rule holds on the DC's clock; set by the cluster."),
+    Option(
+        "spare-check-interval",
+        INTERVAL,
+        "5min",
+        "How often each resource is probed on the nodes where it does not run; 0: never.",
+    ),
+    Option(
+        "spare-check-action",
+        one_of("report", "recover", ignore_case=True),
+        "as spare-check-default",
+        "What is done when such a probe finds the resource running: `report`: an event, an alert and a warning; "
+        "`recover`: also what `multiple-active` says.",
+    ),
+    Option(
+        "spare-check-default",
+        one_of("report", "recover", ignore_case=True),
+        "report",
+        "The default of `spare-check-action`; set by the cluster to `recover` when it is made.",
+    ),
     Option("last-lrm-refresh", TEXT, "", "When the history was last refreshed; set by tools."),
 )
 

@@ -27,7 +27,14 @@ if TYPE_CHECKING:
     from lxml.etree import _Element
 
 OF_THE_DAEMONS: Final = frozenset(
-    {"dc-version", "cluster-infrastructure", "have-watchdog", "last-lrm-refresh", "rules-in-effect"}
+    {
+        "dc-version",
+        "cluster-infrastructure",
+        "have-watchdog",
+        "last-lrm-refresh",
+        "rules-in-effect",
+        "spare-check-default",
+    }
 )
 _SETS_OF_AGENTS: Final = re.compile(r".+_replication|SAPHanaSR")
 _OF_AGENTS: Final = re.compile(

@@ -574,6 +574,11 @@ class Controller:
         record, changes = self._orders.ended(report, epoch_s, self.view, on)
         return [record, *self.publish(changes, until_ms)]
 
+    def report(self, record: Record, changes: Changes) -> list[Effect]:
+        """Log an event that nothing has ordered, and publish the changes that follow from it."""
+        cause = self._memory.new_cause("check")
+        return [replace(record, cause=cause), *self.publish(replace(changes, causes=(cause,)))]
+
     # --- remote nodes whose connection is here -----------------------------------------------------------------------
 
     def on_remote_up(

@@ -27,7 +27,7 @@ from typing import Final
 from crm.cib import live_migrations, slow_stops
 from crm.cib.history import CANCELLED, NOT_RUNNING, rc_of
 from crm.cib.states import State, state_of
-from crm.controller import failures, membership, properties, remote, status
+from crm.controller import failures, membership, properties, remote, spares, status
 from crm.controller.effects import CibPort, Effect, Execute, Forget, Record
 from crm.controller.graph import CONNECTION
 from crm.controller.guard import Guard
@@ -212,6 +212,7 @@ class LocalOrders:
             updates += [ForgetOperation(identity, report.resource.id, entry) for entry in forgotten]
             if report.forget_resource:
                 updates.append(ForgetResource(identity, report.resource.id))
+            updates += spares.replaced_finding(self._cib, report, identity, name)
             target = (report.entry or report.failure_entry or {}).get("migrate_target", "")
             connection = (report.resource.provider, report.resource.type) == CONNECTION
             if report.task == "migrate_to" and target and not connection:

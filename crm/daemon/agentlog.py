@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from agents import agent_output
 from agents.types import Operation, OperationResult
+from crm.cib.looks import LOOK, Keep
 from crm.events import words
 
 AGAIN_MS: Final = 3_600_000
@@ -43,7 +44,8 @@ class AgentLog:
             self._last.pop(key, None)
             return
         lines = agent_output.lines(result.stderr)
-        if not lines or self._known(key, lines):
+        repeats = operation.interval_ms or operation.meta.get(f"CRM_meta_{LOOK}") == Keep.NOTHING
+        if not lines or (repeats and self._known(key, lines)):
             return
         failed = agent_output.failed(operation, result)
         levels = {line.level for line in lines}
@@ -63,9 +65,7 @@ class AgentLog:
             _log.info("%s", words.line(record))
 
     def _known(self, key: tuple[str, str, int], lines: tuple[agent_output.Line, ...]) -> bool:
-        """Return whether a recurring operation had the same output within the last hour."""
-        if not key[2]:
-            return False
+        """Return whether a recurring operation or a check had the same output within the last hour."""
         text, now = _NUMBERS.sub("#", "\n".join(line.text for line in lines)), self._now_ms()
         last, at = self._last.pop(key, ("", 0))
         again = text == last and now - at < AGAIN_MS

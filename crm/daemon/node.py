@@ -62,6 +62,7 @@ from crm.daemon.remotes import Remotes
 from crm.daemon.replication import Replication, ReplicationHost
 from crm.daemon.saved_state import SavedState
 from crm.daemon.settings import DaemonSettings
+from crm.daemon.spare_checking import SpareChecking
 from crm.daemon.stored_remotes import StoredRemotes
 from crm.daemon.surroundings import Surroundings
 from crm.daemon.tasks import Tasks
@@ -103,6 +104,9 @@ class Node:
         self.controlling = Controlling(self.controller, self.group, self._saved, self._tasks, self._hand_over)
         self.changed = self.controlling.changed
         self.deciding = Deciding(policy, self.journal, settings.state_dir / "pengine")
+        self.spares = SpareChecking(
+            self.controller, self.cib, policy, self._tasks, self.perform, self.remotes.takes_checks
+        )
         self.fencing = Fencing(self.executing.runner, self.peers, NodeHost(self))
         self.hub = Hub()
         self.journal.listeners.append(self.hub.publish)
@@ -180,6 +184,7 @@ class Node:
     async def _end(self) -> None:
         """End in this order: leave the group, refuse new requests, end the agents, write everything to the disk."""
         await self.group.say_goodbye()  # first, because this crm no longer vouches, and the rest may take long
+        self.spares.close()
         await self.api.close()
         await self.executing.close()
         await self.remotes.close()
@@ -275,8 +280,9 @@ class Node:
         return await self.fencing.storage.may_start()
 
     def _on_report(self, report: OperationReport) -> None:
-        self._tell_weight()
-        self.perform(self.controller.on_operation(report, epoch_s(), now_ms()))
+        if not self.spares.on_report(report):
+            self._tell_weight()
+            self.perform(self.controller.on_operation(report, epoch_s(), now_ms()))
 
     def _on_cib_changed(self, changed: Changed) -> None:
         document, vouch = self.cib.document, self.group.vouch_when_due
@@ -287,6 +293,7 @@ class Node:
             vouch()
             self.api.look_again()
             self.remotes.on_configuration()
+            self.spares.on_configuration()
             self._tell_weight()
             self._tell_addresses()
         if xml.STATUS in changed.sections:
@@ -371,6 +378,7 @@ class Node:
                 self._tasks.start(tell_off(self.group.client, confirmation))
             case Joined():
                 self.fencing.on_joined()
+                self.spares.on_configuration()
             case ChangesAllowed(True, quorate):
                 self._on_synchronised(quorate=quorate)
             case Forget(resource, entry_id, remote) if remote:

@@ -20,7 +20,7 @@ from typing import Any
 
 from crm.controller.graph import Graph
 from crm.daemon import graph_pieces
-from crm.daemon.worker import ANSWER, DECISION_LIMIT_S, METRICS, OK, QUESTION
+from crm.daemon.worker import ANSWER, CHECKS, DECISION_LIMIT_S, METRICS, OK, QUESTION
 
 Answered = Callable[[int, Graph | None, str], None]
 """Callback with the number of the question, the graph or None, and the error."""
@@ -61,25 +61,36 @@ class PolicyClient:
 
     async def describe(self, document: bytes, epoch_s: int) -> str | None:
         """Return the metrics of this CIB; None when the worker is busy or not running."""
-        if self.busy or self._channel is None:
+        text = None if self._channel is None else await self._ask_aside(METRICS, document, epoch_s)
+        return None if text is None else text.decode()
+
+    async def list_checks(self, document: bytes, member: str, epoch_s: int) -> Graph | None:
+        """Return a member's checks of spare nodes; None when the worker is busy or has failed."""
+        text = await self._ask_aside(CHECKS, document + b"\0" + member.encode(), epoch_s)
+        return None if text is None else await graph_pieces.load(text, lambda: asyncio.sleep(0))
+
+    async def _ask_aside(self, kind: int, document: bytes, epoch_s: int) -> bytes | None:
+        """Return the answer to a question that is no decision; None when the worker is busy or has failed."""
+        if self.busy:
             return None
-        task = asyncio.create_task(self._describe(self._channel, document, epoch_s))
+        task = asyncio.create_task(self._describe(kind, document, epoch_s))
         self._task = task
         # The caller may be cancelled. The worker's answer must still be read from the channel.
         return await asyncio.shield(task)
 
-    async def _describe(self, channel: socket.socket, document: bytes, epoch_s: int) -> str | None:
+    async def _describe(self, kind: int, document: bytes, epoch_s: int) -> bytes | None:
         self._last_description += 1
         try:
             async with asyncio.timeout(DECISION_LIMIT_S):
-                verdict, text = await _ask(channel, METRICS | self._last_description, document, epoch_s)
+                channel = self._channel or await self._start()
+                verdict, text = await _ask(channel, kind | self._last_description, document, epoch_s)
         except (OSError, EOFError, TimeoutError) as problem:
             _log.warning("the policy worker did not describe the cluster: %s", problem or "it ended")
             await self._drop()
             return None
         if verdict != OK:
             _log.warning("the policy worker could not describe the cluster: %s", text.decode(errors="replace"))
-        return text.decode() if verdict == OK else None
+        return text if verdict == OK else None
 
     async def close(self) -> None:
         try:

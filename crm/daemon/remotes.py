@@ -48,6 +48,7 @@ if TYPE_CHECKING:
     from crm.daemon.peers import Peers
     from crm.daemon.replication import Replication
     from crm.daemon.settings import DaemonSettings
+    from crm.daemon.spare_checking import SpareChecking
     from crm.daemon.surroundings import Surroundings
     from crm.remote.link.channel import Stream
 
@@ -68,6 +69,7 @@ class RemotesHost(Protocol):
     cib: Replication
     controller: Controller
     executing: Executing
+    spares: SpareChecking
     api: ApiServer
     changed: CountedCondition
 
@@ -93,6 +95,8 @@ class Line:
     """The secret parameters, each with its resource, that orders to the machine have needed."""
     resources: str = ""
     """The outline that the stream has carried last."""
+    knows_looks: bool = False
+    """Whether the machine's version knows looks. An older one would record a check that times out as a failure."""
 
     def send(self, frame: frames.Frame) -> None:
         if self.stream is None:
@@ -178,6 +182,10 @@ class Remotes:
         """Pass an order to a remote node."""
         self._handle(self._line(order.action.node or ""), events.Ordered(order))
 
+    def takes_checks(self, name: str) -> bool:
+        """Return whether a remote node is connected to this member, and can be checked as a spare node."""
+        return any(line.core.name == name and line.knows_looks for line in self._connected())
+
     async def certify(self, container: str) -> Path:
         """Return the file with the certificate that admits a container of a bundle.
 
@@ -217,7 +225,7 @@ class Remotes:
             case effects.Up(history, fresh, later):
                 up = node.controller.on_remote_up(name, history, fresh=fresh, epoch_s=epoch_s(), on_their_way=later)
                 node.perform(up)
-            case effects.Publish(report):
+            case effects.Publish(report) if not node.spares.on_report(report):
                 node.perform(node.controller.on_operation(report, epoch_s(), now_ms(), name))
             case effects.Gone(left, taken_over):
                 line.secrets.clear()
@@ -283,6 +291,7 @@ class Remotes:
         if first is None or first.get("do") != "taken":
             reason = stream.problem if first is None else str(first.get("reason"))
             return self._failure(line, Obstacle.REFUSED, f"{name} does not take this member: {reason}")
+        line.knows_looks = bool(first.get("looks"))
         self._tell_resources(line)
         return _told(first)
 

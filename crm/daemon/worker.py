@@ -3,8 +3,8 @@ daemon's event loop.
 
 Theory of operation. The worker reads questions from a socket pair and answers them one at a time. A question is a
 header (number, seconds since the epoch, length) and the CIB. An answer is a header (number, verdict, length) and the
-transition graph in pieces (`graph_pieces`), or the text of an error. Questions about metrics also come here, since they
-need the same parsed CIB. Between questions the worker keeps only parsed parts of the CIB (`Documents`) and the last
+transition graph in pieces (`graph_pieces`), or the text of an error. Questions about metrics and about the checks of
+spare nodes also come here. Between questions the worker keeps only parsed parts of the CIB (`Documents`) and the last
 idle state (`SmallChanges`), which change no answer. It collects garbage only between questions. When crm ends, the
 socket closes and the worker ends too.
 
@@ -41,6 +41,8 @@ QUESTION: Final = struct.Struct("!QqI")
 ANSWER: Final = struct.Struct("!QBI")
 METRICS: Final = 1 << 63
 """Bit in the number of a question that asks for metrics and not for a decision."""
+CHECKS: Final = 1 << 62
+"""Bit in the number of a question that asks for a member's checks of spare nodes."""
 OK: Final = 0
 FAILED: Final = 1
 DECISION_LIMIT_S: Final = 120.0
@@ -100,6 +102,8 @@ def run(channel: socket.socket) -> NoReturn:
                 break
             if number & METRICS:
                 verdict, text = describe(document, epoch_s, documents)
+            elif number & CHECKS:
+                verdict, text = in_pieces(*list_checks(document, epoch_s))
             else:
                 verdict, text = in_pieces(*decide(document, epoch_s, documents, standing))
             del document
@@ -187,6 +191,22 @@ def describe(document: bytes, epoch_s: int, documents: Documents) -> tuple[int, 
         cib, _, overview = document.partition(b"\0")  # The daemon's status may follow, as JSON.
         families = health.with_cluster(documents.read(cib), json.loads(overview) if overview else None, epoch_s)
         return OK, exposition.render(families).encode()
+    except Exception as error:
+        return _failed(error)
+
+
+def list_checks(question: bytes, epoch_s: int) -> tuple[int, bytes]:
+    """Return a member's checks of spare nodes as a graph. The question has the CIB, a zero byte and the member's name.
+
+    The next question comes minutes later, so nothing of the CIB is kept.
+    """
+    try:
+        from crm.cib import xml
+        from crm.policy.schedule import schedule
+        from crm.policy.spares import checks_of
+
+        cib, _, member = question.partition(b"\0")
+        return OK, checks_of(schedule(xml.parse(cib, comments=False), epoch_s, masked=False), member.decode()).encode()
     except Exception as error:
         return _failed(error)
 

@@ -64,6 +64,7 @@ GROUPS: Final[Mapping[str, frozenset[str]]] = {
             "backing_off",
             "kept_stopped",
             "maintenance_ending",
+            "spare_checked",
         )
     ),
     "attribute": frozenset(("attributes", "change")),

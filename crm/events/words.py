@@ -95,6 +95,8 @@ def level(record: Record) -> str:
         return WARNING
     if name == "maintenance_ending" and (record.get("changes") or record.get("text")):
         return WARNING
+    if name == "spare_checked" and record.get("found") in ("running", "missing", "unclear"):
+        return WARNING
     if name in _WARNINGS or record.get("ok") is False or record.get("predecessor"):
         return WARNING
     return INFO
@@ -222,8 +224,23 @@ def _maintenance_ending(record: Record) -> str:
     return f"maintenance of {record['what']} ends soon: {record['text'] or found}"
 
 
+_FOUND_ON_SPARE: Final = {
+    "running": "{resource} runs on {on}, where the cluster has not started it",
+    "missing": "{on} lacks the software or a file of {resource}",
+    "unclear": "the check of {resource} on the spare node {on} has no clear result",
+    "repaired": "{on} can run {resource} again",
+    "stopped": "{resource} is stopped on {on}, as expected",
+}
+
+
+def _spare_checked(record: Record) -> str:
+    found = _FOUND_ON_SPARE[record["found"]].format(resource=record["resource"], on=record["on"])
+    return f"{found}: {record['text']}" if record["text"] else found
+
+
 SENTENCES: Final[dict[str, Callable[[Record], str]]] = {
     "maintenance_ending": _maintenance_ending,
+    "spare_checked": _spare_checked,
     "requested": lambda r: f"{r['by']} {r['text']}",
     "remark": lambda r: f"{r['by']} gave a reason for {r['about']}: {r['text']}",
     "peer_late": lambda r: f"heartbeat of {r['peer']} missed: silent for {r['silent_ms']} ms",

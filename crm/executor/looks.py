@@ -11,7 +11,7 @@ from typing import Final
 
 from agents.types import ExecStatus, OcfCode, OperationResult
 from crm.cib.history import UNSEEING, rc_of
-from crm.cib.looks import LOOK, Keep
+from crm.cib.looks import LOOK, OCCASION, SPARE_CHECK, Keep
 from crm.executor.history import Entry, failure_id
 from crm.executor.resource import Resource
 from crm.executor.results import is_absent
@@ -46,7 +46,8 @@ def is_news(resource: Resource, order: Order, result: OperationResult) -> bool:
         return False
     lacked = _lacks_software(resource.entries.get(f"{resource.id}_last_0"))
     if result.rc == OcfCode.NOT_INSTALLED and not resource.active:
-        return not lacked
+        # A ban needs a check that has seen the same. Probes may be switched off because the agent errs on idle nodes.
+        return not lacked and order.meta(OCCASION) == SPARE_CHECK
     if result.status is ExecStatus.DONE and result.rc in _STATES:
         return lacked or _STATES[result.rc] != order.target_rc
     return keep == Keep.ALL

@@ -128,9 +128,16 @@ class Sight:
         if active := next((each for each in alike if node in each.active_nodes), None):
             # An older member records each look. The history would then say that the new parameters are in use.
             return None if active in plan.redefined or active in plan.reload else active
-        rsc = alike[0]
-        inside = rsc.launcher is not None or (in_bundle(rsc) and rsc.parent is not rsc.outermost)
-        return rsc if not inside and may_be_sought(plan, rsc, node) else None
+        return alike[0] if is_sought(plan, alike[0], node) else None
+
+
+def is_sought(plan: Plan, rsc: Primitive, node: Node) -> bool:
+    """Return whether a resource may be looked for on a node where it is not active.
+
+    The service of a bundle can run only in its container.
+    """
+    inside = rsc.launcher is not None or (in_bundle(rsc) and rsc.parent is not rsc.outermost)
+    return not inside and may_be_sought(plan, rsc, node)
 
 
 def _marks(situation: Situation, sight: Sight, put_off: dict[Node, set[str]], *, whole: bool) -> Marks:

@@ -20,7 +20,8 @@ from typing import Final
 
 from crm.cib import looks
 from crm.cib.history import NOT_RUNNING
-from crm.cib.looks import EVERYTHING, THIS_NODE
+from crm.cib.looks import EVERYTHING, THIS_NODE, Finding
+from crm.cib.settings import Reader
 from crm.cib.states import State, state_of
 from crm.policy.actions.model import Action
 from crm.policy.model import ClusterState, Node, Primitive
@@ -180,8 +181,32 @@ def _host_lost(situation: Situation) -> Iterator[tuple[str, Node]]:
     """Yield the machines of a lost node. A person may have migrated them, and then switched the node off."""
     for node in situation.state.nodes:
         for rsc in node.running if node.unclean else ():
-            if rsc.allow_migrate and rsc.unique and rsc.id in situation.beginning and rsc.id in situation.instances:
+            migrates = isinstance(rsc, Primitive) and rsc.allow_migrate and rsc.unique
+            if migrates and rsc.id in situation.beginning and rsc.id in situation.instances:
                 yield from situation.elsewhere(rsc.id)
+
+
+def _findings(situation: Situation) -> Iterator[tuple[str, Node, Finding]]:
+    """Yield what the checks of spare nodes have found about managed resources (`crm.controller.spares`)."""
+    for node in situation.state.nodes:
+        for name, finding in () if node.maintenance else looks.findings(node.attributes):
+            if any(each.managed for each in situation.instances.get(name, ())):
+                yield name, node, finding
+
+
+def _copy_reported(situation: Situation) -> Iterator[tuple[str, Node]]:
+    """Yield the copies that a check has found. A cluster that only reports them still starts no further one."""
+    state = situation.state
+    for name, node, finding in _findings(situation):
+        if finding is Finding.RUNNING and (name in situation.beginning or looks.recovers(Reader(state.cib, state.now))):
+            yield name, node
+
+
+def _software_changed(situation: Situation) -> Iterator[tuple[str, Node]]:
+    for name, node, finding in _findings(situation):
+        unrecorded = finding is Finding.MISSING and not lacks_software(situation.instances[name], node)
+        if unrecorded or finding is Finding.REPAIRED:
+            yield name, node
 
 
 @dataclass(frozen=True, slots=True)
@@ -194,6 +219,8 @@ class Occasion:
 
 
 OCCASIONS: Final = (
+    Occasion(looks.SPARE_CHECK, _software_changed, Wait.START),
+    Occasion(looks.SPARE_CHECK, _copy_reported, Wait.SERVICE),
     Occasion(looks.MANAGED_AGAIN, _managed_again, Wait.TOGETHER),
     Occasion("found-elsewhere", _found_elsewhere, Wait.SERVICE),
     Occasion("machine-vanished", _vanished_machine, Wait.SERVICE),

@@ -134,7 +134,7 @@ class Machine:
             self._stream.send({"do": "over", "by": who, "open": sorted(self._open)})
         self._stream = stream
         _log.info("%s holds the connection%s", who, " again" if first.get("resume") else "")
-        stream.send({**self._knowledge(), "do": "taken", "fresh": not before})
+        stream.send({**self._knowledge(), "do": "taken", "fresh": not before, "looks": True})
         self._note_holder(who)
         self._connected.set()
         try:

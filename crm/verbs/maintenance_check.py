@@ -6,11 +6,12 @@ check reports these resources before. It runs the monitor of each agent by hand 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from agents.types import ExecStatus, OcfCode, Standard
+from crm.cib import looks
 from crm.policy.model import Bundle, ClusterState, Primitive, Resource
 from crm.verbs import byhand
 from crm.verbs.resources import state_of
@@ -51,6 +52,17 @@ def check(target: Target) -> list[Checked]:
     """Run the monitor of everything in maintenance on this node."""
     state = state_of(target)
     return [_checked(state, primitive, local_node(target)) for primitive in _left_alone(state, local_node(target))]
+
+
+def pass_on(target: Target, changes: Iterable[tuple[str, str]]) -> None:
+    """Have these resources probed on these nodes, if the DC will not look by itself when their maintenance ends.
+
+    A DC of an earlier version does not. It also marks no node as unwatched.
+    """
+    if any(looks.unwatched(node.attributes) for node in state_of(target).nodes):
+        return
+    for resource, node in changes:
+        target.call("resource.refresh", resource=resource, node=node, alone=True)
 
 
 def _left_alone(state: ClusterState, name: str) -> Iterator[Primitive]:

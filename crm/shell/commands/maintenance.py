@@ -67,34 +67,37 @@ def check(
 def off(context: typer.Context, what: What = None, show_only: Preview = False) -> None:
     """Manage the cluster, resource or node again. Prints what the cluster is going to do."""
     shell = shell_of(context)
-    tell_changes(shell, what)
+    changes = tell_changes(shell, what)
     command = EndMaintenance(what)
     with shell.previewing(show_only):
         # All that has piled up happens now, so this command prints the full preview in any case.
         for line in () if shell.preview else preview.report(review(command, shell.session.target).after):
             shell.say(line)
+        if changes and not shell.preview:
+            maintenance_check.pass_on(shell.live, changes)
         carry_out(shell, command)
     shell.say(f"{what or 'the cluster'} is not in maintenance any more")
 
 
-def tell_changes(shell: Shell, what: str | None) -> None:
-    """Print which resources have changed on any node during maintenance.
+def tell_changes(shell: Shell, what: str | None) -> list[tuple[str, str]]:
+    """Print which resources have changed on any node during maintenance. Return each with its node.
 
-    The cluster itself only notices these changes after the end of maintenance.
+    The cluster itself only notices these changes at the end of maintenance.
     """
     if not shell.session.live:
-        return
+        return []
     try:
         found = shell.live.call("maintenance.check")
     except ApiError as error:
         if error.code != errors.UNKNOWN_METHOD:  # the daemon has an older version
             shell.warn(f"warning: the resources were not checked: {error.message}")
-        return
+        return []
     for each in found["changes"]:
         if what is None or what in (each["node"], *_within(shell, each["resource"])):
             shell.warn(f"{each['text']}. The cluster will repair that.")
     if found["missing"]:
         shell.warn(f"warning: not checked on {', '.join(found['missing'])}")
+    return [(each["resource"], each["node"]) for each in found["changes"]]
 
 
 def _within(shell: Shell, resource: str) -> list[str]:

@@ -24,7 +24,10 @@ from crm.verbs.resources import state_in
 SCHEMA: Final = "pacemaker-3.9"
 """Newest schema that both Pacemaker 2.1 and 3.0 know."""
 ONLY_HERE: Final = frozenset(
-    ("crm-restart-grace", "cut-off-grace", "fencing-budget", "fencing-budget-window", "move-lifetime")
+    (
+        *("crm-restart-grace", "cut-off-grace", "fencing-budget", "fencing-budget-window", "move-lifetime"),
+        *("spare-check-interval", "spare-check-action"),
+    )
 )
 """Cluster properties that Pacemaker does not have."""
 NEWER: Final = frozenset(("node-pending-timeout", "fence-remote-without-quorum"))

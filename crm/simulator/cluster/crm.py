@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from agents.runner import Runner
 from crm.api.server import ApiServer
+from crm.cib.looks import LOOK, Keep
 from crm.cib.replica import Reply
 from crm.controller import properties
 from crm.controller.effects import Effect
@@ -23,7 +24,7 @@ from crm.daemon.node import Node
 from crm.daemon.policy_client import PolicyClient
 from crm.daemon.settings import DaemonSettings
 from crm.daemon.surroundings import Surroundings
-from crm.daemon.worker import OK, decide
+from crm.daemon.worker import OK, decide, list_checks
 from crm.simulator.clock import Violation
 from crm.simulator.cluster.agents import CHANGING, SimulatedRunner
 from crm.simulator.cluster.box import Box
@@ -120,6 +121,13 @@ class SimulatedPolicy(PolicyClient):
         delay_ms = self._world.dice.of("policy").randint(1, self._world.cluster_swarm.decide_ms)
         asyncio.get_running_loop().call_later(delay_ms / 1000, self._answer, number, document, epoch_s)
 
+    async def list_checks(self, document: bytes, member: str, epoch_s: int) -> Graph | None:
+        await asyncio.sleep(0.005)
+        verdict, text = list_checks(document + b"\0" + member.encode(), epoch_s)
+        if verdict != OK:
+            self._world.fail(f"the policy engine of {self._box.name} lists no checks: {text.decode(errors='replace')}")
+        return parse(text) if verdict == OK else None
+
     def lose(self) -> None:
         """Kill the policy worker, so that an open question gets no answer."""
         self._standing.forget()
@@ -168,6 +176,12 @@ def settings_of(world: ClusterWorld, box: Box) -> DaemonSettings:
     )
 
 
+def awaited_operations(node: Node) -> list[str]:
+    """Return the keys of a node's running operations, without those that a settled cluster keeps repeating."""
+    single = (order for _, order, _ in node.executing.core.in_flight() if not order.interval_ms)
+    return [order.key for order in single if order.meta(LOOK) != Keep.NOTHING]
+
+
 async def live(world: ClusterWorld, box: Box, life: int) -> None:
     """Run one crm process until it has left the cluster."""
     process = CURRENT.get()
@@ -200,7 +214,8 @@ def _account(world: ClusterWorld, box: Box, node: Node, life: int) -> None:
         # The end of a shutdown lock deletes the record of a running stop. A second stop waits for it, and does no harm.
         harmless = action.task == "stop" and properties.shutdown_lock(node.cib.document)
         operation = f"{action.task} of {action.resource.id}" if changing and not harmless else ""
-        world.watch.ordered(box, life, given.transition_key, operation)
+        if action.meta(LOOK) != Keep.NOTHING:  # A check may be under way at any time, also at the end of a run.
+            world.watch.ordered(box, life, given.transition_key, operation)
         order(given)
 
     def report(given: Any) -> None:

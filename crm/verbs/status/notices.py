@@ -19,7 +19,7 @@ from crm.policy.reasons.facts import last_words
 from crm.policy.reasons.words import listed
 from crm.verbs import fence_reach, ticket_users
 from crm.verbs.hands_off import left_alone_on
-from crm.verbs.status import copies, fence_notices, spare, updating, waiting
+from crm.verbs.status import copies, fence_notices, spare, spare_checks, updating, waiting
 from crm.verbs.status.findings import Code
 from crm.verbs.status.given_reason import earlier_reasons, given_reason
 from crm.verbs.status.model import BETWEEN, MAKE_SURE, REJOINING, REPAIR_FENCING, WAITS, Effect, Level, Notice
@@ -70,6 +70,7 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     found.extend(_slow_stops(state))
     found.extend(_held_up(state))
     found.extend(spare.read(state))
+    found.extend(spare_checks.read(state))
     found.extend(_switched_off(state))
     found.extend(updating.notices(state, about))
     if live and not about.get("dc"):

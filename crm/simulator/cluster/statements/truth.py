@@ -10,6 +10,7 @@ from lxml.etree import _Element
 
 from crm.policy.values import base_name
 from crm.simulator.cluster.box import PROMOTED, Box
+from crm.simulator.cluster.crm import awaited_operations
 from crm.simulator.cluster.world import ClusterWorld
 
 STEP_MS: Final = 100
@@ -83,7 +84,7 @@ def _is_busy(world: ClusterWorld, box: Box) -> bool:
     controller = box.node.controller
     if controller.view is None or controller.view.group != {each.node_id for each in side_of(world, box)}:
         return True
-    at_work = any(not order.interval_ms for _, order, _ in box.node.executing.core.in_flight())
+    at_work = bool(awaited_operations(box.node))
     return at_work or controller.busy or not controller.synced or bool(box.node.fencing.core.pending())
 
 

@@ -1,0 +1,74 @@
+"""Lists the checks with which one member keeps looking for resources on nodes where they do not run.
+
+Theory of operation. A check is a look that records nothing (`crm.controller.spares`). A member checks itself and the
+remote nodes that are connected to it. The list also has the resources that run there now, because they may have left
+by their turn. So it stays valid while resources move. Checks respect `resource-discovery`, `enable-startup-probes`,
+maintenance and `is-managed`.
+
+One round takes `spare-check-interval`. In a large cluster it takes longer, so that all members together make one check
+for each resource in this time. Their cost is then a fixed small share of that of the monitors.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from crm.cib.history import NOT_RUNNING
+from crm.cib.looks import STRETCH, WANTED, Keep
+from crm.policy.graph import GraphWriter
+from crm.policy.looks import is_sought, new_look
+from crm.policy.model import INFINITY, Kind, Node, Primitive, Resource, Role
+from crm.policy.occasions import Situation
+from crm.policy.schedule import Transition
+
+FREE_CHECKS: Final = 100
+"""The number of checks that fit into one interval, even if the cluster has fewer resources."""
+
+
+def checks_of(transition: Transition, member: str) -> str:
+    """Return the checks of a member as a graph without inputs. The transition is used up."""
+    plan = transition.plan
+    situation = Situation(plan.state, transition.synapses)
+    managed = [alike for alike in situation.instances.values() if any(each.managed for each in alike)]
+    nodes = [node for node in plan.state.nodes if plan.clean(node) and not node.maintenance]
+    places = [(alike, node) for node in nodes for alike in managed if is_sought(plan, alike[0], node)]
+    places = places if plan.options.enable_startup_probes else []
+    idle = sum(not any(node in each.active_nodes for each in alike) for alike, node in places)
+    scores = _constrained(transition)
+    writer = GraphWriter(plan, transition.writer.propagation)
+    for alike, node in places:
+        if _checker(node) == member:
+            check = new_look(plan, alike[0], node, Keep.NOTHING)
+            wanted = _is_wanted(alike[0], node, scores, symmetric=plan.options.symmetric)
+            check.add_meta({"op_target_rc": str(NOT_RUNNING), WANTED: str(wanted).lower()})
+            writer.synapses.append(check)
+            writer.inputs.append([])
+    stretch = max(1.0, idle / max(FREE_CHECKS, len(managed)))
+    return writer.text().replace("<transition_graph", f'<transition_graph {STRETCH}="{stretch:.3f}"', 1)
+
+
+def _checker(node: Node) -> str | None:
+    """Return the member that checks a node."""
+    if node.connection is None:
+        return node.name
+    holders = node.connection.active_nodes
+    return holders[0].name if len(holders) == 1 else None
+
+
+def _constrained(transition: Transition) -> dict[tuple[Resource, Node], int]:
+    """Return the lowest score that a location constraint gives to a resource on a node, for all roles."""
+    lowest: dict[tuple[Resource, Node], int] = {}
+    for location in transition.constraints.locations.records:
+        for node, score in location.scores.items() if location.role is not Role.PROMOTED else ():
+            lowest[location.resource, node] = min(score, lowest.get((location.resource, node), score))
+    return lowest
+
+
+def _is_wanted(rsc: Primitive, node: Node, scores: dict[tuple[Resource, Node], int], *, symmetric: bool) -> bool:
+    """Return whether the constraints let a resource run on a node. Other nodes need not have its software."""
+    around: list[Resource] = [rsc]
+    while around[-1].parent is not None:
+        around.append(around[-1].parent)
+    around += rsc.parent.children if rsc.parent is not None and rsc.parent.kind is Kind.GROUP else ()
+    given = [scores[each, node] for each in around if (each, node) in scores]
+    return min(given) > -INFINITY if given else symmetric
