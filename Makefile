@@ -99,8 +99,8 @@ test-oldest: setup
 MINUTES ?= 10
 SEED ?= 1000001
 soak: setup
-	@minutes=$$(echo "$(MINUTES)" | awk '{ print $$1 / 3 }'); failed=0; \
-	for scope in membership cluster edits; do \
+	@minutes=$$(echo "$(MINUTES)" | awk '{ print $$1 / 4 }'); failed=0; \
+	for scope in membership cluster edits meddling; do \
 		echo "$$scope: $$minutes minutes, from seed $(SEED) on"; \
 		$(BIN)/python -m crm.simulator --scope $$scope --minutes $$minutes --jobs 0 --seeds $(SEED) || failed=1; \
 	done; exit $$failed

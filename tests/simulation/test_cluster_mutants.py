@@ -6,6 +6,7 @@ import itertools
 import warnings
 
 import pytest
+from test_meddling import NOTICED
 from test_statements import CAUGHT
 
 from crm.controller.core import Controller
@@ -60,7 +61,7 @@ def test_a_rule_broken_on_purpose_is_found(name: str) -> None:
 
 
 def test_every_mutant_is_looked_for() -> None:
-    assert {*FOUND, *CAUGHT} == set(mutants.MUTANTS)
+    assert {*FOUND, *CAUGHT, *NOTICED} == set(mutants.MUTANTS)
 
 
 def test_a_mutant_leaves_nothing_behind() -> None:

@@ -1,4 +1,4 @@
-"""Runs seeds of the scopes `cluster` and `edits`. Prints a line for each failed seed, and then the totals."""
+"""Runs seeds of the scopes `cluster`, `edits` and `meddling`. Prints each failed seed, and then the totals."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ class Totals:
 
 def run_one(scope: str, seed: int, mutant: str | None, trace: bool) -> Outcome:
     with installed(mutant):
-        return run(seed, trace, faultless=scope == "edits", statements=True)
+        return run(seed, trace, faultless=scope == "edits", statements=scope != "meddling", meddled=scope == "meddling")
 
 
 def main(seeds: Iterable[int], mutant: str | None, trace: bool, jobs: int, scope: str = "cluster") -> int:

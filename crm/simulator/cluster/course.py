@@ -39,9 +39,11 @@ from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
 from crm.policy.state import unpack
 from crm.simulator.clock import Violation
+from crm.simulator.cluster import meddling
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.clients import Clients
+from crm.simulator.cluster.crm import awaited_operations
 from crm.simulator.cluster.dice import Dice
 from crm.simulator.cluster.editing import Editor
 from crm.simulator.cluster.lasting import Lasting
@@ -95,13 +97,16 @@ class Outcome:
     log: list[str] = field(default_factory=list)
 
 
-def run(seed: int, trace: bool = False, faultless: bool = False, statements: bool = False) -> Outcome:
+def run(
+    seed: int, trace: bool = False, faultless: bool = False, statements: bool = False, meddled: bool = False
+) -> Outcome:
     """Run all phases of one seed. A Violation or any other error becomes the failure of the outcome.
 
-    `statements`: afterwards, check plans, rehearsals and verdicts in the settled cluster.
+    `statements`: afterwards, check plans, rehearsals and verdicts in the settled cluster. `meddled`: a person
+    disturbs the cluster instead of faults (`meddling`).
     """
     dice = Dice(seed)
-    swarm = draw_faultless(dice) if faultless else draw(dice)
+    swarm = meddling.draw(dice) if meddled else draw_faultless(dice) if faultless else draw(dice)
     outcome = Outcome(seed, swarm)
     place = "/dev/shm" if Path("/dev/shm").is_dir() else None
     silenced = logging.root.manager.disable
@@ -114,7 +119,7 @@ def run(seed: int, trace: bool = False, faultless: bool = False, statements: boo
         asyncio._set_running_loop(world.loop)
         try:
             course.bring_up()
-            course.safety()
+            course.meddle() if meddled else course.safety()
             outcome.settled_after_ms = course.liveness()
             cuts = world.power.cuts
             if statements:
@@ -131,7 +136,7 @@ def run(seed: int, trace: bool = False, faultless: bool = False, statements: boo
             asyncio._set_running_loop(None)
             daemon_clock.wall = wall
             logging.disable(silenced)
-    outcome.virtual_ms, outcome.faults, outcome.log = world.now, course.storm.faults + course.parts.faults, world.log
+    outcome.virtual_ms, outcome.faults, outcome.log = world.now, course.faults, world.log
     outcome.calls, outcome.cuts, outcome.counts = course.clients.calls, world.power.cuts, world.watch.counts
     outcome.refused = world.watch.refused
     if outcome.failure:
@@ -148,11 +153,16 @@ class Course:
         self.parts = Parts(world, self.clients)
         self.editor = Editor(world, self.clients)
         self.lasting = Lasting(world, self.clients)
+        self.meddler = meddling.Meddler(world, self.clients, self._calm_down)
         self.world = world
         self._rng = world.dice.of("course")
         self._swarm = world.cluster_swarm
         self._storming = False
         self._last_asked: tuple[str, str] | None = None
+
+    @property
+    def faults(self) -> int:
+        return self.storm.faults + self.parts.faults + self.meddler.deeds
 
     # --- coming up
 
@@ -206,6 +216,21 @@ class Course:
         self.editor.end()
         if self._swarm.sound and world.power.cuts > cuts and not world.watch.fenced_as_configured:
             world.fail("a machine was fenced for one broken part")
+
+    def meddle(self) -> None:
+        self.world.note("--- safety: a person meddles")
+        self.clients.settle(self.world.boxes[1])
+        self.meddler.meddle()
+
+    def _calm_down(self) -> None:
+        """Wait until the cluster has nothing left to do, without the help of an administrator."""
+
+        def is_calm() -> bool:
+            self._keep_up()
+            return not self._unsettled()
+
+        self.world.run_for(STEP_MS)
+        self._wait(is_calm, LIVENESS_MS, "a cluster without anything to do")
 
     def _clients(self) -> None:
         if self._storming:
@@ -331,8 +356,7 @@ class Course:
         if busy:
             return f"busy: {'; '.join(busy)}"
         for n, node in nodes.items():
-            at_work = [order.key for _, order, _ in node.executing.core.in_flight() if not order.interval_ms]
-            if at_work:
+            if at_work := awaited_operations(node):
                 return f"n{n} is at work: {', '.join(at_work)}"
             if self.clients.waiting() and node.fencing.core.pending():
                 return f"n{n} fences for a client"

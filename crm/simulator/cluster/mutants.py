@@ -7,9 +7,11 @@ from __future__ import annotations
 import random
 from contextlib import AbstractContextManager
 from dataclasses import replace
+from functools import partial
 from typing import Any, Final
 
-from crm.cib import xml
+from crm.cib import looks, xml
+from crm.cib.looks import Finding
 from crm.cib.own_requests import OwnRequests
 from crm.cib.replica import KeepAside
 from crm.controller import clearing, join_rules, membership, remote
@@ -20,6 +22,7 @@ from crm.controller.effects import Effect
 from crm.controller.graph import Action, ActionKind, Graph, ResourceDefinition, Synapse
 from crm.controller.messages import Changes
 from crm.controller.outbox import Outbox
+from crm.controller.spares import SpareChecks
 from crm.controller.status import EraseNode, NodeState, Update
 from crm.controller.transition import Transition
 from crm.daemon.executing import Executing
@@ -27,7 +30,10 @@ from crm.daemon.fencing.watchdogs import SelfFencing
 from crm.daemon.group import Group
 from crm.daemon.replication import Replication
 from crm.editing.review import plan
+from crm.executor import blindness
 from crm.executor.core import Executor
+from crm.policy import looks as policy_looks
+from crm.policy.occasions import OCCASIONS
 from crm.rehearsal.votes import Votes
 from crm.remote.link.connection import Connection
 from crm.simulator.mutants import Mutant, Patch, install
@@ -263,6 +269,36 @@ def _no_goodbye() -> tuple[Patch, ...]:
     return ((Group, "say_goodbye", silent),)
 
 
+# --- a person who meddles
+
+
+def _without_occasions(*names: str) -> tuple[Patch, ...]:
+    table: Any = tuple(each for each in OCCASIONS if each.name not in names)
+    return ((policy_looks, "OCCASIONS", table),)
+
+
+def _trust_blind_stop() -> tuple[Patch, ...]:
+    return ((blindness, "confirmation", lambda resource, order, result: None),)
+
+
+def _skip_spares() -> tuple[Patch, ...]:
+    return ((SpareChecks, "next", lambda self, now_ms: None),)
+
+
+def _recover(answer: bool) -> tuple[Patch, ...]:
+    return ((looks, "recovers", lambda settings: answer),)
+
+
+def _overlook(finding: Finding) -> tuple[Patch, ...]:
+    judge = SpareChecks._judge
+
+    def careless(self: SpareChecks, check: Action, report: Any, before: Finding | None) -> Finding | None:
+        found = judge(self, check, report, before)
+        return before if found is finding else found
+
+    return ((SpareChecks, "_judge", careless),)
+
+
 # --- statements
 
 
@@ -304,5 +340,17 @@ MUTANTS: Final = {
         Mutant("plan-first-step", "a plan ends after its first transition", _plan_first_step),
         Mutant("rehearse-without-votes", "in a rehearsal, the rest always has quorum", _rehearse_without_votes),
         Mutant("overlook-outages", "the verdict has no findings about services", _overlook_outages),
+        Mutant("trust-maintenance", "nobody looks after maintenance", partial(_without_occasions, looks.MANAGED_AGAIN)),
+        Mutant(
+            "trust-vanishing",
+            "nobody looks for a service that has vanished",
+            partial(_without_occasions, "vanished", "machine-vanished"),
+        ),
+        Mutant("trust-blind-stop", "the stop of an agent that cannot see its service counts", _trust_blind_stop),
+        Mutant("skip-spares", "spare nodes are never checked", _skip_spares),
+        Mutant("ignore-copies", "a second copy is only reported, whatever the option says", partial(_recover, False)),
+        Mutant("always-recover", "a second copy is stopped, whatever the option says", partial(_recover, True)),
+        Mutant("overlook-missing", "a check does not see missing software", partial(_overlook, Finding.MISSING)),
+        Mutant("overlook-repairs", "a check does not see a repair", partial(_overlook, Finding.REPAIRED)),
     )
 }
