@@ -1,4 +1,4 @@
-"""Name what a command can cost, and say what each client does about it.
+"""Name what a command can cost and which problems an edit can have, and say what each client does about it.
 
 `TABLE` is the only place where clients differ in their care. docs/reference/costs.md shows it to users.
 """
@@ -8,9 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from enum import Enum, StrEnum
-from typing import Final
+from typing import Any, Final
 
 from crm.api.errors import ApiError, ErrorItem
+from crm.cib.report import Severity
 from crm.verbs.problems import UNSAFE
 
 
@@ -45,6 +46,18 @@ class Kind(StrEnum):
     """Something runs on although the command should end it."""
     PROVISIONAL = "provisional"
     """The change itself may be lost, because this side has no quorum. The daemon says so afterwards, too."""
+    INVALID = "invalid"
+    """The configuration is not valid. The daemon refuses it from every client."""
+    EMPTIED = "emptied"
+    """All resources would be removed, which is usually the work of an empty file."""
+    MISTAKE = "mistake"
+    """An error about an agent: it is missing, or would refuse its parameters."""
+    DOUBT = "doubt"
+    """A setting is ignored, contradicts another one, or is probably not what its author means."""
+    RISK = "risk"
+    """A valid setting will cost data or availability, at once or at the first failure."""
+    NO_EFFECT = "no-effect"
+    """Another setting overrides a new value. The daemon says so afterwards, too."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +68,27 @@ class Cost:
     text: str
 
 
+@dataclass(frozen=True, slots=True)
+class Problem(Cost):
+    """A cost that lies in the configuration itself. `element`: such as `primitive web`; "" if the message names it.
+
+    `line`: in the text that was read, 0 if unknown. `better`: a statement or a command that avoids a risk.
+    """
+
+    code: str
+    element: str
+    message: str
+    severity: Severity
+    line: int = 0
+    better: str = ""
+
+    @classmethod
+    def of(
+        cls, kind: Kind, code: str, element: str, message: str, severity: Severity = Severity.WARNING, **more: Any
+    ) -> Problem:
+        return cls(kind, f"{element}: {message}" if element else message, code, element, message, severity, **more)
+
+
 class Stance(StrEnum):
     SILENT = "-"
     WARNS = "warns"
@@ -63,7 +97,7 @@ class Stance(StrEnum):
 
 
 class Client(Enum):
-    """A column of `TABLE`. `--force` accepts every cost, and so does the network API without `careful`."""
+    """A column of `TABLE`. `--force` accepts all but `NOT_FORCED`, and the network API without `careful` all."""
 
     SHELL = 0
     SHELL_IN_SCRIPT = 1
@@ -101,17 +135,32 @@ TABLE: Final[Mapping[Kind, tuple[Stance, ...]]] = {
     Kind.OTHERS_DOWN:     (_,    _,    _A,   _,    _,     _),
     Kind.LEFT_RUNNING:    (_W,   _W,   _,    _,    _W,    _W),
     Kind.PROVISIONAL:     (_,    _,    _,    _,    _W,    _),
+    Kind.INVALID:         (_R,   _R,   _,    _,    _R,    _),
+    Kind.EMPTIED:         (_R,   _R,   _,    _,    _R,    _W),
+    Kind.MISTAKE:         (_R,   _R,   _W,   _,    _R,    _W),
+    Kind.DOUBT:           (_W,   _W,   _W,   _,    _W,    _W),
+    Kind.RISK:            (_W,   _W,   _W,   _,    _W,    _W),
+    Kind.NO_EFFECT:       (_,    _,    _,    _,    _W,    _),
 }
 # fmt: on
 EVERYTHING: Final = frozenset(Kind)
+PROBLEMS: Final = frozenset((Kind.INVALID, Kind.EMPTIED, Kind.MISTAKE, Kind.DOUBT, Kind.RISK, Kind.NO_EFFECT))
+"""The kinds of a `Problem`. They do not depend on what runs where."""
+NOT_FORCED: Final = frozenset((Kind.INVALID, Kind.EMPTIED))
+"""The kinds that `--force` does not overrule."""
 
 
 def sentences(costs: Iterable[Cost]) -> str:
-    return " ".join(each.text for each in costs)
+    return " ".join(f"{each.text.rstrip('.')}." if isinstance(each, Problem) else each.text for each in costs)
 
 
 def as_items(costs: Iterable[Cost]) -> list[ErrorItem]:
-    return [ErrorItem("warning", UNSAFE, "", each.text) for each in costs]
+    return [
+        ErrorItem("warning", each.code, each.element, each.message)
+        if isinstance(each, Problem)
+        else ErrorItem("warning", UNSAFE, "", each.text)
+        for each in costs
+    ]
 
 
 class Refused(ApiError):

@@ -1,4 +1,4 @@
-"""Find out what a command would lead to, and what it would cost.
+"""Find out what a command would lead to, what it would cost, and which problems it would add.
 
 Theory of operation. The command changes a copy of the CIB, and the policy engine decides about the copy. The command
 never gets the cluster itself, so a review cannot write. It raises the errors that the real change would raise.
@@ -16,17 +16,15 @@ from typing import TYPE_CHECKING, Final
 
 from crm.cib import xml
 from crm.cib.own_requests import PROVISIONAL
-from crm.cib.report import ReportItem
-from crm.cib.settling import changed_pairs
-from crm.commands import departure
+from crm.commands import departure, problems
 from crm.commands.command import Command, Departure, Stage
-from crm.commands.costs import EVERYTHING, Cost, Kind, Refused
+from crm.commands.costs import EVERYTHING, PROBLEMS, Cost, Kind, Problem, Refused
+from crm.editing.configuration import Configuration
 from crm.editing.review import leaving
 from crm.editing.review import plan as planning
 from crm.editing.review.plan import Plan, Step
 from crm.editing.review.unwatched import MAX_NAMED
 from crm.policy.reasons.words import listed
-from crm.policy.settings import Settings
 from crm.policy.values import truthy
 from crm.verbs import catching_up, data_loss, lifecycle, losses
 from crm.verbs.documents import DocumentTarget
@@ -59,14 +57,19 @@ def review(command: Command[object], cluster: Target, *, thorough: bool = False)
         later=(*command.later(), *afterwards),
         own_costs=(*command.own_costs(before), *lost_votes),
         data_loss=command.data_loss,
+        cluster=cluster if not isinstance(cluster, DocumentTarget) else None,
     )
 
 
 @dataclass(frozen=True)
 class Review:
-    """Steps and costs of a change from one CIB to another. An editor that has both CIBs creates it directly.
+    """Steps, costs and problems of a change from one CIB to another.
 
-    `thorough`: also plan in a cluster that is too large for a quick decision. `Command` explains the other fields.
+    An editor that has both CIBs creates it directly.
+
+    `thorough`: also plan in a cluster that is too large for a quick decision. `cluster`: the live cluster, for
+    checks that ask it. `erased`: the user has asked for a configuration without resources. `Command` explains the other
+    fields.
     """
 
     before: _Element
@@ -77,6 +80,8 @@ class Review:
     later: tuple[Stage, ...] = ()
     own_costs: tuple[Cost, ...] = ()
     data_loss: Kind | None = Kind.DATA
+    cluster: Target | None = None
+    erased: bool = False
 
     @cached_property
     def plan(self) -> Plan | None:
@@ -90,12 +95,12 @@ class Review:
     def steps(self) -> tuple[Step, ...] | None:
         return None if self.plan is None else self.plan.steps
 
-    def without_effect(self) -> list[ReportItem]:
-        """Return the warnings that the daemon would give about new values that something overrides."""
-        return Settings(self.after).without_effect(changed_pairs(self.before, self.after))
+    def problems(self, kinds: frozenset[Kind] = PROBLEMS) -> tuple[Problem, ...]:
+        """Return the problems of these kinds that the change adds to the configuration."""
+        return tuple(each for each in self._problems if each.kind in kinds) if kinds & PROBLEMS else ()
 
     def costs(self, kinds: frozenset[Kind] = EVERYTHING) -> tuple[Cost, ...]:
-        """Return the costs of these kinds, the worst first."""
+        """Return the costs of these kinds, the worst first. They do not include the `problems`."""
         found = [
             *self.own_costs,
             *(self._of_settings if kinds & _OF_SETTINGS else ()),
@@ -108,9 +113,15 @@ class Review:
         return tuple(each for kind in Kind if kind in kinds for each in found if each.kind is kind and each.text)
 
     def refuse(self, kinds: frozenset[Kind]) -> None:
-        """Raise `Refused` if there is a cost of these kinds."""
-        if found := self.costs(kinds):
+        """Raise `Refused` if there is a problem or a cost of these kinds."""
+        if found := self.problems(kinds) or self.costs(kinds):
             raise Refused(found)
+
+    @cached_property
+    def _problems(self) -> tuple[Problem, ...]:
+        edit = Configuration(self.before, self.after)
+        edit.erased = self.erased
+        return problems.of_edit(edit, self.cluster)
 
     @cached_property
     def _of_settings(self) -> tuple[Cost, ...]:

@@ -173,6 +173,8 @@ def start(arguments: Sequence[str]) -> int:
     )
     parser.add_argument("--run-dir", help="whose daemon to ask (also: VIGIL_RUN_DIR)")
     options = parser.parse_args(arguments)
+    if options.run_dir:
+        os.environ["VIGIL_RUN_DIR"] = options.run_dir  # The checks of an edit find this node's agents through it.
     if not options.listen and not options.socket:
         options.listen = f"[::]:{PORT}"
     logging.basicConfig(format="vigil-console: %(message)s", level=logging.WARNING)

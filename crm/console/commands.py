@@ -17,7 +17,7 @@ from crm.api.errors import ApiError
 from crm.commands import command
 from crm.commands.apply import apply
 from crm.commands.catalogue import FORMS
-from crm.commands.costs import Client, Refused, Stance, sentences
+from crm.commands.costs import NOT_FORCED, Client, Refused, Stance, sentences
 from crm.commands.forms import Form
 from crm.commands.resources import Placement
 from crm.commands.values import SetValue
@@ -89,8 +89,10 @@ class Command:
         from crm.commands.review import review  # The policy engine needs much memory, and most pages do without it.
 
         found = review(self.permitted(), target)
-        if costs := found.costs(_REFUSED):
-            raise self._explained(Refused(costs))
+        try:
+            found.refuse(_REFUSED)
+        except Refused as refused:
+            raise self._explained(refused) from None
         return found
 
     def run(self, target: Target, user: str, *, lose: bool = False) -> object:
@@ -105,6 +107,8 @@ class Command:
     def _explained(self, refused: Refused) -> ApiError:
         """Return the refusal with the way to overrule it."""
         text = f"{sentences(refused.costs)} Nothing was changed"
+        if any(each.kind in NOT_FORCED for each in refused.costs):
+            return ApiError(errors.INVALID, text)
         if any(each.kind in _REFUSED for each in refused.costs):
             return ApiError(refused.code, f"{text}. To do it all the same: crm --force{self.text.removeprefix('crm')}")
         return ApiError(errors.CONFLICT, f"{text}: look at the plan again, and agree there")

@@ -13,6 +13,7 @@ import shlex
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, field
+from functools import partial
 from typing import TYPE_CHECKING
 
 from agents.types import AgentError, AgentId
@@ -20,24 +21,21 @@ from crm.api import errors
 from crm.api.errors import ApiError
 from crm.cib import difference as changes
 from crm.cib import ownership, xml
-from crm.cib.report import ReportItem, Severity
 from crm.commands.costs import Client, Kind, Stance, sentences
 from crm.commands.review import Review
 from crm.console.forms import entries as forms
 from crm.console.forms.entries import Entries
 from crm.console.forms.model import FieldError
 from crm.editing import difference, edited_text
-from crm.editing.catalogue import Installed
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.edited_text import EditConflictError
 from crm.editing.grammar import statements
-from crm.editing.review import checks, plan
-from crm.editing.review.data_risks import new_risks
-from crm.editing.review.emptied import emptied
+from crm.editing.review import plan
 from crm.editing.rollback import rolled_back
 from crm.editing.undo import undone
-from crm.verbs import fencing, values
+from crm.verbs import values
 from crm.verbs.secrecy import Secrets, marked_by
+from crm.verbs.target import conditional_commit
 from crm.wizards import plans
 
 if TYPE_CHECKING:
@@ -190,28 +188,14 @@ def examine(target: Target, cib: _Element, draft: Draft) -> Examined:
         conflict = error if isinstance(error, EditConflictError) else None
         problems = error.problems if isinstance(error, FieldError) else {}
         return Examined(tuple(str(error).splitlines()), (), (), plan.Plan((), ()), digest, cib, "", conflict, problems)
-    items = [*checks.new_items(configuration), *checks.new_relations(configuration)]
-    items += checks.new_agent_items(configuration, Installed())
-    without_effect = Review(cib, configuration.root).without_effect()
-    items += [each for each in without_effect if each not in items]
-    wrong = tuple(_sentence(item) for item in items if item.severity is Severity.ERROR)
-    warnings = tuple(_sentence(item) for item in items if item.severity is not Severity.ERROR)
-    review = Review(cib, configuration.root)
-    if not wrong:
-        harm = [each.text for each in review.costs(Client.CONSOLE.kinds(Stance.REFUSES))]
-        if harm:
-            command = short_command(draft) or "crm configure edit"
-            wrong = tuple(f"{each} To do it all the same: {command}" for each in harm)
-        elif refusal := emptied(configuration):
-            wrong = (refusal,)
-        else:
-            risks = new_risks(cib, configuration.root)
-            warnings = (
-                *warnings,
-                *(f"{each.element}: {each.message}" for each in risks),
-                *(each.text for each in review.costs(Client.CONSOLE.kinds(Stance.WARNS) - {Kind.OTHERS})),
-                *_duels(target, cib, configuration.root),
-            )
+    review = Review(cib, configuration.root, cluster=target, erased=configuration.erased)
+    refused, told = Client.CONSOLE.kinds(Stance.REFUSES), Client.CONSOLE.kinds(Stance.WARNS) - {Kind.OTHERS}
+    command = short_command(draft) or "crm configure edit"
+    wrong = tuple(each.text for each in review.problems(refused)) or tuple(
+        f"{each.text} To do it all the same: {command}" for each in review.costs(refused)
+    )
+    warned = review.problems(told - {Kind.RISK}) if wrong else (*review.problems(told), *review.costs(told))
+    warnings = tuple(each.text for each in warned)
     lines = tuple(difference.unified(cib, configuration.root, ("now", "then"))[2:])
     found = plan.Plan((), ()) if wrong else review.plan
     lost = "" if wrong else sentences(review.costs(Client.CONSOLE.kinds(Stance.ASKS)))
@@ -234,12 +218,6 @@ def refusal_of(target: Target, cib: _Element, wanted: _Element) -> str:
     except ApiError as error:
         return "" if error.code == errors.UNKNOWN_METHOD else error.message
     return ""
-
-
-def _duels(target: Target, cib: _Element, wanted: _Element) -> list[str]:
-    with suppress(ApiError):  # A user may change devices without the right to see the votes.
-        return fencing.new_duels(target, cib, wanted)
-    return []
 
 
 def commit(
@@ -267,22 +245,4 @@ def commit(
             wanted = changed(target, cib, Draft(found.work.text, new=True)).root
         except ValueError as error:
             raise ApiError(errors.CONFLICT, f"the nodes are prepared, but nothing was committed: {error}") from None
-    put(target, cib, wanted)
-
-
-def put(target: Target, cib: _Element, wanted: _Element) -> None:
-    """Replace the configuration `cib`, unless somebody has changed it meanwhile."""
-    steps = changes.steps(cib, wanted)
-    if steps:
-        target.call(
-            "cib.apply",
-            operation="transaction",
-            steps=steps,
-            if_version=str(xml.version(cib)),
-            if_configuration=xml.configuration_digest(cib),
-            client=CLIENT,
-        )
-
-
-def _sentence(item: ReportItem) -> str:
-    return f"{item.element}: {item.message}" if item.element else item.message
+    conditional_commit(partial(target.call, "cib.apply", client=CLIENT), cib, wanted)

@@ -64,9 +64,9 @@ class ConfigurationError(ValueError):
 class Configuration:
     """Edited copy of a CIB. `root` is the `<cib>` being edited, `base` the original."""
 
-    def __init__(self, cib: etree._Element) -> None:
+    def __init__(self, cib: etree._Element, edited: etree._Element | None = None) -> None:
         self.base = cib
-        self.root = deepcopy(cib)
+        self.root = deepcopy(cib) if edited is None else edited
         self.followed: list[str] = []
         """Names of the constraints that the last edit moved to another resource."""
         self.erased = False

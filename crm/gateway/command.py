@@ -13,6 +13,7 @@ from __future__ import annotations
 import argparse
 import asyncio
 import logging
+import os
 import signal
 import sys
 import threading
@@ -192,6 +193,8 @@ def start(arguments: list[str]) -> int:
     parser = argparse.ArgumentParser(prog="vigil-gateway", description="The network API of this node.")
     parser.add_argument("--run-dir", help="whose daemon to stand before (also: VIGIL_RUN_DIR)")
     options = parser.parse_args(arguments)
+    if options.run_dir:
+        os.environ["VIGIL_RUN_DIR"] = options.run_dir  # The checks of an edit find this node's agents through it.
     logging.basicConfig(format="vigil-gateway: %(message)s", level=logging.WARNING)
     try:
         asyncio.run(serve(options.run_dir))

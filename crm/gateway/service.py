@@ -151,6 +151,8 @@ class ClusterService:
                 found = await self._act(context, lambda live, _: _warnings(edit, live))
             done = await client.call("cib.apply", client=PROGRAM, **given)
             items = faults.items(ErrorItem(**item) for item in done.get("items", ()))
+            said = {(each.code, each.element, each.message) for each in items}  # The daemon has some checks, too.
+            found = [each for each in found if (each.code, each.element, each.message) not in said]
             return pb.ChangeConfigurationResponse(version=done["version"], items=[*found, *items])
 
     async def ActOnResource(self, asked: pb.ActOnResourceRequest, context: Any) -> pb.ActOnResourceResponse:
@@ -285,4 +287,5 @@ def _warnings(command: Command[object], live: Target) -> list[ErrorItem]:
     """Return the warnings for a careful client, or raise the refusal."""
     found = fresh_review(command, live)
     found.refuse(Client.CAREFUL_API.kinds(Stance.REFUSES))
-    return as_items(found.costs(Client.CAREFUL_API.kinds(Stance.WARNS)))
+    told = Client.CAREFUL_API.kinds(Stance.WARNS)
+    return as_items((*found.costs(told), *found.problems(told)))

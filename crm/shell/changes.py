@@ -13,18 +13,18 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final, TypeVar
 
 from lxml import etree
 
 from crm.api.errors import UNKNOWN_METHOD, ApiError
 from crm.cib import difference
-from crm.cib.report import ReportItem, errors
+from crm.cib.report import Severity
 from crm.commands.apply import apply, fresh_review
 from crm.commands.command import Author, Command
-from crm.commands.costs import EVERYTHING, Client, Kind, Stance, sentences
+from crm.commands.costs import EVERYTHING, NOT_FORCED, PROBLEMS, Client, Kind, Problem, Stance, sentences
 from crm.editing.configuration import Configuration, ConfigurationError
-from crm.editing.review.emptied import emptied
 from crm.shell import commit as committing
 from crm.shell.session import Done, ShellError
 from crm.shell.shell import Shell
@@ -38,6 +38,8 @@ if TYPE_CHECKING:
 T = TypeVar("T")
 MAX_SHOWN: Final = 50
 """Maximum number of problems that are printed for one edit."""
+_TOLD: Final = Client.SHELL_IN_SCRIPT.kinds(Stance.WARNS, Stance.REFUSES)
+"""The shell asks about no problem, so a terminal and a script treat them alike."""
 
 
 def current(shell: Shell) -> Configuration:
@@ -93,9 +95,7 @@ def carry_out(shell: Shell, command: Command[T], *, safe: bool = False, wait: bo
     found = fresh_review(
         command, shell.session.target, thorough=safe or shell.preview, measure=measure, tell=shell.warn
     )
-    edited = Configuration(found.before)
-    edited.root = found.after
-    judge(shell, edited, force=shell.force)
+    judge(shell, found.problems(), force=shell.force)
     accepted = consent(shell, found, safe=safe, live=shell.session.live)
     result = apply(command, shell.session.target, accepted, Author("crm", move_leases.here()))
     if shell.session.live:
@@ -118,9 +118,7 @@ def dry_run(shell: Shell, configuration: Configuration) -> None:
 
 
 def _check(shell: Shell, configuration: Configuration, *, force: bool) -> None:
-    if not configuration.erased:
-        refuse_emptying(configuration)
-    judge(shell, configuration, force=force)
+    judge(shell, problems_of(shell, configuration), force=force)
 
 
 def commit(shell: Shell, *, force: bool = False) -> None:
@@ -214,7 +212,7 @@ def _let_the_daemon_check(shell: Shell, found: Review) -> None:
 
 def _tell_no_effect(shell: Shell, found: Review) -> None:
     """Print in a dry run what the daemon says after a real change."""
-    for line in lines_of(found.without_effect()):
+    for line in lines_of(found.problems(frozenset((Kind.NO_EFFECT,)))):
         shell.warn(line)
 
 
@@ -231,7 +229,10 @@ def tell_steps(shell: Shell, found: Review) -> None:
 
 
 def _weigh(shell: Shell, found: Review, *, ask: bool) -> frozenset[Kind]:
-    """Treat the costs as the table says. Return the accepted kinds. Without `ask`, a question becomes a warning."""
+    """Treat the costs as the table says. Return the accepted kinds. Without `ask`, a question becomes a warning.
+
+    The problems count as accepted, because `judge` has treated them.
+    """
     client = Client.SHELL if sys.stdin.isatty() and not shell.force else Client.SHELL_IN_SCRIPT
     for each in found.costs(client.kinds(Stance.WARNS)):
         shell.warn(each.text)
@@ -241,7 +242,7 @@ def _weigh(shell: Shell, found: Review, *, ask: bool) -> frozenset[Kind]:
             shell.warn(f"warning: {each.text}")
     elif open_costs and not shell.confirm(f"{sentences(open_costs)} Go on?"):
         raise ShellError("nothing was changed")
-    return EVERYTHING if shell.force else client.tolerated | {each.kind for each in open_costs}
+    return EVERYTHING if shell.force else client.tolerated | PROBLEMS | {each.kind for each in open_costs}
 
 
 def grave(found: Review) -> str:
@@ -253,45 +254,51 @@ def left_running(found: Review) -> str:
     return sentences(found.costs(frozenset((Kind.LEFT_RUNNING,))))
 
 
-def refuse_emptying(configuration: Configuration) -> None:
-    """Raise ShellError if the edit removes all of several resources. Only `crm configure erase` may do this."""
-    if refusal := emptied(configuration):
-        raise ShellError(refusal)
+def problems_of(shell: Shell, configuration: Configuration) -> tuple[Problem, ...]:
+    """Return the problems that an edit of the shell's cluster or file adds."""
+    from crm.commands import problems
+
+    return problems.of_edit(configuration, shell.session.target if shell.session.live else None)
 
 
-def judge(shell: Shell, configuration: Configuration, *, force: bool) -> None:
-    """Print the problems that the edit adds. Raise ShellError if there are errors.
-
-    `force` overrides errors about agents. An invalid configuration is never written.
-    """
-    if not configuration.changed:
-        return
-    from crm.editing.review import checks
-
-    invalid = checks.new_items(configuration)
-    doubtful = list(checks.new_agent_items(configuration, catalogue()))
-    items = [*invalid, *doubtful, *(() if errors(invalid) else checks.new_relations(configuration))]
-    wrong = errors(items)
-    if errors(invalid) or (wrong and not force):
-        also = "" if errors(invalid) else " (--force commits it nevertheless)"
+def judge(shell: Shell, found: Sequence[Problem], *, force: bool) -> None:
+    """Treat the problems of an edit as the table says: print them, or raise ShellError. `force` makes warnings."""
+    _refuse_emptying(found)
+    told = [each for each in found if each.kind in _TOLD]
+    if refused := _refused(found, force=force):
+        also = "" if any(each.kind in NOT_FORCED for each in refused) else " (--force commits it nevertheless)"
         raise ShellError(
-            f"{counted(len(wrong), 'error')} in the configuration; nothing was changed{also}", tuple(lines_of(items))
+            f"{counted(len(_refused(found, force=False)), 'error')} in the configuration; nothing was changed{also}",
+            tuple(lines_of([each for each in told if each.kind is not Kind.RISK])),
         )
-    for line in lines_of(items):
-        shell.warn(line)
-    from crm.editing.review.data_risks import new_risks
+    _warn(shell, told)
 
-    for advice in new_risks(configuration.base, configuration.root)[:MAX_SHOWN]:
-        shell.warn(f"warning: {advice.element}: {advice.message}")
-    if shell.session.live:
-        from crm.verbs import fencing, secrets
 
-        for text in fencing.new_duels(shell.live, configuration.base, configuration.root):
-            shell.warn(f"warning: cluster: {text}")
-        known = set(secrets.referred_to(configuration.base))
-        new = [each for each in secrets.referred_to(configuration.root) if each not in known]
-        for text in secrets.lacking(shell.live.target, new)[:MAX_SHOWN]:
-            shell.warn(f"warning: {text}")
+def judge_prepared(shell: Shell, found: Sequence[Problem]) -> None:
+    """Print the problems of a shadow or of an earlier version as warnings. Only an empty shadow is refused.
+
+    The shadow's edits were judged one by one, and an earlier version is the way back in an emergency.
+    """
+    _refuse_emptying(found)
+    _warn(shell, [replace(each, severity=Severity.WARNING) for each in found if each.kind in _TOLD - NOT_FORCED])
+
+
+def _refused(found: Sequence[Problem], *, force: bool) -> list[Problem]:
+    kinds = NOT_FORCED if force else Client.SHELL_IN_SCRIPT.kinds(Stance.REFUSES)
+    return [each for each in found if each.kind in kinds]
+
+
+def _refuse_emptying(found: Sequence[Problem]) -> None:
+    for each in found:
+        if each.kind is Kind.EMPTIED:
+            raise ShellError(each.text)
+
+
+def _warn(shell: Shell, found: Sequence[Problem]) -> None:
+    # Many small warnings must not push a risk out of the list.
+    for risks in (False, True):
+        for line in lines_of([each for each in found if (each.kind is Kind.RISK) is risks]):
+            shell.warn(line)
 
 
 def may_commit(shell: Shell, configuration: Configuration) -> bool:
@@ -301,15 +308,11 @@ def may_commit(shell: Shell, configuration: Configuration) -> bool:
     """
     if not shell.collecting or not configuration.changed:
         return False
-    from crm.editing.review import checks
-
-    if errors(checks.new_items(configuration)):
-        return False
-    return shell.force or not errors(list(checks.new_agent_items(configuration, catalogue())))
+    return not _refused(problems_of(shell, configuration), force=shell.force)
 
 
-def lines_of(items: Sequence[ReportItem]) -> list[str]:
-    lines = [f"{item.severity}: {item.element}: {item.message}" for item in items[:MAX_SHOWN]]
+def lines_of(items: Sequence[Problem]) -> list[str]:
+    lines = [f"{item.severity}: {item.text}" for item in items[:MAX_SHOWN]]
     if len(items) > MAX_SHOWN:
         lines.append(f"... and {len(items) - MAX_SHOWN} more")
     return lines

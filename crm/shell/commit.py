@@ -10,22 +10,20 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import TypeVar
 
 from lxml import etree
 
 from crm.api import errors
 from crm.api.errors import ApiError
-from crm.cib import difference, xml
+from crm.cib import xml
 from crm.cib.ownership import Kind
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar import canonical, show
 from crm.editing.grammar.statements import parse
 from crm.shell.session import Session, ShellError
 from crm.verbs import ended_restarts
-
-ATTEMPTS: Final = 20
-"""Maximum number of attempts while others keep changing the CIB."""
+from crm.verbs.target import ATTEMPTS, conditional_commit
 
 T = TypeVar("T")
 
@@ -70,17 +68,8 @@ def replace(session: Session, current: etree._Element, wanted: etree._Element) -
 
 
 def try_commit(session: Session, configuration: Configuration) -> bool:
-    wanted = difference.steps(configuration.base, configuration.root)
-    if not wanted:
-        return True
-    version = str(xml.version(configuration.base))
     try:
-        session.apply(
-            "transaction",
-            steps=wanted,
-            if_version=version,
-            if_configuration=xml.configuration_digest(configuration.base),
-        )
+        conditional_commit(session.apply, configuration.base, configuration.root)
     except ApiError as error:
         if error.code == errors.CONFLICT and _overtaken(session, configuration.base):
             return False

@@ -16,7 +16,7 @@ from crm.editing.grammar import show
 from crm.editing.grammar.constraints import kind_of_score
 from crm.editing.grammar.lexer import Problem, Statement, goes_on_at_the_end, last_word
 from crm.editing.grammar.statements import LanguageError, Parsed, parse, parse_statement
-from crm.shell.changes import catalogue, change, counted, lines_of
+from crm.shell.changes import change, counted, lines_of
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
 
@@ -57,10 +57,10 @@ def put(shell: Shell, parsed: list[Parsed], mode: Mode) -> None:
     if not shell.collecting:
         shell.say(f"committed: {names}{more}")
     elif shell.pending is not None:
-        from crm.editing.review import checks
+        from crm.commands import problems
 
         only = {item.identity for item in parsed}
-        for line in lines_of(list(checks.check_agents(shell.pending.root, catalogue(), only))):
+        for line in lines_of(problems.of_configuration(shell.pending.root, problems.Use.STATEMENT, only=only)):
             shell.warn(line)
 
 

@@ -47,6 +47,8 @@ def carry_out(given: Given, cluster: Cluster, command: Command[T], *, for_agents
 
             found = review(command, cluster, thorough=True)
             found.refuse(Client.TOOL.kinds(Stance.REFUSES))
+            for each in found.problems(Client.TOOL.kinds(Stance.WARNS)):
+                print(f"warning: {each.text}", file=sys.stderr)
             asked = found.costs(Client.TOOL.kinds(Stance.ASKS))
             _ask(sentences(asked))
             accepted = Client.TOOL.tolerated | {each.kind for each in asked}

@@ -7,7 +7,6 @@ this command with -VV, and prints them as errors.
 from __future__ import annotations
 
 import sys
-import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
@@ -17,8 +16,6 @@ from crm.tools.cluster import cib_file, connect, standard_input
 from crm.tools.command import Failure, Given, run, usage
 
 if TYPE_CHECKING:
-    from lxml.etree import _Element
-
     from crm.tools.command import Table
 
 NAME: Final = "crm_verify"
@@ -39,7 +36,8 @@ _EVERYTHING: Final = 3
 
 def work(given: Given) -> int:
     text, source = _text(given)
-    from crm.cib import verify, xml
+    from crm.cib import xml
+    from crm.commands import problems
 
     try:
         document = xml.parse_fragment(text, source=source)
@@ -52,16 +50,11 @@ def work(given: Given) -> int:
             text = f"Could not write {given.text('save-xml')}: {error.strerror}"
             raise Failure(text, exits.CANTCREAT) from None
     verbose = len(given.values.get("verbose", ()))
-    findings: list[tuple[str, str]] = []
-    for item in verify.verify(document):
-        place = f"{source}:{item.line}: " if item.line else ""
-        findings.append((str(item.severity), f"{place}{item.element}: {item.message}"))
-    if document.tag == "cib" and not any(severity == "error" for severity, _ in findings):
-        findings += _cluster_problems(document)
-    wrong = any(severity == "error" for severity, _ in findings)
-    for severity, line in findings if not given.has("quiet") else ():
-        if verbose >= _SHOWN_FROM.get(severity, _EVERYTHING):
-            print(f"{severity}: {line}", file=sys.stderr)
+    found = problems.of_configuration(document, problems.Use.CRM_VERIFY)
+    wrong = any(each.severity == "error" for each in found)
+    for each in found if not given.has("quiet") else ():
+        if verbose >= _SHOWN_FROM.get(each.severity, _EVERYTHING):
+            print(f"{each.severity}: {f'{source}:{each.line}: ' if each.line else ''}{each.text}", file=sys.stderr)
     if not wrong:
         return exits.OK
     raise Failure("" if given.has("quiet") else "Errors found during check: config not valid", exits.CONFIG)
@@ -87,22 +80,6 @@ def _text(given: Given) -> tuple[str | bytes, str]:
         raise Failure(f"Couldn't read {path}: {error.strerror}", exits.NOINPUT) from None
     except xml.CibSyntaxError as error:
         raise Failure(f"Couldn't parse input: {error}", exits.DATAERR) from None
-
-
-def _cluster_problems(document: _Element) -> list[tuple[str, str]]:
-    """Return problems of a well-formed configuration that the policy engine or the fencer would find."""
-    from crm.policy.schedule import schedule
-    from crm.policy.settings import Settings
-    from crm.verbs import fence_devices
-
-    state = schedule(document, int(time.time())).state
-    found = [(item.severity, f"{item.element} {item.id}: {item.message}") for item in state.problems]
-    found += [(str(item.severity), f"{item.element}: {item.message}") for item in fence_devices.mistakes(document)]
-    found += [(str(item.severity), item.message) for _, item in Settings(document).overridden()]
-    if state.options.fencing_enabled and not state.has_fence_device and state.resources:
-        text = "fencing is enabled (stonith-enabled) and there is no fence device: resources will not be started"
-        found.append(("error", text))
-    return found
 
 
 def main(argv: list[str] | None = None) -> int:

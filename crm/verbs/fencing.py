@@ -16,8 +16,6 @@ from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from lxml import etree
-
 from agents.types import AgentId
 from crm.api import errors
 from crm.api.client import DEFAULT_RUN_DIR
@@ -148,19 +146,6 @@ def duels(target: Target, document: _Element) -> list[str]:
     duel, returns = _duel(target)
     found = review(configuration, replace(configured(document), duel=duel, returns=returns)).findings
     return [each.text for each in found if each.code == "fences-back" or (each.code == "duel" and not delayed)]
-
-
-def new_duels(target: Target, base: _Element, root: _Element) -> list[str]:
-    """Return the warnings of `duels` that an edit of fence devices adds."""
-    if _devices(base) == _devices(root):
-        return []
-    known = duels(target, base)
-    return [text for text in duels(target, root) if text not in known]
-
-
-def _devices(cib: _Element) -> list[bytes]:
-    devices = cib.iterfind("configuration/resources//primitive[@class='stonith']")
-    return [etree.tostring(each, method="c14n") for each in devices]
 
 
 def _alive(target: Target) -> bool:

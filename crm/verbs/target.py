@@ -131,6 +131,23 @@ def read(target: Target) -> _Element:
     return xml.parse(target.call("cib.query")["xml"], comments=False)
 
 
+def conditional_commit(apply: Callable[..., object], base: _Element, wanted: _Element, version: str = "") -> None:
+    """Commit the differences between two configurations as one transaction, if the target still has `base`.
+
+    Raise ApiError (conflict) otherwise. `apply` takes the parameters of `cib.apply`. `base` must have its comments.
+    `version`: that of `base`, if access control lists may have hidden it in the document.
+    """
+    from crm.cib import difference, xml
+
+    if steps := difference.steps(base, wanted):
+        # Two parts of a cluster can reach the same version with different configurations, so both are compared.
+        unchanged = {
+            "if_version": version or str(xml.version(base)),
+            "if_configuration": xml.configuration_digest(base),
+        }
+        apply(operation="transaction", steps=steps, **unchanged)
+
+
 def edit(target: Target, action: Callable[[_Element], T], client: str = "crm") -> T:
     """Let `action` change a copy of the CIB, and commit the differences. Return the result of `action`.
 
@@ -138,20 +155,17 @@ def edit(target: Target, action: Callable[[_Element], T], client: str = "crm") -
     new one. The CIB records `client` as the author of the change.
     """
     from copy import deepcopy
+    from functools import partial
 
-    from crm.cib import difference, xml
+    from crm.cib import xml
 
     for _ in range(ATTEMPTS):
         answer = target.call("cib.query")
         base = xml.parse(answer["xml"])
         wanted = deepcopy(base)
         result = action(wanted)
-        steps = difference.steps(base, wanted)
-        if not steps:
-            return result
-        version = str(answer["version"])
         try:
-            target.call("cib.apply", operation="transaction", steps=steps, if_version=version, client=client)
+            conditional_commit(partial(target.call, "cib.apply", client=client), base, wanted, str(answer["version"]))
         except ApiError as error:
             if error.code != errors.CONFLICT:
                 raise

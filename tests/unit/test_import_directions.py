@@ -15,7 +15,13 @@ import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
 
-REVIEW = ("crm.editing.review", "crm.commands.review", "crm.commands.apply", "crm.commands.departure")
+REVIEW = (
+    "crm.editing.review",
+    "crm.commands.review",
+    "crm.commands.apply",
+    "crm.commands.departure",
+    "crm.commands.problems",
+)
 """What judges a command. It rehearses, so it lies above the status, whose remedies are commands."""
 CLIENT = ("crm.commands", "crm.verbs.status", *REVIEW)
 

@@ -57,8 +57,8 @@ class PlanPage:
     def parts(self, snapshot: Snapshot, target: Target) -> Parts:
         allowed = Rights(snapshot, target).run(self._command.text)
         found = self._command.review(target)
-        warnings = [each.text for each in found.costs(Client.CONSOLE.kinds(Stance.WARNS))]
-        warnings += [f"{each.element}: {each.message}" for each in found.without_effect()]
+        told = Client.CONSOLE.kinds(Stance.WARNS)
+        warnings = [each.text for each in (*found.costs(told), *found.problems(told))]
         lost = sentences(found.costs(Client.CONSOLE.kinds(Stance.ASKS)))
         view = self._html.parts("action.parts.html")
         promoted = {each.what.partition(":")[0] for each in found.steps or () if each.change == "Promote"}

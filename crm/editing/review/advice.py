@@ -24,13 +24,6 @@ class Advice:
     message: str
     better: str = ""
 
-    def lines(self) -> list[str]:
-        way = "run" if self.better.startswith("crm ") else f"crm configure edit {self.element.partition(' ')[2]}"
-        return [
-            f"advice: {self.element}: {self.message}",
-            *([f"  better ({way}): {self.better}"] if self.better else []),
-        ]
-
 
 def some(names: Sequence[str]) -> str:
     """Join the first names, and count the others."""

@@ -1,11 +1,11 @@
-"""Find all problems of an edited configuration before it is committed.
+"""Compare a configuration with its agents, and ask the policy engine about it.
 
 Theory of operation. `crm.cib.verify` judges the configuration itself: grammar, references, values of options. This
 module compares resources with the metadata of their agents. It reports unknown agents and parameters, missing required
 parameters, and values of the wrong type. A `Catalogue` finds the agents on this node. Classes that cannot be listed
 here are not checked.
 
-An edit is not refused for earlier problems: `new_items` leaves out those that the base has, too.
+`crm.commands.problems` lists these checks with all others.
 """
 
 from __future__ import annotations
@@ -14,7 +14,8 @@ import difflib
 import os
 import time
 from collections.abc import Collection, Iterator
-from typing import Final
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
 
 from lxml import etree
 
@@ -24,89 +25,57 @@ from agents.hints import package_of
 from agents.metadata import AgentMetadata
 from agents.paths import SHIPPED_ALERTS
 from agents.types import AgentId
-from crm.cib import verify, xml
+from crm.cib import xml
 from crm.cib.dates import DEFAULT_TIMEOUT_MS
 from crm.cib.nvpairs import PARAMETERS
 from crm.cib.report import ReportItem, Severity
 from crm.cib.settings import Reader
 from crm.editing.catalogue import Catalogue, UnknownAgentError, agent_of
-from crm.editing.configuration import Configuration
 from crm.editing.review import lock_manager, self_starting, unreached
-from crm.editing.review.ineffective_settings import overlooked
 from crm.policy.settings import Settings
 from crm.verbs import fence_devices, lifecycle
+
+if TYPE_CHECKING:
+    from crm.policy import model
 
 _DURATION_ATTRIBUTE: Final = "timeout"
 MAX_DECIDED: Final = 500
 """Maximum number of resources for which the policy engine runs at each change."""
 
 
-def check(configuration: Configuration, catalogue: Catalogue | None = None) -> list[ReportItem]:
-    """Return every problem of the current configuration."""
-    items = [*verify.verify(configuration.root), *relations(configuration.root)]
-    items += [item for _, item in Settings(configuration.root).overridden()]
-    if catalogue is not None:
-        items.extend(check_agents(configuration.root, catalogue))
-    return items
-
-
-def new_items(configuration: Configuration) -> list[ReportItem]:
-    """Return the errors and warnings about the configuration itself that the edit added. Notices are left out."""
-    found = [item for item in verify.verify(configuration.root) if item.severity is not Severity.NOTICE]
-    if found:
-        known = {_identity(item) for item in verify.verify(configuration.base)}
-        found = [item for item in found if _identity(item) not in known]
-    return found
-
-
 def relations(root: etree._Element) -> list[ReportItem]:
     """Return problems that several settings cause together.
 
-    These are settings without effect, contradictory constraints and groups, and differences from Pacemaker's decisions.
+    These are contradictory constraints and groups, and differences from Pacemaker's decisions.
     """
-    unheard = overlooked(root)
     if not any(True for _ in xml.elements(xml.section(root, "constraints"))):
-        return unheard
+        return []
     from crm.editing.review.dependencies import Dependencies
     from crm.policy.schedule import schedule
 
-    found = [*unheard, *Dependencies(root).contradictions()]
+    found = list(Dependencies(root).contradictions())
     if len(list(root.iter("primitive"))) <= MAX_DECIDED:
         found += [
-            ReportItem(Severity(item.severity), item.code, f"{item.element} {item.id}", item.message, item.attribute)
-            for item in schedule(root, int(time.time())).problems
-            if item.code == "ordered-twice"
+            _of_engine(item) for item in schedule(root, int(time.time())).problems if item.code == "ordered-twice"
         ]
     return found
 
 
-def new_relations(configuration: Configuration) -> list[ReportItem]:
-    """Return the problems of `relations` that the edit added.
+def of_engine(root: etree._Element) -> list[ReportItem]:
+    """Return the problems of a valid configuration that the policy engine or the fencer would find."""
+    from crm.policy.schedule import schedule
 
-    If it changed neither resources nor constraints, only settings without effect can be among them.
-    """
-    deep = {"resources", "constraints"} & set(configuration.changed_sections())
-    look = relations if deep else overlooked
-    found = look(configuration.root)
-    known = {_identity(item) for item in look(configuration.base)} if found else set()
-    return [item for item in found if _identity(item) not in known]
-
-
-def new_agent_items(configuration: Configuration, catalogue: Catalogue) -> Iterator[ReportItem]:
-    """Yield the problems that the agents' metadata shows in the changed objects.
-
-    Warnings that the same object had before are left out, because they have nothing to do with this edit.
-    """
-    changed = configuration.changed_ids()
-    found = list(check_agents(configuration.root, catalogue, changed))
-    known: set[tuple[str, str, str]] = set()
-    if any(item.severity is Severity.WARNING for item in found):
-        known = {_identity(item) for item in check_agents(configuration.base, catalogue, changed)}
-    yield from (item for item in found if item.severity is not Severity.WARNING or _identity(item) not in known)
+    state = schedule(root, int(time.time())).state
+    found = [*map(_of_engine, state.problems), *fence_devices.mistakes(root)]
+    found += [replace(item, element="") for _, item in Settings(root).overridden()]  # Their messages name the owner.
+    if state.options.fencing_enabled and not state.has_fence_device and state.resources:
+        text = "fencing is enabled (stonith-enabled) and there is no fence device: resources will not be started"
+        found.append(ReportItem(Severity.ERROR, "no-fence-device", "", text))
+    return found
 
 
-def _identity(item: ReportItem) -> tuple[str, str, str]:
-    return item.code, item.element, item.message
+def _of_engine(item: model.ReportItem) -> ReportItem:
+    return ReportItem(Severity(item.severity), item.code, f"{item.element} {item.id}", item.message, item.attribute)
 
 
 # --- agents

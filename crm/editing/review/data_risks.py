@@ -53,13 +53,6 @@ def risks(cib: etree._Element) -> list[Advice]:
     ]
 
 
-def new_risks(base: etree._Element, cib: etree._Element) -> list[Advice]:
-    """Return the risks that an edit added."""
-    found = risks(cib)
-    known = {(each.code, each.message) for each in risks(base)} if found else set()
-    return [each for each in found if (each.code, each.message) not in known]
-
-
 def fencing_risks(cib: etree._Element) -> list[Advice]:
     """Return advice about everything that would keep a lost node from being fenced.
 

@@ -1,4 +1,4 @@
-"""Refuse an edit that removes all resources, because it is usually a failed export that has left an empty file."""
+"""Find an edit that removes all resources, because it is usually a failed export that has left an empty file."""
 
 from __future__ import annotations
 
@@ -14,13 +14,9 @@ _MAX_NAMED: Final = 5
 
 
 def emptied(configuration: Configuration) -> str:
-    """Return a refusal if the edit removes all of several resources, else an empty text."""
+    """Return `all 2 resources (a, b)` if the edit removes all of several resources, else an empty text."""
     before = [item for item in show.objects(configuration.base) if item.element.tag in RESOURCE_TAGS]
     if len(before) < 2 or any(item.element.tag in RESOURCE_TAGS for item in configuration.objects()):
         return ""
     names = ", ".join(item.identity for item in before[:_MAX_NAMED])
-    return (
-        f"this would remove all {len(before)} resources ({names}{'...' if len(before) > _MAX_NAMED else ''}); "
-        f"nothing was changed. "
-        "If that is wanted: crm configure erase"
-    )
+    return f"all {len(before)} resources ({names}{'...' if len(before) > _MAX_NAMED else ''})"

@@ -260,6 +260,7 @@ def rollback(
             shell.say(f"the configuration is that of version {number}")
             return
         shell.say("\n".join(lines))
+        changes.judge_prepared(shell, Review(current, wanted, cluster=live, erased=True).problems())
         if shell.preview:
             with shell.forcing(force):
                 changes.tell_consequences(shell, current, wanted)
@@ -302,7 +303,7 @@ def commit(
         try:
             if xml.configuration_digest(configuration.base) != xml.configuration_digest(current):
                 configuration = committing.rebase(configuration, current, force=force or shell.force)
-            changes.refuse_emptying(configuration)
+            changes.judge_prepared(shell, Review(current, configuration.root, cluster=live).problems())
             with shell.forcing(force):
                 changes.tell_consequences(shell, current, configuration.root)
             committing.commit(live, configuration, force=force or shell.force)

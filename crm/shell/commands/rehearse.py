@@ -35,15 +35,16 @@ def rehearse(
     everything: Annotated[bool, typer.Option("--all", help="Show harmless faults, too.")] = False,
 ) -> None:
     """Show what each single fault would do to the services. Exit code 1: a service is down, or would be."""
-    from crm.editing.review.data_risks import fencing_risks
+    from crm.commands.problems import Use, of_configuration
     from crm.rehearsal.run import rehearse
     from crm.shell.pages import rehearsal
+    from crm.shell.verification import as_advice
 
     shell = shell_of(context)
     cib = shell.session.query_cib()
     if changed is not None:
         cib = _with(shell, cib, changed)
-    unfenced = [line for each in fencing_risks(cib) for line in each.lines()]
+    unfenced = [line for each in of_configuration(cib, Use.REHEARSAL) for line in as_advice(each)]
     absent = _without_agents(shell, cib)
     result = rehearse(_question(shell, cib, double=double), _progress())
     for line in rehearsal.describe(result, everything=everything):

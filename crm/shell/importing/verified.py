@@ -14,12 +14,11 @@ from typing import Final
 from lxml import etree
 
 from crm.cib import xml
-from crm.cib.report import ReportItem, Severity
-from crm.editing.catalogue import Installed
+from crm.cib.report import Severity
+from crm.commands.costs import Problem
+from crm.commands.problems import Use, of_configuration
 from crm.editing.configuration import Configuration, ConfigurationError, Mode
 from crm.editing.grammar.statements import LanguageError, parse
-from crm.editing.review import checks
-from crm.editing.review.data_risks import fencing_risks
 from crm.shell.importing.found import Found, Note, Place
 from crm.shell.importing.write import site_crm
 
@@ -52,13 +51,13 @@ def _notes(found: Found) -> Iterator[Note]:
         return
     yield from _without_fence_device(configuration.root, found)
     absent = []
-    for item in checks.check(configuration, Installed()):
+    for item in of_configuration(configuration.root):
         if item.severity is Severity.NOTICE:
             continue
         if item.code in ABSENT:
             absent.append(item.element.rpartition(" ")[2])
         else:
-            yield Note(_place(item, found), f"{item.element}: {item.message}")
+            yield Note(_place(item, found), item.text)
     if absent:
         yield Note(
             whole,
@@ -69,7 +68,7 @@ def _notes(found: Found) -> Iterator[Note]:
 
 def _without_fence_device(cib: etree._Element, found: Found) -> Iterator[Note]:
     """Report that nothing would start. The load says so too, but then the old cluster has stopped its services."""
-    if all(each.code != "no-fence-device" for each in fencing_risks(cib)):
+    if all(each.code != "no-fence-device" for each in of_configuration(cib, Use.REHEARSAL)):
         return
     accept = ", with accept_without_fencing = true in [quorum.tie_breaker] of vigil.toml"
     yield Note(
@@ -80,5 +79,5 @@ def _without_fence_device(cib: etree._Element, found: Found) -> Iterator[Note]:
     )
 
 
-def _place(item: ReportItem, found: Found) -> Place:
+def _place(item: Problem, found: Found) -> Place:
     return found.places.get(item.element.rpartition(" ")[2], Place("site.crm"))

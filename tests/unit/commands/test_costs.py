@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from crm.commands.costs import TABLE, Client, Kind, Stance
+from crm.commands.costs import PROBLEMS, TABLE, Client, Kind, Stance
 
 ROOT = Path(__file__).resolve().parents[3]
 
@@ -28,3 +28,16 @@ def test_no_client_assembles_costs(client: str) -> None:
     found = [each for path in (ROOT / "crm" / client).rglob("*.py") for each in imports.findall(path.read_text())]
     assert found
     assert [each for each in found if re.search(r"\b(losses|data_loss|safeguards|leaving)\b", each)] == []
+    assert [each for each in found if re.search(r"\b(checks|data_risks|traps|emptied|new_duels)\b", each)] == []
+
+
+def test_one_function_makes_the_conditional_commit() -> None:
+    clients = [ROOT / "crm" / each for each in ("shell", "tools", "console", "verbs", "commands", "wizards", "editing")]
+    files = [path for folder in clients for path in folder.rglob("*.py")]
+    assert [path.name for path in files if re.search(r'if_configuration|"if_version":', path.read_text())] == [
+        "target.py"
+    ]
+
+
+def test_the_shell_treats_a_problem_alike_at_a_terminal_and_in_a_script() -> None:
+    assert all(TABLE[kind][Client.SHELL.value] is TABLE[kind][Client.SHELL_IN_SCRIPT.value] for kind in PROBLEMS)

@@ -7,10 +7,12 @@ from pathlib import Path
 import pytest
 
 from crm.cib import xml
+from crm.commands.costs import Kind
+from crm.commands.problems import of_edit
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar.statements import parse
 from crm.editing.review import exclusive
-from crm.editing.review.data_risks import new_risks, risks
+from crm.editing.review.data_risks import risks
 
 NODES = "node 1: n1\nnode 2: n2\nprimitive f stonith:fence_vigil_lab params pcmk_host_list='n1 n2'\n"
 M = "op monitor interval=20s"
@@ -121,7 +123,7 @@ def test_a_commit_names_only_new_risks() -> None:
     configuration.apply(parse(NODES + "primitive old ocf:vigil:Dummy"), Mode.CREATE)
     edited = Configuration(configuration.root)
     edited.apply(parse(mount("a", "/dev/vg/a") + "clone c a"), Mode.CREATE)
-    assert [each.code for each in new_risks(edited.base, edited.root)] == ["device-everywhere"]
+    assert [each.code for each in of_edit(edited) if each.kind is Kind.RISK] == ["device-everywhere"]
 
 
 def test_a_device_has_several_names(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:

@@ -8,9 +8,11 @@ import pytest
 from lxml import etree
 
 from crm.cib import xml
+from crm.commands import problems
+from crm.commands.costs import Kind
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar.statements import parse
-from crm.editing.review import checks, traps
+from crm.editing.review import traps
 from crm.policy import inject
 from crm.rehearsal import assumed
 from crm.rehearsal.play import Place, rest
@@ -177,7 +179,7 @@ def test_settings_that_would_be_ignored_are_reported(statement: str, told: str) 
     configuration.apply(parse(OVERLOOKED), Mode.CREATE)
     configuration = Configuration(configuration.root)
     configuration.apply(parse(statement), Mode.CREATE)
-    messages = [item.message for item in checks.new_relations(configuration)]
+    messages = [item.message for item in problems.of_edit(configuration) if item.kind is not Kind.RISK]
     assert len(messages) == bool(told)
     assert told in "".join(messages)
 

@@ -25,6 +25,7 @@ from gateway_standin import Node
 from lxml import etree
 
 from crm import client as network
+from crm.api import errors
 from crm.api.errors import ApiError
 from crm.api.server import Call
 from crm.cib import xml
@@ -32,8 +33,11 @@ from crm.commands import nodes, resources
 from crm.commands.cluster import BeginMaintenance, ChangeTicket
 from crm.commands.command import Command
 from crm.commands.costs import Client, Kind, Stance
+from crm.commands.problems import CHECKS, Use, of_edit
 from crm.commands.review import review
-from crm.console.commands import understand
+from crm.commands.values import Configure
+from crm.console import drafts
+from crm.console.commands import understand, understood
 from crm.console.html import Html
 from crm.console.pages.action import PlanPage
 from crm.controller import graph, status
@@ -71,6 +75,17 @@ STATES = {
     "arriving": f"{PLAIN} meta allow-migrate=true",
     "default lifetime": f"{PLAIN}\nproperty move-lifetime=1h",
 }
+SITE = """
+primitive db ocf:vigil:Dummy params state=/run/db op monitor interval=10s timeout=20s
+primitive a ocf:heartbeat:Filesystem params device=/dev/a directory=/mnt/a fstype=ext4
+primitive b ocf:heartbeat:Filesystem params device=/dev/b directory=/mnt/b fstype=ext4
+primitive old ocf:vigil:Dummy params stat=1
+primitive x ocf:vigil:Dummy meta resource-stickiness=1
+group pair x meta resource-stickiness=1
+primitive power stonith:fence_vigil_lab op monitor interval=1h
+property stop-all-resources=true
+"""
+"""The state for edits. Nothing runs, so they cost nothing else. `old` has a mistake already."""
 MIGRATIONS = {"migrating": "db_migrate_to_0", "arriving": "db_migrate_from_0"}
 """States with a live migration, and the operation that is under way."""
 
@@ -82,7 +97,7 @@ def settle(cib: etree._Element) -> None:
 @cache
 def cluster_in(state: str) -> etree._Element:
     configuration = Configuration(xml.empty())
-    configuration.apply(parse(STATES[state] + COMMON), Mode.CREATE)
+    configuration.apply(parse({**STATES, "edited": SITE}[state] + COMMON), Mode.CREATE)
     cib, now = configuration.root, int(time.time())
     for name, score in (("n1", "10000"), ("n2", "1000")):
         inject.node_up(cib, name)
@@ -110,6 +125,7 @@ class Site(Node):
 
     requests: list[tuple[str, dict[str, Any]]]
     certificate: Path
+    rules: Rules
 
     def serve_more(self) -> None:
         async def record(call: Call) -> Any:
@@ -117,10 +133,14 @@ class Site(Node):
             return {}
 
         async def quorum(call: Call) -> Any:
-            standing = votes.standing_document(votes.whole({1: 1, 2: 1}, 2, Rules()))
+            standing = votes.standing_document(votes.whole({1: 1, 2: 1}, 2, self.rules))
             quorate = self.document.get("have-quorum") == "1"
             return {"standing": standing, "names": {"1": "n1", "2": "n2"}, "members": [1, 2], "quorate": quorate}
 
+        async def secret(call: Call) -> Any:
+            raise ApiError(errors.NOT_FOUND, "there is no such secret")
+
+        self._server.method("secret.get", secret)
         for name, handler in {"resource.cleanup": record, "node.fence": record, "messaging.query": quorum}.items():
             self._server.method(name, handler)
         self.on_wait = settle
@@ -133,6 +153,7 @@ class Site(Node):
         self.document[:] = list(cib)
         self.document.attrib.update(cib.attrib)
         self.requests = []
+        self.rules = Rules(two_node=True, wait_for_all=True) if state == "edited" else Rules()
 
     def effect(self) -> tuple[object, ...]:
         """Return the CIB and the requests, without owners and times."""
@@ -354,3 +375,115 @@ def test_a_cost_that_appears_during_the_question_is_not_accepted(site: Site, mon
     assert not done
     assert "n2 is not connected" in told
     assert site.document.find(".//nvpair[@name='standby']") is None
+
+
+# --- the problems of an edit ------------------------------------------------------------------------------------------
+
+PARAM = "crm_resource -r {} -p {} -v {}"
+EDITS = {
+    "grammar": (Kind.INVALID, "configure property no-quorum-policy=never", ""),
+    "overlooked": (Kind.DOUBT, "configure property cluster_delay=5s", "crm_attribute -n cluster_delay -v 5s"),
+    "relations": (Kind.DOUBT, "configure order back Mandatory: web db", ""),
+    "agents": (Kind.MISTAKE, "resource param db set stat 1", PARAM.format("db", "stat", 1)),
+    "without effect": (Kind.NO_EFFECT, "configure set pair.resource-stickiness 9", ""),
+    "risks": (Kind.RISK, "resource param b set device /dev/a", PARAM.format("b", "device", "/dev/a")),
+    "duels": (Kind.RISK, "configure property fencing-enabled=true", "crm_attribute -n fencing-enabled -v true"),
+    "secrets": (Kind.RISK, "resource param db set state lrm://", PARAM.format("db", "state", "lrm://")),
+}
+"""For each check: the kind of its problem, and an edit that has it, for `crm` and the console and for the tools."""
+FORM = "the console's form"
+
+
+@dataclass(frozen=True)
+class Statement(Configure[None]):
+    """An edit for which the console has no button."""
+
+    text: str
+
+    def edit(self, configuration: Configuration) -> None:
+        configuration.apply(parse(self.text), Mode.CREATE)
+
+
+def replacing(wanted: etree._Element) -> Callable[[network.Cluster], Any]:
+    text = xml.to_text(wanted.find("configuration"))
+    return lambda cluster: cluster.change("replace", xml=text, scope="configuration").items
+
+
+def send_form(site: Site, wanted: etree._Element) -> tuple[bool, str]:
+    with Cluster(str(site.folder)) as target:
+        cib, draft = drafts.current(target), drafts.Draft(Configuration(wanted).text(), whole=True)
+        found = drafts.examine(target, cib, draft)
+        try:
+            drafts.commit(target, cib, draft, found.digest)
+        except ApiError as error:
+            return False, error.message
+    return True, " ".join(found.warnings)
+
+
+def test_each_check_of_an_edit_has_an_example() -> None:
+    assert {each.name for each in CHECKS if Use.EDIT in each.uses} == {*EDITS, "emptied"}
+
+
+@pytest.mark.parametrize(
+    "check",
+    [
+        pytest.param(each, marks=pytest.mark.needs("ocf:heartbeat:Filesystem")) if each == "risks" else each
+        for each in EDITS
+    ],
+)
+def test_all_clients_find_the_problem_of_an_edit(site: Site, check: str) -> None:
+    kind, words, tool = EDITS[check]
+    site.begin("edited")
+    untouched = site.effect()
+    button = understood(words)
+    command = button.value if button else Statement(words.removeprefix("configure "))
+    with Cluster(str(site.folder)) as target:
+        found = review(command, target)
+        (problem,) = found.problems()
+    assert problem.kind is kind
+    shared = Shared(command, words, tool, replacing(found.after))
+    left_out = {*(() if tool else (Client.TOOL, Client.TOOL_IN_SCRIPT)), *(() if button else (Client.CONSOLE,))}
+    if kind is Kind.INVALID:  # The network API leaves this to the daemon, whose stand-in checks nothing.
+        left_out.add(Client.CAREFUL_API)
+    for client in (*(each for each in Client if each not in left_out), FORM):
+        site.begin("edited")
+        column = Client.CONSOLE if client is FORM else client
+        done, told = send_form(site, found.after) if client is FORM else send(site, client, shared)
+        refused = kind in column.kinds(Stance.REFUSES)
+        assert (done, site.effect() == untouched) == (not refused, refused), (client, told)
+        assert told.count(problem.message) == (refused or kind in column.kinds(Stance.WARNS)), (client, told)
+
+
+def test_a_button_is_refused_without_a_look_at_its_plan(site: Site) -> None:
+    site.begin("edited")
+    with Cluster(str(site.folder)) as target, pytest.raises(ApiError, match="crm --force resource param db set stat 1"):
+        understand(EDITS["agents"][1]).run(target, "alice", lose=True)
+    assert typed(site, f"crm --force {EDITS['agents'][1]}", None)[0]
+
+
+def test_all_clients_find_that_an_edit_removes_all_resources(site: Site, tmp_path: Path) -> None:
+    site.begin("healthy")
+    edit = Configuration(site.document)
+    edit.delete(["db", "web"])
+    edit.erased = False
+    (problem,) = of_edit(edit)
+    (tmp_path / "empty.crm").write_text(edit.text())
+    for done, told in (
+        typed(site, f"crm -F configure load replace {tmp_path}/empty.crm", None),
+        send_form(site, edit.root),
+    ):
+        assert not done
+        assert problem.text in told
+    attributes.put(DocumentTarget(edit.root), attributes.option("stop-all-resources"), "true")
+    assert typed(site, "crm configure property stop-all-resources=true", None)[0]
+    settle(site.document)  # Otherwise the stops are a cost, which the network API refuses.
+    done, told = send(site, Client.CAREFUL_API, Shared(STANDBY.value, "", call=replacing(edit.root)))
+    assert (done, told) == (True, "the change removes all 2 resources (db, web)")
+
+
+@pytest.mark.parametrize("client", [Client.SHELL_IN_SCRIPT, Client.CONSOLE, Client.CAREFUL_API])
+def test_an_earlier_mistake_keeps_nobody_from_stopping_a_resource(site: Site, client: Client) -> None:
+    site.begin("edited")
+    done, told = send(site, client, Shared(resources.stop("old"), "resource stop old", call=lambda c: c.stop("old")))
+    assert done, told
+    assert "'stat'" not in told

@@ -12,10 +12,10 @@ import pytest
 from lxml import etree
 
 from crm.cib import options, windows, xml
+from crm.commands.problems import of_configuration
 from crm.controller import properties
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar.statements import parse
-from crm.editing.review import checks
 from crm.editing.single_values import property_value
 from crm.policy.model import ClusterState
 from crm.policy.state import unpack
@@ -94,7 +94,7 @@ def test_two_stored_names_are_reported_and_the_next_write_ends_that(write: Write
     cib = cluster("property fencing-enabled=false stonith-enabled=true")
     assert not seen(cib).options.fencing_enabled
     assert attributes.get(DocumentTarget(cib), attributes.option("stonith-enabled")) == "false"
-    assert "no-effect" in {item.code for item in checks.check(Configuration(cib))}
+    assert "no-effect" in {item.code for item in of_configuration(cib)}
     assert convert(cib)[0].xpath("//nvpair[@name='stonith-enabled']/@value") == ["false"]
     assert seen(write(cib, "stonith-enabled", "true")).options.fencing_enabled
 
