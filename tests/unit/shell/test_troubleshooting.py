@@ -15,8 +15,9 @@ WORDS = 4
 def beginnings() -> list[str]:
     """Return the beginning of every notice in the source, up to its first name or number."""
     source = ast.parse(Path(notices.__file__).read_text(encoding="utf-8"))
+    calls = (each for each in ast.walk(source) if isinstance(each, ast.Call) and len(each.args) > 1)
     given = [
-        *(each.args[1] for each in ast.walk(source) if isinstance(each, ast.Call) and len(each.args) > 1),
+        *(each.args[1] for each in calls if ast.unparse(each.func) not in ("Step", "SetOption", "SetByPath")),
         *(each.value for each in ast.walk(source) if isinstance(each, ast.Assign)),
     ]
     found = []
