@@ -246,7 +246,7 @@ class Cleanup(Command[int]):
         Form("resource cleanup RESOURCE [NODE]", "Forget the failures of {resource}, and try again"),
         Form("resource cleanup"),
         Form("resource refresh RESOURCE", "Look again where {resource} runs", {"refresh": True}),
-        Form("resource refresh RESOURCE NODE", "", {"refresh": True}),
+        Form("resource refresh RESOURCE NODE", "Look again whether {resource} runs on {node}", {"refresh": True}),
         Form("resource refresh", "", {"refresh": True}),
     )
 

@@ -7,13 +7,13 @@ from collections import Counter
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from lxml import etree
+
 from crm.policy.model import Primitive
 from crm.policy.reasons.words import listed
 from crm.policy.state import unpack
 
 if TYPE_CHECKING:
-    from lxml import etree
-
     from crm.policy.model import ClusterState
 
 _MAX_NAMED: Final = 6

@@ -132,7 +132,7 @@ def _of_postgresql(data: Copies) -> Iterator[Notice]:
     for node in data.running if data.agent == records.POSTGRESQL else ():
         for attribute, code, reason, remedy in _POSTGRESQL:
             if value := node.attributes.get(attribute.format(data.name)):
-                yield _notice(data, code, reason.format(node=node.name, value=value), remedy)
+                yield _notice(data, code, reason.format(node=node.name, value=value), Step(remedy))
 
 
 def _device(data: Copies) -> str:
@@ -144,7 +144,7 @@ def _unsafe(data: Copies, standby: Standby) -> Notice:
     node = data.state.nodes_by_name[standby.node.lower()]
     if data.agent == records.POSTGRESQL and postgresql.is_reserve(data.state, data.name, node):
         reason = f"{state}. It has every acknowledged write, but a failover to it may be slow or fail"
-        return _notice(data, Code.REPLICA_BEHIND, reason, f"Check the log of {data.name} on {standby.node}.")
+        return _notice(data, Code.REPLICA_BEHIND, reason, Step(f"Check the log of {data.name} on {standby.node}."))
     if standby.progress is Progress.BEHIND:
         reason = f"{state}. It cannot replace {standby.primary} without a loss"
         remedy = Step(

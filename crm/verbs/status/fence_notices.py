@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from crm.commands.nodes import ConfirmOff
 from crm.verbs.status.findings import Code
 from crm.verbs.status.model import Level, Notice
+from crm.verbs.status.remedy import Remedy, Step
 
 
 def due_ons(about: Mapping[str, Any]) -> Iterator[Notice]:
@@ -15,10 +17,13 @@ def due_ons(about: Mapping[str, Any]) -> Iterator[Notice]:
         name = due["target"]
         if due["back"]:
             text = f"{name} is back after its fencing, but one of its power supplies may be off"
-            hint = f"Switch its outlet on by hand. Then:  crm fencing history {name} --clear"
+            hint: Remedy = Step("Switch its outlet on by hand. Then", f"crm fencing history {name} --clear")
         else:
             text = f"{name} was switched off for a reboot"
-            hint = f"If it does not come on, switch it on by hand.\nIf it is to stay off:  crm node clearstate {name}"
+            hint = Remedy(
+                Step("switch it on by hand.", condition="If it does not come on"),
+                Step("", ConfirmOff(name), condition="If it is to stay off"),
+            )
         yield Notice(Level.WARNING, f"{text}: {on_due_in_words(due)}.", hint, about=(name,), code=Code.NODE_STAYS_OFF)
 
 

@@ -10,6 +10,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
+from crm.verbs.status.remedy import Remedy
+
 
 class Level(StrEnum):
     """The severity of a finding. Errors and warnings need attention."""
@@ -116,14 +118,14 @@ class Finding:
     """One fact about the health of one subject.
 
     `subject`: a resource, a node or a daemon; "" for the whole cluster. `cause`: what is wrong and why, in sentences.
-    `remedy`: what to do, as a `Remedy`.
+    `remedy`: what to do.
     """
 
     code: Code
     severity: Level
     subject: str
     cause: str
-    remedy: str
+    remedy: Remedy
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,7 @@ from crm.verbs.bans import Ban as Ban
 from crm.verbs.replication import Standby
 from crm.verbs.status.findings import Code, Health, Verdict
 from crm.verbs.status.findings import Level as Level
-from crm.verbs.status.remedy import Step
+from crm.verbs.status.remedy import NOTHING, Remedy, Step
 
 ON_LOST_NODE: Final = "on a lost node"
 """Flag of a resource on a lost node, where it may still run."""
@@ -76,14 +76,14 @@ class Effect(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Notice:
-    """An important message about the cluster. `hint`: what to do about it, as a `Remedy`.
+    """An important message about the cluster. `hint`: what to do about it.
 
     `about`: the resources or nodes concerned. `reason`: why these resources do not run, if the notice says that.
     """
 
     level: Level
     text: str
-    hint: str = ""
+    hint: Remedy = NOTHING
     effect: Effect = Effect.NONE
     about: tuple[str, ...] = ()
     reason: str = ""

@@ -47,6 +47,9 @@ class Remedy(str):
         return Remedy, self._steps
 
 
+NOTHING: Final = Remedy()
+
+
 class Step(Remedy):
     """A remedy of one step: `CONDITION, SENTENCE:  COMMAND`. Each of the three may be missing.
 

@@ -6,11 +6,13 @@ from collections.abc import Iterator
 
 from crm.cib import looks
 from crm.cib.looks import Finding
+from crm.commands.resources import Cleanup
 from crm.policy.model import ClusterState, Node, Primitive
 from crm.policy.occasions import Situation
 from crm.policy.reasons.words import listed
 from crm.verbs.status.findings import Code
 from crm.verbs.status.model import Level, Notice
+from crm.verbs.status.remedy import Step
 
 
 def read(state: ClusterState) -> Iterator[Notice]:
@@ -25,18 +27,22 @@ def read(state: ClusterState) -> Iterator[Notice]:
 
 def _notice(rsc: Primitive, node: Node, finding: Finding) -> Notice:
     name = rsc.config_id
-    refresh = f"crm resource refresh {name} {node.name}"
+    refresh = Cleanup(name, node.name, refresh=True)
     if finding is Finding.RUNNING:
         others = listed([each.name for each in rsc.active_nodes]) if rsc.unique else ""
         also = f" It also runs on {others}." if others else ""
         text = f"{name} runs on {node.name}, where the cluster has not started it.{also}"
-        hint = f"Stop it on {node.name} by hand, or let the cluster recover it:  {refresh}"
+        hint = Step(f"Stop it on {node.name} by hand, or let the cluster recover it", refresh)
         return Notice(Level.WARNING, text, hint, about=(name,), code=Code.UNEXPECTED_COPY)
     if finding is Finding.MISSING:
         text = f"{node.name} cannot take over {name}: it lacks the software or a file."
-        hint = f"Install them on {node.name}. The next check ends this warning, and so does:  {refresh}"
+        hint = Step(f"Install them on {node.name}. The next check ends this warning, and so does", refresh)
         return Notice(Level.WARNING, text, hint, about=(name,), code=Code.SPARE_UNABLE)
     text = f"It is unknown whether {name} runs on {node.name}: its check there has failed or timed out."
     return Notice(
-        Level.WARNING, text, "The reason:  crm events --kind spare_checked", about=(name,), code=Code.SPARE_UNKNOWN
+        Level.WARNING,
+        text,
+        Step("The reason", "crm events --kind spare_checked"),
+        about=(name,),
+        code=Code.SPARE_UNKNOWN,
     )
