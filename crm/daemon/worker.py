@@ -48,7 +48,7 @@ FAILED: Final = 1
 DECISION_LIMIT_S: Final = 120.0
 """Time limit of a decision. The largest supported cluster takes a small part of it."""
 SHARED: Final = (
-    *("crm.cib.compressed", "crm.cib.connections", "crm.cib.upgrades", "crm.cib.values"),
+    *("crm.cib.compressed", "crm.cib.connections", "crm.cib.settings", "crm.cib.upgrades", "crm.cib.values"),
     *("crm.daemon.graph_pieces", "crm.policy.dates", "crm.policy.model", "crm.policy.values"),
 )
 """Modules that both crm and the worker need."""

@@ -61,7 +61,8 @@ NO_PAIRS = {"expression", "condition", "params", "given", "term", "op", "recipie
 
 def reads_pairs(path: Path) -> bool:
     text = path.read_text(encoding="utf-8")
-    names = {match[1] for match in READS.finditer(text)}
+    lines = (line for line in text.splitlines() if 'iter("expression")' not in line)
+    names = {match[1] for line in lines for match in READS.finditer(line)}
     return "nvpair" in text and bool(names - NO_PAIRS)
 
 
