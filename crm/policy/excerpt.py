@@ -2,71 +2,67 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container
+import re
+from collections.abc import Callable, Collection, Container
 from copy import deepcopy
+from typing import Final
 
 from lxml.etree import Element, _Element
 
 from crm.policy.model import ClusterState, Primitive
+from crm.policy.values import base_name
+
+_RESOURCES: Final = ("primitive", "group", "clone", "master", "bundle")
+_NAMING: Final = ("rsc", "with-rsc", "first", "then")
+"""Attributes with which a constraint names a resource."""
+_OF_A_RESOURCE: Final = re.compile(r"(?:fail-count|last-failure|master)-([^#:]+)")
+_HOLDERS: Final = frozenset(
+    ("cib", "configuration", "resources", "constraints", "status", "node_state", "lrm", "lrm_resources")
+) | {"transient_attributes", "instance_attributes"}
+"""Elements whose children are chosen one by one. All others are copied as a whole."""
 
 
 def of_resources(state: ClusterState, tops: Collection[str]) -> _Element:
     """Return a copy of the CIB with only these top-level resources."""
-    parts = (rsc for rsc in state.all_resources if rsc.outermost.id in tops)
-    return excerpt(state.cib, {rsc.config_id if isinstance(rsc, Primitive) else rsc.id for rsc in parts})
+    inside = ids_inside(state)
+    return excerpt(state.cib, {name for top in tops for name in inside[top]})
+
+
+def ids_inside(state: ClusterState) -> dict[str, set[str]]:
+    """Return the ids of each top-level resource and of its parts, as the configuration has them."""
+    found: dict[str, set[str]] = {}
+    for rsc in state.all_resources:
+        found.setdefault(rsc.outermost.id, set()).add(
+            rsc.config_id if isinstance(rsc, Primitive) else base_name(rsc.id)
+        )
+    return found
 
 
 def excerpt(cib: _Element, kept: Container[str]) -> _Element:
     """Return a copy of the CIB with the definitions and histories of these resources, and without those of others."""
     # Only what is kept is copied: the rest may be a hundred times as much.
-    copy = _without_content(cib)
-    for section in cib:
-        if section.tag == "configuration":
-            copy.append(_configuration(section, kept))
-        elif section.tag == "status":
-            copy.append(_status(section, kept))
-        else:
-            copy.append(deepcopy(section))
+    dropped: set[str | None] = set()
+    for top in cib.iterfind("configuration/resources/*"):
+        names = [each.get("id") for each in top.iter(*_RESOURCES)]
+        if not any(name in kept for name in names):
+            dropped.update(names)
+
+    def is_needed(element: _Element) -> bool:
+        if element.tag in _RESOURCES:
+            return element.get("id") not in dropped
+        if element.tag == "lrm_resource":
+            return base_name(element.get("id", "")) in kept
+        if element.tag == "nvpair":
+            owner = _OF_A_RESOURCE.match(element.get("name", ""))
+            return owner is None or owner[1] not in dropped
+        return not any(element.get(key) in dropped for key in _NAMING)
+
+    return _copy(cib, is_needed)
+
+
+def _copy(element: _Element, is_needed: Callable[[_Element], bool]) -> _Element:
+    if element.tag not in _HOLDERS:
+        return deepcopy(element)
+    copy = Element(element.tag, {str(name): str(value) for name, value in element.attrib.items()})
+    copy.extend(_copy(each, is_needed) for each in element if isinstance(each.tag, str) and is_needed(each))
     return copy
-
-
-def _configuration(configuration: _Element, kept: Container[str]) -> _Element:
-    copy = _without_content(configuration)
-    for section in configuration:
-        if section.tag != "resources":
-            copy.append(deepcopy(section))
-            continue
-        resources = _without_content(section)
-        resources.extend(
-            deepcopy(each)
-            for each in section
-            if each.tag == "template" or any(part.get("id") in kept for part in (each, *each.iter("primitive")))
-        )
-        copy.append(resources)
-    return copy
-
-
-def _status(status: _Element, kept: Container[str]) -> _Element:
-    """Copy the states of the nodes without the histories of other resources."""
-    copy = _without_content(status)
-    for state in status:
-        if state.tag != "node_state":
-            copy.append(deepcopy(state))
-            continue
-        node = _without_content(state)
-        for part in state:
-            if part.tag != "lrm":
-                node.append(deepcopy(part))
-                continue
-            lrm = _without_content(part)
-            for holder in part:
-                histories = _without_content(holder)
-                histories.extend(deepcopy(each) for each in holder if (each.get("id") or "").partition(":")[0] in kept)
-                lrm.append(histories)
-            node.append(lrm)
-        copy.append(node)
-    return copy
-
-
-def _without_content(element: _Element) -> _Element:
-    return Element(element.tag, {str(name): str(value) for name, value in element.attrib.items()})

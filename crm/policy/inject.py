@@ -145,9 +145,15 @@ def operation(cib: _Element, text: str, spec: OperationSpec, now: int) -> list[s
         raise InjectionError(f"Invalid resource name: {spec.resource}")
     state = node_state(cib, spec.node)
     history = _history(state, spec.resource, element)
-    name = str(history.get("id"))
     if spec.rc and not (spec.rc == _NOT_RUNNING and not spec.interval_ms):
         lines += count_failure(state, spec.resource, spec.task, spec.interval_ms, now)
+    add_result(history, spec, now)
+    return lines
+
+
+def add_result(history: _Element, spec: OperationSpec, now: int) -> None:
+    """Add the result of an operation to an `lrm_resource`."""
+    name = str(history.get("id"))
     call = max((parse_integer(e.get("call-id")) or 0 for e in history.iterchildren("lrm_rsc_op")), default=0) + 1
     # A history that was written by hand may lack `on_node`. Entries of different nodes then differ only in their time.
     nameless = len(history) > 0 and all(entry.get("on_node") is None for entry in history)
@@ -167,7 +173,6 @@ def operation(cib: _Element, text: str, spec: OperationSpec, now: int) -> list[s
         else:
             for attribute, value in values.items():  # the entry keeps its other attributes, such as digests
                 old.set(attribute, value)
-    return lines
 
 
 def _history(state: _Element, resource: str, definition: _Element) -> _Element:

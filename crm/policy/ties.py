@@ -12,10 +12,11 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 from crm.policy.agent_values.readers import Readers
-from crm.policy.model import ClusterState, NodeKind, Primitive
+from crm.policy.model import Clone, ClusterState, NodeKind, Primitive
 from crm.policy.related import meters
 
 if TYPE_CHECKING:
@@ -37,6 +38,11 @@ class Ties:
         self._both: _Graph = defaultdict(set)
         self._sources: _Graph = defaultdict(set)
         self._in_sets: _Graph = defaultdict(set)
+        self._needs: _Graph = defaultdict(set)
+        machines = sum(not node.is_guest for node in state.nodes)
+        clones = (top for top in state.resources if isinstance(top, Clone) and not (top.promotable or top.unique))
+        self._everywhere = frozenset(top.id for top in clones if top.clone_max >= machines)
+        """Clones with an instance for each node. Their dependents cannot move them, so no tie leads through them."""
         for number, element in enumerate(constraints.elements):
             self._read(element, f"constraint {number}")
         for meter, measured in meters(state.cib):
@@ -56,6 +62,8 @@ class Ties:
 
     def _read(self, constraint: _Element, point: str) -> None:
         members = [top for each in constraint.iter("resource_ref") for top in self._named(each.get("id"))]
+        for top in (*members, *self._named(constraint.get("rsc")), *self._named(constraint.get("then"))):
+            self._needs[top].add(point)
         if constraint.tag == "rsc_colocation":
             for top in (*members, *self._named(constraint.get("rsc")), *self._named(constraint.get("with-rsc"))):
                 self._link(self._both, point, top)
@@ -74,6 +82,7 @@ class Ties:
 
     def _join(self, point: str, tops: Iterable[str]) -> None:
         for top in tops:
+            self._needs[top].add(point)
             self._link(self._later, point, top)
             self._link(self._both, point, top)
 
@@ -92,26 +101,40 @@ class Ties:
         """Return a resource and those that orderings may restart with it."""
         return self._reached([name], self._later)
 
-    def around(self, name: str, fixed: frozenset[str] = frozenset()) -> frozenset[str]:
-        """Return the resources that constraints connect with one, but not through the `fixed` ones."""
-        return self._reached([name], self._both, fixed=fixed - {name} if name in fixed else fixed)
+    def moving_with(self, name: str) -> frozenset[str]:
+        """Return a resource and those that may move, stop or restart if it leaves its node."""
+        found = self._reached([name], self._both, ends=self._everywhere - {name})
+        clones = found & self._everywhere - {name}
+        if clones and not clones.isdisjoint(self._reached(found - clones, self._later)):
+            return self._reached([name], self._both)
+        return found - clones
 
     def deciding(self, names: Iterable[str]) -> frozenset[str]:
         """Return all resources that the policy engine needs to tell whether these can run."""
         if self._state.options.placement_strategy != "default":
             return frozenset(self._tops)
+        graphs = (self._both, self._sources, self._in_sets)
+        return self._reached(
+            [*names, *self._shared], *graphs, ends=self._everywhere, beyond=(self._needs, self._sources)
+        )
+
+    @cached_property
+    def _shared(self) -> list[str]:
+        """The fence devices, and the resources behind remote nodes and guests."""
         leaves = (rsc for rsc in self._state.all_resources if isinstance(rsc, Primitive))
-        devices = (rsc.outermost.id for rsc in leaves if rsc.standard == "stonith")
         remote = (node for node in self._state.nodes if node.kind is not NodeKind.BUNDLE)
         hosts = (node.connection.outermost.id for node in remote if node.connection is not None)
-        return self._reached([*names, *devices, *hosts], self._both, self._sources, self._in_sets)
+        return [*(rsc.outermost.id for rsc in leaves if rsc.standard == "stonith"), *hosts]
 
-    def _reached(self, names: Iterable[str], *graphs: _Graph, fixed: frozenset[str] = frozenset()) -> frozenset[str]:
+    def _reached(
+        self, names: Iterable[str], *graphs: _Graph, ends: frozenset[str] = frozenset(), beyond: Iterable[_Graph] = ()
+    ) -> frozenset[str]:
+        """Return the resources to which these graphs lead. From the `ends`, only the graphs `beyond` lead on."""
         found = set(names)
         todo = list(found)
         while todo:
             point = todo.pop()
-            new = [each for graph in graphs for each in graph.get(point, ()) if each not in found and each not in fixed]
-            found.update(new)
+            new = {each for graph in (beyond if point in ends else graphs) for each in graph.get(point, ())} - found
+            found |= new
             todo += new
         return frozenset(found & self._tops)

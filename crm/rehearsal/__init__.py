@@ -10,6 +10,8 @@ daemons decides which nodes have quorum. This package does not talk to a cluster
     votes      nodes that continue after a fault
     assumed    assumptions for a file without a cluster
     play       simulates a fault until the cluster is idle
+    together   simulates the failures of many resources in one forecast
+    reasons    why services stay down
     present    what is wrong before any fault
     outcome    effect on each service, and for how long
     run        simulates all faults, or all pairs, on all processors

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
@@ -40,6 +40,31 @@ class Outcome:
     effect: Effect
     away_ms: int | None = 0
     parts: tuple[str, ...] = ()
+
+
+GOES_ON: Final = Outcome(Effect.NONE)
+
+
+class Outcomes(Mapping[str, Outcome]):
+    """The effect of a fault on each service. Only the `affected` ones take memory: most faults hit a few of many."""
+
+    def __init__(self, services: Collection[str], affected: Mapping[str, Outcome]) -> None:
+        self._services = services
+        self.affected = affected
+
+    def __getitem__(self, service: str) -> Outcome:
+        if service not in self._services:
+            raise KeyError(service)
+        return self.affected.get(service, GOES_ON)
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._services)
+
+    def __len__(self) -> int:
+        return len(self._services)
+
+    def __repr__(self) -> str:
+        return f"Outcomes({dict(self.affected)})"
 
 
 def services(cib: _Element) -> dict[str, tuple[str, ...]]:
@@ -87,7 +112,11 @@ def _promoted(places: tuple[Place, ...]) -> set[str]:
 
 
 def all_outcomes(known: Mapping[str, tuple[str, ...]], before: Placement, after: Stage) -> dict[str, Outcome]:
-    """Return the effect on each service. It is down if it would be after the victory of either side of a split."""
+    """Return the effect on each service. After a split, it is the worse one of the two sides' victories."""
     found = {service: compare(parts, before, after) for service, parts in known.items()}
-    other = {} if after.rival is None else all_outcomes(known, before, after.rival)
-    return found | {service: each for service, each in other.items() if each.effect is Effect.DOWN}
+    other = found if after.rival is None else all_outcomes(known, before, after.rival)
+    return {service: max(each, other[service], key=_badness) for service, each in found.items()}
+
+
+def _badness(outcome: Outcome) -> tuple[int, int]:
+    return ORDER.index(outcome.effect), outcome.away_ms or 0

@@ -18,10 +18,13 @@ from crm.cib import slow_stops
 from crm.cib.settings import Reader
 from crm.policy import forecast, inject
 from crm.policy.actions.model import PSEUDO, Action
+from crm.policy.agent_values import doubts, effects
+from crm.policy.agent_values.doubts import Doubt
+from crm.policy.agent_values.readers import Readers
+from crm.policy.constraints.read import read_constraints
 from crm.policy.inject import OperationSpec
 from crm.policy.model import Bundle, ClusterState, Node, Primitive, Role
 from crm.policy.replicas import copies
-from crm.policy.schedule import Transition
 from crm.policy.state import unpack
 from crm.policy.values import base_name, truthy
 from crm.rehearsal.faults import Fault
@@ -106,6 +109,14 @@ class Stage:
     left_to_agents: tuple[str, ...] = ()
     """See `forecast.left_to_agents`."""
     dead_remotes: Names = frozenset()
+    unreachable: Names = frozenset()
+    """Hosts and disks that answer no more."""
+    doubts: tuple[Doubt, ...] = ()
+    """Attributes that the result depends on, and whose values are not known."""
+
+
+Waiting = tuple[Action, Sequence[Action]]
+"""An action, and those for which it waits."""
 
 
 def begin(cib: _Element, now: int, votes: Votes, without_watchdog: Names = frozenset()) -> tuple[Stage, ClusterState]:
@@ -122,14 +133,14 @@ def begin(cib: _Element, now: int, votes: Votes, without_watchdog: Names = froze
     return _settle(present, now, votes, Times(), 0)
 
 
-def play(stage: Stage, fault: Fault, now: int, votes: Votes, times: Times) -> Stage:
-    """Return the state after a fault. The given state is not changed."""
-    stage = replace(stage, touched=frozenset(), done_ms={}, rival=None, left_to_agents=())
+def play(stage: Stage, fault: Fault, now: int, votes: Votes, times: Times, tie_hosts: Names = frozenset()) -> Stage:
+    """Return the state after a fault. The given state is not changed. `tie_hosts`: the tie-breaker's hosts or disk."""
+    stage = anew(stage)
     if fault.kind == "resource":
         return _after_failure(stage, fault, now, votes, times)
     if fault.kind == "tie-breaker":
-        stage = replace(stage, tie_breaker=False, silent_for_all=stage.nodes == votes.ids.keys())
-        return _divided(stage, [stage.nodes], now, votes, times)
+        stage = replace(stage, silent_for_all=stage.nodes == votes.ids.keys())
+        return _without_tie_breaker(stage, tie_hosts, now, votes, times)
     if fault.kind == "node" and fault.what not in votes.ids:
         return _without_remote(stage, fault, now, votes, times)
     half = frozenset(fault.what.split(",")) & stage.nodes
@@ -137,6 +148,20 @@ def play(stage: Stage, fault: Fault, now: int, votes: Votes, times: Times) -> St
     if not half or (not others and fault.kind == "network"):
         return stage
     return _divided(stage, [others] if fault.kind == "node" else [others, half], now, votes, times)
+
+
+def anew(stage: Stage) -> Stage:
+    """Return a stage without the record of what has led to it."""
+    return replace(stage, touched=frozenset(), done_ms={}, rival=None, left_to_agents=(), doubts=())
+
+
+def _without_tie_breaker(stage: Stage, hosts: Names, now: int, votes: Votes, times: Times) -> Stage:
+    """Return the state after the loss of the tie-breaker. Agents that watch the same host or disk miss it, too."""
+    cib, state = deepcopy(stage.cib), unpack(stage.cib, now, masked=False)
+    effects.lose(cib, state, hosts)
+    unknown = tuple(doubts.after_loss(state, Readers(state, read_constraints(state)), hosts))
+    after = _divided(replace(stage, cib=cib, tie_breaker=False, unreachable=hosts), [stage.nodes], now, votes, times)
+    return replace(after, doubts=(*unknown, *after.doubts))
 
 
 def _after_failure(stage: Stage, fault: Fault, now: int, votes: Votes, times: Times) -> Stage:
@@ -150,6 +175,11 @@ def _after_failure(stage: Stage, fault: Fault, now: int, votes: Votes, times: Ti
     if node not in after.nodes and after.nodes and _has_quorum(stage.cib) and not _has_quorum(after.cib):
         # The fencing has cost the quorum. It may end before anything has started elsewhere, as after a death.
         return _divided(stage, [after.nodes], now, votes, times)
+    return unless_repaired(after, name, node)
+
+
+def unless_repaired(after: Stage, name: str, node: str) -> Stage:
+    """Return the stage without a resource that has failed on a node, if the cluster has done nothing about it."""
     if name in after.touched:
         return after
     # With `on-fail=ignore` the cluster takes the resource for active, but nobody has repaired it.
@@ -224,16 +254,15 @@ def fail(cib: _Element, spec: OperationSpec, now: int) -> None:
     Otherwise the failure would seem to belong to another definition of the resource.
     """
     inject.operation(cib, "", spec, now)
-    history = inject.node_state(cib, spec.node).iterfind("lrm/lrm_resources/lrm_resource/lrm_rsc_op")
-    entries = [
-        entry for entry in history if entry.get("operation_key", "").endswith(f"_{spec.task}_{spec.interval_ms}")
-    ]
-    names = {spec.resource, spec.resource.partition(":")[0]}
-    of_it = [
-        entry
-        for entry in entries
-        if entry.get("operation_key", "").removesuffix(f"_{spec.task}_{spec.interval_ms}") in names
-    ]
+    for history in inject.node_state(cib, spec.node).iterfind("lrm/lrm_resources/lrm_resource"):
+        if base_name(history.get("id", "")) == base_name(spec.resource):
+            keep_digest(history, spec)
+
+
+def keep_digest(history: _Element, spec: OperationSpec) -> None:
+    """Give a failure in a history the digest of the same operation's earlier result."""
+    keys = {f"{name}_{spec.task}_{spec.interval_ms}" for name in (spec.resource, base_name(spec.resource))}
+    of_it = [entry for entry in history.iterchildren("lrm_rsc_op") if entry.get("operation_key") in keys]
     digest = next((entry.get("op-digest") for entry in of_it if entry.get("op-digest")), None)
     for entry in of_it:
         if digest is not None and entry.get("op-digest") is None:
@@ -242,14 +271,23 @@ def fail(cib: _Element, spec: OperationSpec, now: int) -> None:
 
 def rest(cib: _Element, now: int, nodes: Names) -> Stage:
     """Return the state of the cluster when it is idle, if all fencing succeeds. Changes the given CIB."""
-    return _after(Stage(cib, nodes, {}), list(forecast.rounds(cib, now, masked=False)), Times(), 0)
+    played = list(forecast.rounds(cib, now, masked=False))
+    stage = Stage(cib, nodes, placement_of(played[-1].transition.state), restless=not played[-1].at_rest)
+    return timed(stage, [waiting(each) for each in played], Times(), 0)
 
 
 def _settle(stage: Stage, now: int, votes: Votes, times: Times, begun_ms: int) -> tuple[Stage, ClusterState]:
+    after, played = settle(stage, now, votes)
+    return timed(after, [waiting(each) for each in played], times, begun_ms), played[-1].transition.state
+
+
+def settle(stage: Stage, now: int, votes: Votes) -> tuple[Stage, list[forecast.Round]]:
     """Follow the forecast with the votes and the fence devices that are left. Changes the CIB of the stage."""
     unfenceable = stage.unfenced.union(fence_reach.beyond_reach(stage.cib, now, stage.nodes, stage.defects))
     played = []
-    for each in forecast.rounds(stage.cib, now, masked=False, unfenceable=unfenceable):
+    for each in forecast.rounds(
+        stage.cib, now, masked=False, unfenceable=unfenceable, lost=stage.unreachable, hopeful=False
+    ):
         played.append(each)
         left = frozenset(name for name in stage.nodes if inject.node_state(stage.cib, name).get("crmd") != "offline")
         if left != stage.nodes:  # A member that is fenced or shuts down takes its votes along.
@@ -259,36 +297,28 @@ def _settle(stage: Stage, now: int, votes: Votes, times: Times, begun_ms: int) -
     unfenced = frozenset(node.name for node in state.nodes if node.unclean) & unfenceable
     serving = {name: places if stage.nodes else () for name, places in placement_of(state, failed=False).items()}
     serving |= {data.name: () for data in copies.read(state) if data.is_starved}
-    return replace(_after(stage, played, times, begun_ms), placement=serving, unfenced=unfenced), state
+    unknown = tuple(each for each in doubts.of((one.transition, one.executed) for one in played) if not each.again)
+    return replace(stage, placement=serving, unfenced=unfenced, restless=not played[-1].at_rest, doubts=unknown), played
 
 
-def _after(stage: Stage, played: Sequence[forecast.Round], times: Times, clock: int) -> Stage:
-    touched: set[str] = set()
+def waiting(played: forecast.Round) -> list[Waiting]:
+    inputs = played.transition.inputs
+    return [(action, inputs[action.synapse] if action.synapse >= 0 else []) for action in played.executed]
+
+
+def timed(stage: Stage, rounds: Sequence[Sequence[Waiting]], times: Times, clock: int) -> Stage:
+    """Return the stage with the resources that these actions have touched, and with the time of the last action."""
     done: dict[str, int] = {}
-    for each in played:
-        clock = _follow(each.transition, each.executed, times, clock, touched, done)
-    return replace(
-        stage,
-        placement=placement_of(played[-1].transition.state),
-        restless=not played[-1].at_rest,
-        touched=frozenset(touched),
-        done_ms=done,
-        left_to_agents=forecast.left_to_agents(action for each in played for action in each.executed),
-    )
+    for actions in rounds:
+        clock = _follow(actions, times, clock, done)
+    started = forecast.left_to_agents(action for actions in rounds for action, _ in actions)
+    return replace(stage, touched=frozenset(done), done_ms=done, left_to_agents=started)
 
 
-def _follow(
-    transition: Transition,
-    executed: Sequence[Action],
-    times: Times,
-    clock: int,
-    touched: set[str],
-    done: dict[str, int],
-) -> int:
+def _follow(actions: Sequence[Waiting], times: Times, clock: int, done: dict[str, int]) -> int:
     """Record when each action ends if all start as early as possible. Return the end of the last one."""
     ends: dict[int, int] = {}
-    for action in executed:
-        firsts = transition.inputs[action.synapse] if action.synapse >= 0 else []
+    for action, firsts in actions:
         begin = max((ends.get(first.synapse, clock) for first in firsts), default=clock)
         ends[action.synapse] = end = begin + times.of(action)
         if (
@@ -296,7 +326,6 @@ def _follow(
             and not action.flags & PSEUDO
             and action.task in ("start", "stop", "promote", "demote", "migrate_to")
         ):
-            touched.add(action.rsc.config_id)
             done[action.rsc.config_id] = max(end, done.get(action.rsc.config_id, 0))
     return max(ends.values(), default=clock)
 

@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import re
 import time
 from dataclasses import replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from crm.rehearsal import assumed
 from crm.rehearsal.play import Times, recorded
@@ -13,6 +14,8 @@ from crm.rehearsal.votes import Votes
 from crm.verbs import fence_reach, quorum
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
     from lxml.etree import _Element
 
     from crm.verbs.target import Target
@@ -23,14 +26,24 @@ def of_cluster(target: Target, cib: _Element, *, double: bool = False) -> Questi
 
     `cib` may be a configuration that is not committed yet. This function changes it.
     """
-    standing, names = quorum.standing(quorum.messaging(target, "quorum"))
+    answer = quorum.messaging(target, "quorum")
+    standing, names = quorum.standing(answer)
     watchdogs = quorum.messaging(target, "watchdog")
     votes = Votes({name: number for number, name in names.items()}, standing, resets=bool(watchdogs["own"].get("open")))
     return replace(
         _question(cib, votes, double),
         tie_breaker=bool(standing.rules.tie_breaker),
+        tie_hosts=_tie_hosts(answer.get("evidence_detail") or {}),
         without_watchdog=fence_reach.without_watchdog(watchdogs, names.values()),
     )
+
+
+def _tie_hosts(detail: Mapping[str, Any]) -> frozenset[str]:
+    """Return the ping targets, the arbiter's host, or the quorum disk. `detail`: the tie-breaker's own status."""
+    address = str(detail.get("address") or "")
+    with_port = re.fullmatch(r"\[(.+)\](?::\d+)?|([^:]+):\d+", address)
+    arbiter = with_port[1] or with_port[2] if with_port else address
+    return frozenset(filter(None, (*(detail.get("targets") or ()), arbiter, detail.get("device"))))
 
 
 def with_deadtime(target: Target, question: Question) -> Question:
@@ -48,5 +61,6 @@ def of_file(cib: _Element, *, double: bool = False) -> Question:
 
 
 def _question(cib: _Element, votes: Votes, double: bool) -> Question:
-    awaited = assumed.agents_are_content(cib)
-    return Question(cib, int(time.time()), votes, Times(operations=recorded(cib)), double=double, awaited=awaited)
+    now = int(time.time())
+    awaited = assumed.agents_are_content(cib, now)
+    return Question(cib, now, votes, Times(operations=recorded(cib)), double=double, awaited=awaited)

@@ -3,25 +3,24 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ProcessPoolExecutor
-from dataclasses import dataclass, field, fields
+from dataclasses import dataclass, field, fields, replace
 from typing import Final
 
 from lxml import etree
 
 from crm.cib import xml
-from crm.policy.explain import Explanation
 from crm.policy.forecast import agent_decides
 from crm.policy.related import related
-from crm.policy.replicas import copies, postgresql
-from crm.policy.replicas.copies import Copies
 from crm.policy.schedule import without_collection
 from crm.policy.state import unpack
 from crm.rehearsal import faults, outcome, play, present
 from crm.rehearsal.faults import Fault, Unwatched
-from crm.rehearsal.outcome import Effect, Outcome
+from crm.rehearsal.outcome import Effect, Outcome, Outcomes
 from crm.rehearsal.play import Stage, Times
+from crm.rehearsal.reasons import why_down as why_down
+from crm.rehearsal.together import Together
 from crm.rehearsal.votes import Votes
 
 WORTH_A_POOL: Final = 40
@@ -41,6 +40,8 @@ class Question:
     """Members whose watchdog the others cannot rely on."""
     awaited: tuple[str, ...] = ()
     """Node attributes that the agents of new resources are assumed to set."""
+    tie_hosts: frozenset[str] = frozenset()
+    """The hosts or the disk of the tie-breaker."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,9 +55,18 @@ class Result:
     """Reasons why services stay down, after a single fault."""
     depends_on: tuple[str, ...] = ()
     """Sentences about what the cluster does not decide."""
+    uncertain: bool = False
+    """Whether the result depends on an attribute whose value is not known. `depends_on` names it."""
+
+    @property
+    def affected(self) -> Mapping[str, Outcome]:
+        """The outcomes of the services that do not simply go on."""
+        if isinstance(self.outcomes, Outcomes):
+            return self.outcomes.affected
+        return {service: each for service, each in self.outcomes.items() if each.effect is not Effect.NONE}
 
     def down(self) -> tuple[str, ...]:
-        return tuple(service for service, each in self.outcomes.items() if each.effect is Effect.DOWN)
+        return tuple(service for service, each in self.affected.items() if each.effect is Effect.DOWN)
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,7 +91,8 @@ class Rehearsal:
     @property
     def all_clear(self) -> bool:
         """Whether all services are known to survive each fault."""
-        return not (self.fails or self.unwatched or self.awaited or any(each.restless for each in self.results))
+        unknown = any(each.restless or each.uncertain for each in self.results)
+        return not (self.fails or self.unwatched or self.awaited or unknown)
 
     @property
     def notes(self) -> tuple[str, ...]:
@@ -104,21 +115,44 @@ class Rehearser:
         self.related = related(question.cib)
 
     def after(self, stage: Stage, fault: Fault) -> Stage:
-        return play.play(stage, fault, self.question.now, self.question.votes, self.question.times)
+        return play.play(
+            stage, fault, self.question.now, self.question.votes, self.question.times, self.question.tie_hosts
+        )
 
     def judge(self, given: tuple[Fault, ...], stage: Stage) -> Result:
-        outcomes = outcome.all_outcomes(self.services, self.start.placement, stage)
-        down = [each for each in outcomes.values() if each.effect is Effect.DOWN] if len(given) == 1 else []
-        parts = [part for each in down for part in each.parts[:1]]
-        sides = [stage] if stage.rival is None else [stage.rival, stage]
+        result = self._result(given, stage, self.services)
+        parts = _first_parts(result) if len(given) == 1 else []
         reasons: dict[str, str] = {}
-        for side in sides:
+        for side in [stage] if stage.rival is None else [stage.rival, stage]:
             lost = [
                 part for part in parts if outcome.compare((part,), self.start.placement, side).effect is Effect.DOWN
             ]
             reasons |= why_down(side, lost, self.question.now)
-        depends_on = [agent_decides(name) for side in sides for name in side.left_to_agents]
-        return Result(given, outcomes, stage.restless, reasons, (*depends_on, *([RACE] if stage.rival else [])))
+        return replace(result, reasons=reasons)
+
+    def _result(self, given: tuple[Fault, ...], stage: Stage, services: Mapping[str, tuple[str, ...]]) -> Result:
+        """Return the result without reasons. Only these `services` can be affected."""
+        outcomes = outcome.all_outcomes(services, self.start.placement, stage)
+        affected = {service: each for service, each in outcomes.items() if each.effect is not Effect.NONE}
+        sides = [stage] if stage.rival is None else [stage.rival, stage]
+        doubts = list(dict.fromkeys(str(each) for side in sides for each in side.doubts))
+        scores = [agent_decides(name) for side in sides for name in side.left_to_agents]
+        depends_on = (*scores, *doubts, *([RACE] if stage.rival else []))
+        return Result(given, Outcomes(self.services, affected), stage.restless, {}, depends_on, bool(doubts))
+
+    def at_once(self) -> Iterator[Result]:
+        """Yield the results of those single faults that can share their forecast with others."""
+        question, places = self.question, {service: place for place, service in enumerate(self.services)}
+        if sum(fault.kind == "resource" for fault in self.faults) < 2:
+            return
+        for batch in Together(self.start, question.now, question.votes, question.times).play(self.faults):
+            results = []
+            for failure, stage in batch:
+                names = sorted((name for name in failure.region if name in places), key=places.__getitem__)
+                results.append(self._result((failure.fault,), stage, {name: self.services[name] for name in names}))
+            lost = [part for each in results for part in _first_parts(each)]
+            reasons = why_down(batch[0][1], lost, question.now) if lost else {}
+            yield from (replace(each, reasons={part: reasons[part] for part in _first_parts(each)}) for each in results)
 
     def from_first(self, number: int) -> list[Result]:
         """Return the result of a fault alone. If pairs are wanted, add its results with each later fault."""
@@ -150,43 +184,9 @@ class Rehearser:
         return True
 
 
-def why_down(stage: Stage, parts: Sequence[str], now: int) -> dict[str, str]:
-    """Return why each part is down: the constraints that leave it no node, else the policy engine's first reason."""
-    if not parts:
-        return {}
-    if not stage.nodes:
-        return dict.fromkeys(parts, "no member is left: a node without quorum may be reset or fenced, too")
-    explanation = Explanation.of(stage.cib, now)
-    found = {}
-    for part in parts:
-        rsc = explanation.resource(part)
-        if held := sorted({node.name for node in rsc.active_nodes} & stage.unfenced):
-            found[part] = f"{part} may still run on {held[0]}, and no device can fence {held[0]}"
-            continue
-        if not explanation.state.quorate and explanation.state.options.no_quorum_policy != "ignore":
-            found[part] = f"the rest of the cluster ({', '.join(sorted(stage.nodes))}) has no quorum"
-            continue
-        if any(leaf.failure_ignored or (leaf.failed and not leaf.managed) for leaf in rsc.leaves()):
-            found[part] = f"the cluster does not recover {part} after a failure (on-fail)"
-            continue
-        own = (data for data in copies.read(explanation.state, rsc.outermost) if data.name == part)
-        if reason := "".join(map(_lack_of_copies, own)):
-            found[part] = reason
-            continue
-        conflict = explanation.conflict(rsc)
-        sentences = conflict.sentences if conflict is not None else explanation.why_stopped(rsc)
-        found[part] = sentences[0].partition("; without any")[0]
-    return found
-
-
-def _lack_of_copies(data: Copies) -> str:
-    """Return why replicated data serve nobody although an instance runs; empty if the copies are not the reason."""
-    if data.is_starved:
-        return f"{data.name} has no standby: {postgresql.STARVED}"
-    readings = {node.name: data.on(node) for node in data.standbys}
-    if data.primaries or not readings or not all(each.may_catch_up for each in readings.values()):
-        return ""
-    return f"no copy of {data.name} can be promoted: " + "; ".join(f"{n} {each.text}" for n, each in readings.items())
+def _first_parts(result: Result) -> list[str]:
+    """Return the first part that is down of each service. The others wait for it."""
+    return [part for each in result.affected.values() if each.effect is Effect.DOWN for part in each.parts[:1]]
 
 
 def rehearse(question: Question, progress: Callable[[int, int], None] = lambda done, of: None) -> Rehearsal:
@@ -207,7 +207,9 @@ def rehearse(question: Question, progress: Callable[[int, int], None] = lambda d
         idle=tuple(service for service in whole.services if service not in running),
         down_now=present.services_down(unpack(question.cib, question.now, masked=False), whole.state),
         handicaps=tuple(present.handicaps(whole.state, whole.start, question.votes)),
-        awaited=question.awaited,
+        awaited=tuple(
+            dict.fromkeys((*question.awaited, *(each.attribute for each in whole.start.doubts if each.known)))
+        ),
     )
 
 
@@ -227,7 +229,12 @@ def _work(number: int) -> list[Result]:
 def _all(question: Question, whole: Rehearser) -> Iterator[list[Result]]:
     count = len(whole.faults)
     processors = len(os.sched_getaffinity(0))
-    if not question.double or count < WORTH_A_POOL or processors < 2:
+    if not question.double:
+        with without_collection():
+            known = {each.faults[0]: [each] for each in whole.at_once()}
+        yield from (known.get(fault) or whole.from_first(number) for number, fault in enumerate(whole.faults))
+        return
+    if count < WORTH_A_POOL or processors < 2:
         yield from (whole.from_first(number) for number in range(count))
         return
     rest = tuple(getattr(question, each.name) for each in fields(question)[1:])

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections import Counter
+from copy import deepcopy
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
@@ -11,6 +12,7 @@ from lxml import etree
 
 from crm.policy.model import Primitive
 from crm.policy.reasons.words import listed
+from crm.policy.simulate import StatusSection
 from crm.policy.state import unpack
 
 if TYPE_CHECKING:
@@ -27,6 +29,8 @@ class Unprotected:
 
     running: tuple[str, ...] = ()
     down: tuple[str, ...] = ()
+    failing_over: tuple[str, ...] = ()
+    """Services on a node in maintenance. They are still recovered after the loss of that node."""
 
     def __str__(self) -> str:
         found = []
@@ -35,6 +39,12 @@ class Unprotected:
             found.append(
                 f"The cluster stops protecting {listed(self.running, _MAX_NAMED)}: if {it} or its node fails, "
                 f"it stays down."
+            )
+        if self.failing_over:
+            it = "it" if len(self.failing_over) == 1 else "one of them"
+            found.append(
+                f"The cluster stops protecting {listed(self.failing_over, _MAX_NAMED)}: if {it} fails, it stays down. "
+                f"It starts elsewhere only if its node fails."
             )
         if self.down:
             found.append(f"{listed(self.down, _MAX_NAMED)} failed and would not be recovered.")
@@ -52,7 +62,22 @@ def lost(base: etree._Element, root: etree._Element) -> Unprotected:
         cared.pop(leaf.id, None)
     running = dict.fromkeys(leaf.top.id for leaf in cared.values() if not _is_lost(leaf))
     down = dict.fromkeys(leaf.top.id for leaf in cared.values() if _is_lost(leaf))
-    return Unprotected(tuple(name for name in running if name not in down), tuple(down))
+    left = [name for name in running if name not in down]
+    moving = _failing_over(root, now_s) if left else set()
+    return Unprotected(
+        tuple(name for name in left if name not in moving), tuple(down), tuple(name for name in left if name in moving)
+    )
+
+
+def _failing_over(cib: etree._Element, now_s: int) -> set[str]:
+    """Return the services that the cluster manages again after the loss of the nodes in maintenance."""
+    resting = [node for node in unpack(cib, now_s).nodes if node.maintenance and node.online]
+    if not resting:
+        return set()
+    lost = deepcopy(cib)
+    for node in resting:
+        StatusSection(lost, now_s).fence(node.name, node.id)
+    return {top.id for top in unpack(lost, now_s).resources if all(leaf.managed for leaf in top.leaves())}
 
 
 def _settings(cib: etree._Element) -> Counter[bytes]:

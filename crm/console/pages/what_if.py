@@ -85,15 +85,16 @@ def worsened(before: Rehearsal, then: Rehearsal) -> dict[tuple[tuple[Fault, ...]
 
     Faults and services that only one of them has are left out.
     """
-    known = {(each.faults, name): outcome.effect for each in before.results for name, outcome in each.outcomes.items()}
+    known = {each.faults: each.outcomes for each in before.results}
     return {
-        (each.faults, name): known[each.faults, name]
+        (each.faults, name): earlier.effect
         for each in then.results
-        for name, outcome in each.outcomes.items()
-        if (each.faults, name) in known and ORDER.index(outcome.effect) > ORDER.index(known[each.faults, name])
+        for name, outcome in each.affected.items()
+        if (earlier := known.get(each.faults, {}).get(name))
+        and ORDER.index(outcome.effect) > ORDER.index(earlier.effect)
     }
 
 
 def worst(result: Result) -> Effect:
     """Return the worst effect of a fault."""
-    return max((outcome.effect for outcome in result.outcomes.values()), key=ORDER.index, default=ORDER[0])
+    return max((outcome.effect for outcome in result.affected.values()), key=ORDER.index, default=ORDER[0])

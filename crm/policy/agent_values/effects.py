@@ -93,7 +93,7 @@ class Effects:
     def _measure(self, state: ClusterState, rsc: Primitive, node: Node, readers: Readers, values: _Values) -> None:
         for setting in setters.of(state, rsc, node):
             key, value = (node, setting.name), self._expected(setting, rsc, node)
-            if value is None and (not self._hopeful or not readers.of(setting.name)):
+            if value is None and not readers.of(setting.name):
                 continue
             # The stop of a restart aborts the transition, so the cluster decides once without the value.
             gap = key in values and not setting.dampened and readers.of(setting.name)
@@ -108,9 +108,8 @@ class Effects:
         return setting.without(self._lost, setting.good)
 
 
-def lose(cib: _Element, now: int, lost: Collection[str]) -> None:
+def lose(cib: _Element, state: ClusterState, lost: Collection[str]) -> None:
     """Write what the running agents measure when these hosts or disks answer no more."""
-    state = unpack(cib, now, masked=False)
     values: _Values = {
         (node, setting.name): setting.without(lost, node.attributes.get(setting.name))
         for rsc in state.all_resources
@@ -120,7 +119,7 @@ def lose(cib: _Element, now: int, lost: Collection[str]) -> None:
         for setting in setters.of(state, rsc, node)
         if setting.name in node.attributes and any(part in lost for part in setting.subject)
     }
-    _write(cib, now, values)
+    _write(cib, state.now, values)
 
 
 def _hoped_for(

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from functools import cached_property
 from typing import TYPE_CHECKING, Final, cast
 
@@ -33,6 +33,11 @@ class Readers:
     def of(self, name: str) -> frozenset[str]:
         """Return the ids of the top-level resources that depend on an attribute."""
         return frozenset(self._by_name.get(name, ())) | (self._by_health if name.startswith(HEALTH) else frozenset())
+
+    @property
+    def names(self) -> Collection[str]:
+        """The attributes that rules and colocations read."""
+        return self._by_name.keys()
 
     @cached_property
     def unexplained(self) -> tuple[str, ...]:

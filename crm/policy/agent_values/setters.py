@@ -159,7 +159,7 @@ def known(state: ClusterState) -> Iterator[tuple[Primitive, Setting]]:
     """Yield each known attribute with each instance that sets it. Parameters may differ between nodes."""
     for rsc in state.all_resources:
         if isinstance(rsc, Primitive) and is_known(rsc):
-            found = dict.fromkeys(each for node in state.nodes or [None] for each in of(state, rsc, node))
+            found = dict.fromkeys(each for node in state.nodes or (None,) for each in of(state, rsc, node))
             yield from ((rsc, each) for each in found)
 
 

@@ -21,7 +21,7 @@ def describe(rehearsal: Rehearsal, *, everything: bool = False) -> Iterator[str]
     """
     singles = [result for result in rehearsal.results if len(result.faults) == 1]
     shown = sorted(
-        (result for result in singles if everything or worst(result) not in HARMLESS),
+        (result for result in singles if everything or result.uncertain or worst(result) not in HARMLESS),
         key=lambda result: -ORDER.index(worst(result)),
     )
     rows = [("FAULT", "SERVICES", "AWAY")]
@@ -31,8 +31,9 @@ def describe(rehearsal: Rehearsal, *, everything: bool = False) -> Iterator[str]
         yield from (f"{fault:<{widths[0]}}  {time:>{widths[1]}}  {what}" for fault, what, time in rows)
         yield ""
     down = [result for result in singles if result.down()]
+    limit = ", as far as is known" if any(result.uncertain for result in singles) else ""
     which = "another" if rehearsal.down_now else "a"
-    yield f"{len(singles)} single faults: {_count(len(down), 'leaves', 'leave')} {which} service down"
+    yield f"{len(singles)} single faults: {_count(len(down), 'leaves', 'leave')} {which} service down{limit}"
     yield from dict.fromkeys(f"  {reason.rstrip(':')}" for result in down for reason in result.reasons.values())
     pairs = [result for result in rehearsal.results if len(result.faults) == 2]
     if pairs:
@@ -59,21 +60,21 @@ def _count(number: int, one: str, many: str) -> str:
 
 
 def worst(result: Result) -> Effect:
-    return max((outcome.effect for outcome in result.outcomes.values()), key=ORDER.index, default=Effect.NONE)
+    return max((outcome.effect for outcome in result.affected.values()), key=ORDER.index, default=Effect.NONE)
 
 
 def _services(result: Result) -> str:
     """Return the affected services by effect, with the worst effect first: "DOWN: db; moved: web, mail"."""
     by_effect: dict[Effect, list[str]] = {}
-    for service, outcome in result.outcomes.items():
-        if outcome.effect is not Effect.NONE:
-            by_effect.setdefault(outcome.effect, []).append(service)
-    return "; ".join(f"{effect}: {', '.join(by_effect[effect])}" for effect in reversed(ORDER) if effect in by_effect)
+    for service, outcome in result.affected.items():
+        by_effect.setdefault(outcome.effect, []).append(service)
+    found = [f"{effect}: {', '.join(by_effect[effect])}" for effect in reversed(ORDER) if effect in by_effect]
+    return "; ".join((*found, *(["some effects are not known"] if result.uncertain else [])))
 
 
 def away(result: Result) -> str:
     """Return the longest time that a service is away, except services that do not come back. Empty if there is none."""
-    longest = max((outcome.away_ms or 0 for outcome in result.outcomes.values()), default=0)
+    longest = max((outcome.away_ms or 0 for outcome in result.affected.values()), default=0)
     return seconds(longest) if longest else ""
 
 

@@ -2,22 +2,31 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 from lxml import etree
 from test_causes import MANY, POWER, settled
 from test_fence_reach import edited, site
-from test_rehearsal import NOW
+from test_rehearsal import NOW, single
 
 from crm.commands import nodes, resources
 from crm.commands.costs import Kind
 from crm.commands.review import Review, review
 from crm.editing.review import following
 from crm.policy.simulate import StatusSection
+from crm.rehearsal.outcome import Effect
+from crm.rehearsal.question import of_file
+from crm.rehearsal.run import Rehearsal, rehearse
+from crm.rehearsal.votes import Votes
 from crm.shell.commandline.tree import run as crm
+from crm.shell.pages.rehearsal import describe
+from crm.verbs import protection
 from crm.verbs.documents import DocumentTarget
 from crm.why.answer import answer
+from messaging import forecast
+from messaging.quorum import Rules
 
 WATCHED = "op monitor interval=10s"
 VIP = f"primitive vip ocf:vigil:Dummy {WATCHED}"
@@ -153,3 +162,69 @@ def test_an_unknown_agent_is_assumed_to_satisfy_the_rule() -> None:
     sensors = f"primitive sensor {UNKNOWN}\nclone sensors sensor"
     cib = site("a b", POWER, VIP, sensors, "location net vip rule -inf: link ne up or not_defined link")
     assert {pair.get("value") for pair in cib.iterfind("status//nvpair[@name='link']")} == {"up"}
+
+
+def with_tie_breaker(cib: etree._Element, host: str) -> Rehearsal:
+    votes = Votes({"a": 1, "b": 2}, forecast.whole({1: 1, 2: 1}, 2, Rules(tie_breaker="ping", tie_shared=True)))
+    return rehearse(replace(of_file(cib), votes=votes, tie_breaker=True, tie_hosts=frozenset((host,))))
+
+
+@pytest.mark.parametrize(
+    ("name", "agent", "host", "down", "uncertain"),
+    [
+        ("pingd", "", "10.0.0.1", ("vip",), False),
+        ("pingd", "", "10.0.0.9", (), False),
+        ("pingd", "", "router", (), True),
+        ("gateway", "", "10.0.0.1", (), False),
+        ("check", 'ocf:vigil:Check params command="ping -c1 10.0.0.1"', "10.0.0.1", (), True),
+        ("check", 'ocf:vigil:Check params command="ping -c1 10.0.0.11"', "10.0.0.1", (), False),
+    ],
+)
+def test_agents_miss_the_tie_breaker_too(
+    name: str, agent: str, host: str, down: tuple[str, ...], uncertain: bool
+) -> None:
+    found = with_tie_breaker(measured(name, agent), host)
+    result = single(found, "the tie-breaker is lost")
+    assert (result.down(), result.uncertain) == (down, uncertain)
+    assert found.all_clear is not (bool(down) or uncertain)
+
+
+@pytest.mark.parametrize(("name", "disturbed"), [("pingd", False), ("check", True)])
+def test_only_a_dampened_attribute_outlasts_the_restart_of_its_agent(name: str, disturbed: bool) -> None:
+    cib = measured(name, "", "location home vip 500: a", "location first sensors 1: a")
+    node = "a" if "sensor:0 fails on a" in {str(each.faults[0]) for each in rehearse(of_file(cib)).results} else "b"
+    found = rehearse(of_file(settled(cib, f"location home vip 500: {node}")))
+    assert (single(found, f"sensor:0 fails on {node}").outcomes["vip"].effect is not Effect.NONE) is disturbed
+    assert found.all_clear
+
+
+def test_a_rehearsal_gives_no_all_clear_for_the_attribute_of_an_unknown_agent() -> None:
+    found = rehearse(of_file(measured("quality", UNKNOWN)))
+    text = "\n".join(describe(found))
+    assert not found.fails
+    assert not found.all_clear
+    assert "none leaves a service down, as far as is known" in text
+    assert "vip depends on the attribute quality" in text
+
+
+def test_a_file_keeps_its_ping_rule_and_names_the_assumption() -> None:
+    cib = measured()
+    del cib.findall("status")[0][:]
+    found = with_tie_breaker(cib, "10.0.0.1")
+    assert (found.awaited, single(found, "the tie-breaker is lost").down()) == (("pingd",), ("vip",))
+
+
+@pytest.mark.parametrize("home", "ab")
+def test_a_split_shows_the_move_that_either_winner_causes(home: str) -> None:
+    found = rehearse(of_file(site("a b", POWER, VIP, f"location home vip 500: {home}")))
+    assert single(found, "a cut off from the others").outcomes["vip"].effect is Effect.MOVED
+
+
+@pytest.mark.parametrize(
+    ("setting", "moves"), [("node a attributes maintenance=true", True), ("property maintenance-mode=true", False)]
+)
+def test_the_warning_about_maintenance_agrees_with_the_rehearsal(setting: str, moves: bool) -> None:
+    cib = site("a b", POWER, VIP, "location home vip 500: a")
+    then = edited(cib, setting)
+    assert ("It starts elsewhere only if its node fails" in str(protection.lost(cib, then))) is moves
+    assert (single(rehearse(of_file(then)), "node a dies").outcomes["vip"].effect is Effect.MOVED) is moves
