@@ -5,9 +5,10 @@ Theory of operation. `perform` runs one action and returns the exit code:
     start     success if the service already runs; else the author's `start`, and success when `monitor` finds
               it running
     stop      success if it is already stopped, and also if parameters are wrong: nothing can have been started
-              with them
+              with them. It never succeeds while a process of `Daemon` lives
     promote   and `demote`: the same with the role
-    monitor   the state from the author's method; if a program is missing, nothing runs
+    monitor   the state from the author's method; if a program is missing, nothing runs. A service is not stopped
+              but failed while a process of `Daemon` lives, because a process that hangs does not answer either
 
 An `AgentFailure` from these methods determines the exit code. Any other exception gives 1, with the line where it
 happened. So every failure has a reason.
@@ -18,9 +19,11 @@ from __future__ import annotations
 import os
 import sys
 import time
+from contextlib import suppress
 from typing import Final
 
 from agents.sdk.agent import ACTIONS, Agent
+from agents.sdk.daemon import TERM_SHARE, living
 from agents.sdk.errors import AgentFailure, Misconfigured, NotInstalled
 from agents.sdk.state import State
 
@@ -69,29 +72,61 @@ class _Performance:
         except Misconfigured as error:
             if action == "stop":
                 agent.log(f"nothing can run with these parameters: {error}", "WARNING")
-                return OK
+                if living(agent):  # What `validate` checks has changed since the start.
+                    with suppress(Misconfigured):
+                        agent.stop()
+                return self._end_processes()
             raise
         except NotInstalled:
             if action not in ("stop", "monitor", "status"):
                 raise
             if agent.monitor() is State.STOPPED:
                 if action == "stop":
-                    return OK
+                    return self._end_processes()
+                self._refuse_leftovers()
                 raise
         match action:
             case "validate-all":
                 return OK
             case "monitor" | "status":
-                return int(agent.monitor())
+                return self._monitor()
             case "start":
                 return self._start()
             case "stop":
-                return self._reach("stop", State.STOPPED)
+                return self._stop()
             case "promote":
                 return self._reach("promote", State.PROMOTED)
             case "demote":
                 return self._reach("demote", State.RUNNING)
         getattr(agent, method)()
+        return OK
+
+    def _monitor(self) -> int:
+        state = self._agent.monitor()
+        if state is State.STOPPED:
+            self._refuse_leftovers()
+        return int(state)
+
+    def _refuse_leftovers(self) -> None:
+        """Raise AgentFailure if a service that the author's monitor calls stopped still has processes."""
+        if left := living(self._agent):
+            raise AgentFailure(f"the service does not answer, but its processes are still there ({left[0].path})")
+
+    def _stop(self) -> int:
+        """Stop the service, and end the processes that the author's monitor does not see."""
+        if self._look()[0] is not State.STOPPED:
+            self._agent.stop()
+            self._await("stop", State.STOPPED)
+        elif living(self._agent):
+            try:
+                self._agent.stop()
+            except Exception as error:  # The author's stop may ask the service, which does not answer.
+                self._agent.log(f"stop has failed, so the processes are ended: {error}", "WARNING")
+        return self._end_processes()
+
+    def _end_processes(self) -> int:
+        for each in living(self._agent):
+            each.stop(within_s=max(0.0, self._deadline - time.monotonic()) * TERM_SHARE)
         return OK
 
     def _start(self) -> int:
@@ -108,6 +143,9 @@ class _Performance:
         if _fits(self._look()[0], wanted):
             return OK
         getattr(self._agent, method)()
+        return self._await(method, wanted)
+
+    def _await(self, method: str, wanted: State) -> int:
         while True:
             state, problem = self._look()
             if _fits(state, wanted):

@@ -26,7 +26,9 @@ from agents.sdk.state import State
 if TYPE_CHECKING:
     from agents.sdk.agent import Agent
 
+DEFAULT_NAME: Final = "pid"
 LOOK_S: Final = 0.05
+_NOTE_BYTES: Final = 64
 _SESSION, _STARTED = 3, 19
 """Indices of the session and the start time in /proc/PID/stat, if the state has index 0."""
 TERM_SHARE: Final = 0.6
@@ -36,7 +38,7 @@ TERM_SHARE: Final = 0.6
 class Daemon:
     """Background process of `agent`. `name` distinguishes several processes of one agent."""
 
-    def __init__(self, agent: Agent, name: str = "pid") -> None:
+    def __init__(self, agent: Agent, name: str = DEFAULT_NAME) -> None:
         self._agent = agent
         self.path: Path = agent.file(name)
 
@@ -45,6 +47,11 @@ class Daemon:
         """Process id, or None if it does not run."""
         pid, began = self._noted()
         return pid if pid and _began(pid) == began else None
+
+    @property
+    def has_processes(self) -> bool:
+        """True while the program, or a process that it has started, still runs."""
+        return self.pid is not None or bool(self._left())
 
     def state(self) -> State:
         """Return whether the program runs. It has failed if only processes that it had started still run."""
@@ -84,7 +91,7 @@ class Daemon:
         Its output goes to `output`. By default it is discarded.
         """
         words = [str(word) for word in command]
-        if self.pid is None and self._left():
+        if self._left():
             self.stop()
         try:
             log = os.open(output or os.devnull, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o640)
@@ -137,13 +144,17 @@ class Daemon:
             os.kill(pid, number)
         return True
 
-    def stop(self, number: signal.Signals = signal.SIGTERM) -> None:
-        """End the process and everything that it started in its session. If it takes too long, SIGKILL follows."""
+    def stop(self, number: signal.Signals = signal.SIGTERM, *, within_s: float | None = None) -> None:
+        """End the process and everything that it started in its session.
+
+        SIGKILL follows after `within_s`, by default after a part of the action's timeout.
+        """
         pid = self.pid
-        deadline = time.monotonic() + self._agent.timeout_s * TERM_SHARE
+        deadline = time.monotonic() + (self._agent.timeout_s * TERM_SHARE if within_s is None else within_s)
         if pid is not None:
             with suppress(ProcessLookupError):
                 os.kill(pid, number)
+                os.killpg(pid, signal.SIGCONT)  # A process that was frozen handles no signal.
             while self.pid == pid and time.monotonic() < deadline:
                 time.sleep(LOOK_S)
             if self.pid == pid:
@@ -154,6 +165,25 @@ class Daemon:
                     os.kill(each, signal.SIGKILL)
             time.sleep(LOOK_S)
         self.path.unlink(missing_ok=True)
+
+
+def living(agent: Agent) -> list[Daemon]:
+    """Return the background processes of a resource that have not ended."""
+    found = [each for each in [Daemon(agent)] if each.has_processes]
+    prefix = agent.file("")
+    with suppress(OSError):
+        for path in sorted(prefix.parent.iterdir()):
+            name = path.name.removeprefix(prefix.name)
+            # A name with a dot may belong to another resource, whose id continues with that dot.
+            if name != path.name and name != DEFAULT_NAME and "." not in name and _is_note(path):
+                found += [each for each in [Daemon(agent, name)] if each.pid]
+    return found
+
+
+def _is_note(path: Path) -> bool:
+    with suppress(OSError):
+        return path.is_file() and path.stat().st_size <= _NOTE_BYTES
+    return False
 
 
 def _note(file: int) -> None:

@@ -17,8 +17,10 @@ import contextlib
 import ctypes
 import os
 import signal
+import subprocess
+import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Final, Self
@@ -68,6 +70,8 @@ class Bench:
     """Meta-attributes for every action."""
     hung: bool = False
     """True if the last run was ended because it did nothing."""
+    polled: bool = False
+    """True if the last run has started new processes in the second half of its time."""
 
     def __post_init__(self) -> None:
         ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
@@ -102,9 +106,12 @@ class Bench:
         timeout_ms: int = 0,
         kill_after_s: float = 0.0,
         level: str = "",
+        patient: bool = False,
     ) -> OperationResult:
-        """Run one action. `kill_after_s`: kill its processes after this time, as the kernel does without
-        free memory.
+        """Run one action.
+
+        `kill_after_s`: kill its processes after this time, as the kernel does without free memory. `patient`: the
+        action has a reason to wait, so only its timeout ends it.
         """
         environment = {"VIGIL_WORKBENCH": str(self.folder)}
         timeout_ms = timeout_ms or self.timeouts_ms.get(action, USUAL_TIMEOUT_MS)
@@ -122,23 +129,32 @@ class Bench:
             if not running.done():
                 self.end_all()  # Everything that the action started is ended with it.
             return await running
-        return await self._watch(running, self.processes())
+        return await self._watch(running, self.processes(), 0.0 if patient else self.patience_s)
 
-    async def _watch(self, running: asyncio.Future[OperationResult], before: frozenset[int]) -> OperationResult:
+    async def _watch(
+        self, running: asyncio.Future[OperationResult], before: frozenset[int], patience_s: float
+    ) -> OperationResult:
         seen: list[tuple[float, Life]] = []
+        known = set(before)
+        started = newest = time.monotonic()
         while not running.done():
             await asyncio.wait((running,), timeout=SAMPLE_S)
             now = time.monotonic()
-            seen.append((now, self._life(before)))
-            while seen[0][0] < now - self.patience_s - SAMPLE_S:
+            own = self.processes() - before
+            if own - known:
+                known |= own
+                newest = now
+            self.polled = newest - started > now - newest
+            seen.append((now, _life(own)))
+            while seen[0][0] < now - patience_s - SAMPLE_S:
                 seen.pop(0)
             began, first = seen[0]
-            if self.patience_s and now - began >= self.patience_s and _does_nothing(now - began, first, seen[-1][1]):
+            if patience_s and now - began >= patience_s and _does_nothing(now - began, first, seen[-1][1]):
                 self.hung = True
                 running.cancel()
                 with contextlib.suppress(asyncio.CancelledError):
                     await running
-                reason = f"it did nothing for {self.patience_s:g} s and was ended"
+                reason = f"it did nothing for {patience_s:g} s and was ended"
                 return OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.TIMEOUT, reason)
         return await running
 
@@ -169,7 +185,7 @@ class Bench:
         own, parents = set(), {}
         for pid in self.processes():
             with contextlib.suppress(OSError):
-                words = Path(f"/proc/{pid}/cmdline").read_bytes().decode(errors="replace").split("\0")
+                words = self.command_line(pid)
                 parents[pid] = int(_fields(pid)[1])
                 if any(word.endswith(f"/{self.agent.provider}/{self.agent.type}") for word in words[:3]):
                     own.add(pid)
@@ -184,12 +200,35 @@ class Bench:
 
     def names(self, pids: frozenset[int]) -> str:
         """Return the ids and command lines of processes, for people."""
-        found = []
-        for pid in sorted(pids):
-            with contextlib.suppress(OSError):
-                words = Path(f"/proc/{pid}/cmdline").read_bytes().decode(errors="replace").split("\0")
-                found.append(f"{pid} ({' '.join(words).strip()[:80]})")
-        return ", ".join(found)
+        lines = ((pid, self.command_line(pid)) for pid in sorted(pids))
+        return ", ".join(f"{pid} ({' '.join(words).strip()[:80]})" for pid, words in lines if words)
+
+    def command_line(self, pid: int) -> list[str]:
+        """Return the words with which a process was started; none if it has ended."""
+        try:
+            return Path(f"/proc/{pid}/cmdline").read_bytes().decode(errors="replace").split("\0")
+        except OSError:
+            return []
+
+    def freeze(self, pids: frozenset[int]) -> None:
+        """Let processes of the service hang. They still exist, and react to no signal but SIGKILL and SIGCONT."""
+        for pid in pids & self.processes():
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGSTOP)
+
+    @contextlib.contextmanager
+    def bystander(self) -> Iterator[subprocess.Popen[bytes]]:
+        """Provide a process that has nothing to do with the service. It is reaped as soon as it ends."""
+        with subprocess.Popen(["cat"], stdin=subprocess.PIPE, start_new_session=True) as process:
+            strangers, self._strangers = self._strangers, self._strangers | {process.pid}
+            reaper = threading.Thread(target=process.wait)  # `kill -0` of an agent would still find a zombie
+            reaper.start()
+            try:
+                yield process
+            finally:
+                process.kill()
+                reaper.join()
+                self._strangers = strangers
 
     def end_all(self) -> None:
         """Kill all processes that actions have left running."""
@@ -209,16 +248,17 @@ class Bench:
         """Return the files in the folder for the agents' state."""
         return frozenset(str(path.relative_to(self.rsctmp)) for path in self.rsctmp.rglob("*") if not path.is_dir())
 
-    def _life(self, before: frozenset[int]) -> Life:
-        cpu, calls = 0, 0
-        for pid in self.processes() - before:
-            with contextlib.suppress(OSError, ValueError):
-                fields = _fields(pid)
-                # This includes the time of children that the process has waited for.
-                cpu += sum(int(each) for each in fields[11:15])
-                counted = dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())
-                calls += int(counted["syscr"]) + int(counted["syscw"])
-        return Life(cpu / _TICKS, calls)
+
+def _life(pids: frozenset[int]) -> Life:
+    cpu, calls = 0, 0
+    for pid in pids:
+        with contextlib.suppress(OSError, ValueError):
+            fields = _fields(pid)
+            # This includes the time of children that the process has waited for.
+            cpu += sum(int(each) for each in fields[11:15])
+            counted = dict(line.split(": ") for line in Path(f"/proc/{pid}/io").read_text().splitlines())
+            calls += int(counted["syscr"]) + int(counted["syscw"])
+    return Life(cpu / _TICKS, calls)
 
 
 def _does_nothing(span_s: float, first: Life, last: Life) -> bool:

@@ -1,7 +1,7 @@
 """Implements `crm ra test`: tests a real agent against the OCF contract.
 
-Theory of operation. A trial takes the service through all states: stopped, started, killed, interrupted during its
-start, promoted, moved. In each state it runs the actions that the cluster may run, even at the worst moment, and
+Theory of operation. A trial takes the service through all states: stopped, started, killed, frozen, interrupted
+during its start, promoted, moved. In each state it runs the actions that the cluster may run at any moment, and
 compares the answers with those that the cluster relies on. Each comparison is a rule with a sentence for the author. If
 the service cannot be started at all, rules that need a running service are skipped.
 
@@ -25,7 +25,9 @@ from agents.metadata import AgentMetadata, Parameter, parse
 from agents.metadata import MetadataError as BadDescription
 from agents.types import ExecStatus, OcfCode, OperationResult
 from agents.workbench.bench import Bench
+from agents.workbench.mishaps import Mishaps
 from agents.workbench.report import Finding, Verdict
+from agents.workbench.wording import answer_of, mend_hang, one_of, skipped
 
 OK: Final = (int(OcfCode.OK),)
 STOPPED: Final = (int(OcfCode.NOT_RUNNING),)
@@ -50,11 +52,6 @@ CUTS: Final = (0.2, 0.6)
 """Parts of a start's usual time at which the start is killed."""
 FLOOD: Final = 20_000
 """Number of characters above which the output of one run is too long."""
-
-MEND_HANG: Final = (
-    "let it return as soon as the service answers; start a daemon in the background, with its output closed "
-    "(>/dev/null 2>&1 </dev/null &). If it only needs longer, advise a longer timeout in the meta-data"
-)
 
 
 @dataclass
@@ -87,7 +84,7 @@ class Trial:
                 async for finding in stage():
                     yield finding
                     if self._hangs:
-                        yield _skipped("rest", "the rest of the contract", f"{self._hangs} hangs")
+                        yield skipped("rest", "the rest of the contract", f"{self._hangs} hangs")
                         return
                 if self.metadata is None and not self.sequence:
                     return
@@ -111,7 +108,7 @@ class Trial:
         bare = self.bench.with_parameters({})
         began = time.monotonic()
         result = await bare.run("meta-data", timeout_ms=10_000)
-        problem = "" if result.ok else _seen(result)
+        problem = "" if result.ok else answer_of(result)
         if result.ok:
             try:
                 self.metadata = parse(result.stdout, self.bench.agent)
@@ -145,15 +142,17 @@ class Trial:
         began = time.monotonic()
         result = await self._end_service()  # The service may have been running before the trial.
         if self.bench.hung:
-            self._hangs, seen, took_s = "stop", _seen(result), time.monotonic() - began
-            yield Finding("stop", "stop ends", Verdict.BROKEN, "stop", _codes(OK), seen, MEND_HANG, took_s)
+            self._hangs, seen, took_s = "stop", answer_of(result), time.monotonic() - began
+            yield Finding(
+                "stop", "stop ends", Verdict.BROKEN, "stop", one_of(OK), seen, self._mend_hang("stop"), took_s
+            )
             return
         probe = await self.bench.run("monitor")
         if probe.rc == OcfCode.NOT_CONFIGURED and self.metadata is not None and self.metadata.promotable:
             self.bench.meta = AS_CLONE
         if probe.rc == ABSENT and probe.exit_reason:
             self._absent = probe.exit_reason
-            yield _skipped("monitor-stopped", "monitor of a stopped service answers 7", self._absent)
+            yield skipped("monitor-stopped", "monitor of a stopped service answers 7", self._absent)
             return
         found = await self._expect(
             *("monitor-stopped", "monitor of a stopped service answers 7", "monitor", STOPPED),
@@ -170,7 +169,7 @@ class Trial:
 
     async def _life(self) -> AsyncIterator[Finding]:
         if self._absent:
-            self._found.append(_skipped("start", "start answers 0", self._absent))
+            self._found.append(skipped("start", "start answers 0", self._absent))
             yield self._found[-1]
             return
         began = time.monotonic()
@@ -183,7 +182,7 @@ class Trial:
             first = await self._expect(*wanted, mend)
         self._start_s = time.monotonic() - began
         if first.seen.startswith(f"{ABSENT} (") and ": " in first.seen:
-            first = _skipped("start", "start answers 0", first.seen)  # This machine lacks a program.
+            first = skipped("start", "start answers 0", first.seen)  # This machine lacks a program.
         yield first
         if first.verdict is not Verdict.HOLDS:
             self._found.append(first)
@@ -258,12 +257,16 @@ class Trial:
             yield finding
         for share in CUTS:
             yield _milder(await self._interrupted(share))
+        assert self.metadata is not None
+        defaults = {each.name: each.default or "" for each in self.metadata.parameters.values()}
+        async for finding in Mishaps(self.bench, {**defaults, **self.parameters}, self._end_service).run():
+            yield finding
 
     async def _killed(self) -> AsyncIterator[Finding]:
         await self.bench.run("start")
         victims = self.bench.settled() - self.bench.helpers()
         if not victims:  # The service is an address or a mount. It may have helpers that continue for a while.
-            yield _skipped("killed", "a killed service is noticed", "it leaves no process that could be killed")
+            yield skipped("killed", "a killed service is noticed", "it leaves no process that could be killed")
             await self.bench.run("stop")
             return
         did = f"start, then kill -9 {self.bench.names(victims)}, then monitor"
@@ -275,7 +278,7 @@ class Trial:
         fine = result.rc != OcfCode.OK and result.status is ExecStatus.DONE
         yield Finding(
             *("killed", "a killed service is noticed", Verdict.HOLDS if fine else Verdict.BROKEN, did),
-            *("7 or an error", _seen(result), "ask the service itself, not only for its pid file"),
+            *("7 or an error", answer_of(result), "ask the service itself, not only for its pid file"),
         )
         mend = "a pid file without its process means that nothing runs: remove it and return 0"
         yield await self._expect("stop-killed", "stop after that answers 0", "stop", OK, mend)
@@ -294,7 +297,7 @@ class Trial:
         for action, expected in steps:
             result = await self.bench.run(action)
             if result.rc not in expected:
-                problem = f"{action} after that: {_seen(result)}"
+                problem = f"{action} after that: {answer_of(result)}"
                 break
         return Finding(
             rule=f"interrupted-{share:.0%}",
@@ -340,10 +343,10 @@ class Trial:
         promoted = await self.bench.run("promote", meta=meta)
         if promoted.rc != OcfCode.OK:
             await self._end_service()
-            return _skipped(rule, title, f"promote answers {_seen(promoted)}")
+            return skipped(rule, title, f"promote answers {answer_of(promoted)}")
         if not self.bench.settled():
             await self._end_service()
-            return _skipped(rule, title, "it leaves no process that could be killed")
+            return skipped(rule, title, "it leaves no process that could be killed")
         self.bench.cut_power()
         started = await self.bench.run("start", meta=meta)
         result = await self.bench.run("monitor", meta=meta)
@@ -352,7 +355,7 @@ class Trial:
         twice = started.rc == OcfCode.OK and result.rc in PROMOTED
         return Finding(
             *(rule, title, Verdict.WARNING if twice else Verdict.HOLDS),
-            *("start, promote, kill all and empty HA_RSCTMP, start, monitor", _codes(OK), _seen(result)),
+            *("start, promote, kill all and empty HA_RSCTMP, start, monitor", one_of(OK), answer_of(result)),
             "let start make it a follower, whatever it was before: another node may be promoted by now",
             time.monotonic() - began,
         )
@@ -365,11 +368,11 @@ class Trial:
             result = await self.bench.run(action, meta=meta)
             done.append(action)
             if result.rc not in expected:
-                did, wanted, seen = ", ".join(done), _codes(expected), _seen(result, self.bench.hung)
-                mend = MEND_HANG if self.bench.hung or result.status is ExecStatus.TIMEOUT else mend
+                did, wanted, seen = ", ".join(done), one_of(expected), answer_of(result, self.bench.hung)
+                mend = self._mend_hang(action) if self.bench.hung or result.status is ExecStatus.TIMEOUT else mend
                 await self._end_service()
                 if action == "promote" and result.rc in CANNOT and result.exit_reason:
-                    return _skipped(rule, title, f"promote refuses: {result.exit_reason}")
+                    return skipped(rule, title, f"promote refuses: {result.exit_reason}")
                 return Finding(rule, title, Verdict.BROKEN, did, wanted, seen, mend, time.monotonic() - began)
         return Finding(rule, title, Verdict.HOLDS, ", ".join(done), took_s=time.monotonic() - began)
 
@@ -394,7 +397,7 @@ class Trial:
             yield _milder(await self._refused(f"missing-{each.name}", title, wrong, MISSING))
         if not programs:
             why = "no parameter has the path of a program"
-            yield _skipped("missing-program", "without its program it says so", why)
+            yield skipped("missing-program", "without its program it says so", why)
 
     def _is_program(self, parameter: Parameter) -> bool:
         value = self.parameters.get(parameter.name) or parameter.default or ""
@@ -408,8 +411,8 @@ class Trial:
         bench.end_all()
         did, expected, seen, verdict = (
             "start",
-            f"{_codes(codes)}, with a reason",
-            _seen(result, bench.hung),
+            f"{one_of(codes)}, with a reason",
+            answer_of(result, bench.hung),
             Verdict.HOLDS,
         )
         mend = "check the parameters before you begin: exit 6 for a wrong one, 5 for a missing program"
@@ -419,7 +422,12 @@ class Trial:
         elif result.rc not in codes:
             verdict = Verdict.BROKEN if bench.hung else Verdict.WARNING
         elif stopped.rc != OcfCode.OK:
-            did, expected, seen, verdict = "start, stop", "stop answers 0", f"stop: {_seen(stopped)}", Verdict.WARNING
+            did, expected, seen, verdict = (
+                "start, stop",
+                "stop answers 0",
+                f"stop: {answer_of(stopped)}",
+                Verdict.WARNING,
+            )
             mend = (
                 "let stop answer 0 when nothing runs, whatever the parameters: a stop that fails gets the node fenced"
             )
@@ -432,6 +440,9 @@ class Trial:
         return await self.bench.run("stop")
 
     # --- helpers -----------------------------------------------------------------------------------------------------
+
+    def _mend_hang(self, action: str) -> str:
+        return mend_hang(action, polled=self.bench.polled)
 
     def _cannot_start(self) -> bool:
         return any(finding.rule == "start" for finding in self._found)
@@ -457,12 +468,12 @@ class Trial:
         self._printed = len(result.stdout) + len(result.stderr)
         fine = result.status is ExecStatus.DONE and result.rc in codes
         if self.bench.hung or result.status is ExecStatus.TIMEOUT:
-            mend = MEND_HANG
+            mend = self._mend_hang(action)
             self._hangs = action if action in ("monitor", "stop") else ""
         did = action + (f" with OCF_CHECK_LEVEL={level}" if level else "")
         took_s = time.monotonic() - began
         verdict = Verdict.HOLDS if fine else Verdict.BROKEN
-        return Finding(rule, title, verdict, did, _codes(codes), _seen(result, self.bench.hung), mend, took_s)
+        return Finding(rule, title, verdict, did, one_of(codes), answer_of(result, self.bench.hung), mend, took_s)
 
     def _same_processes(self, before: frozenset[int]) -> Finding:
         extra = self.bench.processes() - before
@@ -490,20 +501,5 @@ class Trial:
         return Finding("left", title, Verdict.HOLDS)
 
 
-def _seen(result: OperationResult, hung: bool = False) -> str:
-    if result.status is ExecStatus.TIMEOUT or hung:
-        return result.exit_reason or "it did not end in time"
-    reason = result.exit_reason or agent_output.last_words(agent_output.lines(result.stderr))
-    return f"{result.rc} ({OcfCode.text_of(result.rc)})" + (f": {reason}" if reason else "")
-
-
-def _codes(codes: tuple[int, ...]) -> str:
-    return " or ".join(f"{code} ({OcfCode.text_of(code)})" for code in codes)
-
-
 def _milder(finding: Finding) -> Finding:
     return replace(finding, verdict=Verdict.WARNING) if finding.verdict is Verdict.BROKEN else finding
-
-
-def _skipped(rule: str, title: str, why: str) -> Finding:
-    return Finding(rule, title, Verdict.SKIPPED, seen=why)
