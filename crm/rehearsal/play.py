@@ -31,7 +31,6 @@ from crm.rehearsal.faults import Fault
 from crm.rehearsal.votes import Names, Votes
 from crm.verbs import fence_reach
 from crm.verbs.fence_reach import NO_DEFECTS, Defects
-from fencing.cluster.configuration import read_configuration
 
 MAX_TRANSITIONS: Final = forecast.MAX_ROUNDS
 FAILED: Final = 1
@@ -232,12 +231,9 @@ def _reduced(stage: Stage, side: Names, now: int, votes: Votes, *, quorate: bool
 
 
 def _switched_off(stage: Stage, now: int) -> Names:
-    """Return the lost members that have certainly been switched off. A storage device leaves a node running."""
+    """Return the lost members that have certainly been switched off."""
     fenced = stage.lost - stage.unfenced
-    if not fenced or not _has_quorum(stage.cib):
-        return frozenset()
-    fencing = read_configuration(stage.cib, {}, now)
-    return fenced if fencing.enabled and not any(each.unfences for each in fencing.devices) else frozenset()
+    return fenced if fenced and _has_quorum(stage.cib) and fence_reach.switches_off(stage.cib, now) else frozenset()
 
 
 def _has_quorum(cib: _Element) -> bool:

@@ -57,6 +57,12 @@ def without_device(cib: etree._Element) -> bool:
     return configuration.enabled and not _has_means(configuration)
 
 
+def switches_off(cib: etree._Element, now: int) -> bool:
+    """Return whether a fenced node is certainly off or reset. A storage device leaves it running."""
+    configuration = read_configuration(cib, {}, now)
+    return configuration.enabled and not any(each.unfences for each in configuration.devices)
+
+
 def not_fenceable(cib: etree._Element, now: int) -> dict[str, str]:
     """Return the nodes that nothing can fence. Each value is a text about the nodes that the devices can fence.
 
