@@ -1,14 +1,18 @@
-"""Finds handlers of DRBD that cannot reach this cluster.
+"""Finds handlers of DRBD that cannot reach this cluster, do not fit the kernel's DRBD, or give up too early.
 
 The kernel starts them with a PATH of its own, in which Pacemaker's commands come before Vigil's. If the fence-peer
 handler fails under `fencing resource-and-stonith`, all writes on the healthy primary stay frozen.
+
+The script for DRBD 8 reads the state from /proc/drbd, which has none with DRBD 9. The script for DRBD 9 needs variables
+that DRBD 8 does not set. After their `--timeout`, both let a primary write on although its peer is not fenced.
 """
 
 from __future__ import annotations
 
 import glob
 import re
-from collections.abc import Collection, Iterator
+import subprocess
+from collections.abc import Callable, Collection, Iterator
 from itertools import pairwise
 from pathlib import Path
 from typing import Final
@@ -23,6 +27,13 @@ _CALLS: Final = {
     "stonith_admin-fence-peer": "stonith_admin",
 }
 """The scripts of drbd-utils that need the cluster, each with a command that it calls."""
+LOADED: Final = Path("/proc/drbd")
+MODINFO_LIMIT_S: Final = 5
+DEFAULT_TIMEOUT_S: Final = 90
+LEAST_TIMEOUT_S: Final = 86_400
+"""A handler must wait until a person has repaired a fencing that fails."""
+_SCRIPT: Final = re.compile(r"\bcrm-(fence|unfence)-peer(\.9)?\.sh\b")
+_TIMEOUT: Final = re.compile(r"\s(?:-t\s+|--timeout[=\s]\s*)(\d+)")
 _TOKEN: Final = re.compile(r'#.*|"((?:[^"\\]|\\.)*)"|([^\s;{}"#]+)')
 
 
@@ -37,6 +48,50 @@ def problems(commands: Path, configuration: Path = CONFIGURATION, kernel_path: s
         "on every node, or run there:  vigil takeover commands"
         for file, handlers in found.items()
     ]
+
+
+def misfits(configuration: Path = CONFIGURATION, version: Callable[[], int | None] | None = None) -> list[str]:
+    """Return a text with the cure for each handler that does not fit the kernel's DRBD, or has a short timeout.
+
+    `version` returns the major version of DRBD. It is asked only if there are handlers.
+    """
+    settings = list(_settings(configuration, set()))
+    handlers = [(file, name, line, script) for file, name, line in settings if (script := _SCRIPT.search(line))]
+    major = (version or kernel_version)() if handlers else None
+    freezing = {file for file, name, value in settings if (name, value) == ("fencing", "resource-and-stonith")}
+    others = {file for file, name, _ in settings if name == "fencing"} - freezing
+    found = []
+    for file, name, line, script in handlers:
+        if major is not None and (major >= 9) != bool(script[2]):
+            right = f"crm-{script[1]}-peer{'.9' if major >= 9 else ''}.sh"
+            handler = "fence-peer" if script[1] == "fence" else "unfence-peer" if major >= 9 else "after-resync-target"
+            harm = "freeze all writes" if script[1] == "fence" else "leave the other node banned"
+            found.append(
+                f"{file}: {script[0]} does not work with DRBD {major}, so a broken replication link can {harm}. "
+                f"Use {right} as {handler}"
+            )
+        # With another policy DRBD does not hold writes back, so a longer wait protects nothing.
+        waits_s = int([DEFAULT_TIMEOUT_S, *_TIMEOUT.findall(line)][-1])
+        if script[1] == "fence" and freezing and file not in others and waits_s < LEAST_TIMEOUT_S:
+            found.append(
+                f"{file}: DRBD's handler {name} lets a cut-off primary write on after {waits_s} s, and these writes "
+                "are lost if it is then fenced. End its command with  --timeout 9999999"
+            )
+    return list(dict.fromkeys(found))
+
+
+def kernel_version(loaded: Path = LOADED) -> int | None:
+    """Return the major version of the DRBD that is loaded, or else would be. None if there is none."""
+    try:
+        text = loaded.read_text(encoding="utf-8", errors="replace").removeprefix("version:")
+    except OSError:
+        try:
+            asked = ["modinfo", "-F", "version", "drbd"]
+            text = subprocess.run(asked, capture_output=True, text=True, timeout=MODINFO_LIMIT_S, check=False).stdout
+        except (OSError, subprocess.TimeoutExpired):
+            return None
+    found = re.match(r"\s*(\d+)\.", text)
+    return int(found[1]) if found else None
 
 
 def calls(ours: Collection[Path]) -> Iterator[Call]:

@@ -101,7 +101,7 @@ def _of_this_machine(shell: Shell, status: ClusterStatus) -> Iterator[Finding]:
     calls = {f"{xml.describe(element)}: {call}": call for element, call in configured}
     for text, call in (calls | {str(call): call for call in callers.of_machine((commands,))}).items():
         yield Finding(Code.LOCAL_FILES, Level.WARNING, status.here, text, Step(call.cure))
-    for text in drbd_handlers.problems(commands):
+    for text in (*drbd_handlers.problems(commands), *drbd_handlers.misfits()):
         yield Finding(
             Code.LOCAL_FILES, Level.WARNING, status.here, text, Step("It needs no restart: docs/recipes/drbd.md")
         )
