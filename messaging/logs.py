@@ -11,6 +11,7 @@ import os
 from pathlib import Path
 
 from messaging.journalstream import is_journal
+from messaging.log_limit import limit_log
 
 PLAIN = "%(asctime)s.%(msecs)03d {name} %(levelname)s %(message)s"
 _PRIORITIES = {logging.DEBUG: 7, logging.INFO: 6, logging.WARNING: 4, logging.ERROR: 3, logging.CRITICAL: 2}
@@ -28,6 +29,7 @@ def start(name: str, file: Path | None, level: str, *, realtime: bool = False) -
         handler = LogFile(file, realtime=realtime)
     handler.setFormatter(JournalFormatter(name) if journal else plain(name))
     logging.basicConfig(level=level.upper(), handlers=[handler])
+    limit_log()
     logging.logThreads = logging.logProcesses = logging.logMultiprocessing = False
 
 

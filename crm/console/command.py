@@ -28,6 +28,7 @@ from crm.api.errors import ApiError
 from crm.console.app import application
 from crm.console.daemon import Daemon
 from crm.console.web import Console
+from messaging.log_limit import limit_log
 
 PORT: Final = 5414
 ASK_AGAIN_S: Final = 1.0
@@ -178,6 +179,7 @@ def start(arguments: Sequence[str]) -> int:
     if not options.listen and not options.socket:
         options.listen = f"[::]:{PORT}"
     logging.basicConfig(format="vigil-console: %(message)s", level=logging.WARNING)
+    limit_log()
     os.umask(0o077)
     try:
         asyncio.run(serve(options))

@@ -30,6 +30,7 @@ from crm.api.errors import ApiError
 from crm.api.server import GATEWAY_START
 from crm.gateway.proto import cluster_pb2 as pb
 from crm.gateway.service import ClusterService
+from messaging.log_limit import limit_log
 
 MAX_CONNECTIONS: Final = 200
 """Maximum number of connections. Further ones are closed at once."""
@@ -196,6 +197,7 @@ def start(arguments: list[str]) -> int:
     if options.run_dir:
         os.environ["VIGIL_RUN_DIR"] = options.run_dir  # The checks of an edit find this node's agents through it.
     logging.basicConfig(format="vigil-gateway: %(message)s", level=logging.WARNING)
+    limit_log()
     try:
         asyncio.run(serve(options.run_dir))
     except (ApiError, OSError) as error:

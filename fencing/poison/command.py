@@ -23,6 +23,7 @@ from fencing.poison import pill, settings, times, watcher
 from fencing.poison.disk import Disk, DiskError, create
 from fencing.poison.layout import FormatError, Message
 from messaging.errors import SetupError
+from messaging.log_limit import limit_log
 
 EX_CONFIG: Final = 78
 WRITE_S: Final = 10.0
@@ -139,6 +140,7 @@ def _refuse_to_overwrite(disks: Sequence[str], node: str) -> None:
 
 def _watch(disks: tuple[str, ...], known: dict[str, str], arguments: argparse.Namespace) -> int:
     logging.basicConfig(level=logging.INFO, format="%(message)s", stream=sys.stderr)
+    limit_log()
     return watcher.run(
         watcher.Settings(
             node=arguments.name or settings.node_name(),

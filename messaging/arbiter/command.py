@@ -26,6 +26,7 @@ from messaging.arbiter import certificates
 from messaging.arbiter.protocol import DEFAULT_PORT
 from messaging.arbiter.server import Server
 from messaging.errors import SetupError
+from messaging.log_limit import limit_log
 
 DEFAULT_FOLDER = "/var/lib/vigil-arbiter"
 STATUS_LIMIT_S = 5.0
@@ -119,6 +120,7 @@ def _run(folder: Path, arguments: argparse.Namespace) -> int:
         format="%(asctime)s.%(msecs)03d %(name)s %(levelname)s %(message)s",
         datefmt="%Y-%m-%dT%H:%M:%S",
     )
+    limit_log()
     with _only_one(folder):
         return asyncio.run(Server(folder, arguments.listen, arguments.port).run())
 

@@ -30,7 +30,8 @@ ALLOWED: dict[str, set[str]] = {
     "agents.dataclass_cache": set(),
     "agents.output": set(),
     "agents.syscalls": set(),
-    "messaging": {"agents.dataclass_cache", "agents.output", "agents.syscalls"},
+    "messaging.log_limit": set(),
+    "messaging": {"agents.dataclass_cache", "agents.output", "agents.syscalls", "messaging.log_limit"},
     "agents.durations": set(),
     "agents.exit_codes": set(),
     "agents.postgresql.record": set(),
@@ -38,7 +39,7 @@ ALLOWED: dict[str, set[str]] = {
     "agents.preparation.job": set(),
     "agents.preparation": {"agents", "agents.postgresql", "agents.preparation.job"},
     "agents": {"agents.durations", "agents.exit_codes", "agents.syscalls"},
-    "fencing.poison": {"agents.output", "messaging"},
+    "fencing.poison": {"agents.output", "messaging", "messaging.log_limit"},
     "fencing.cluster": {"agents", "fencing", "crm.cib", "crm.controller", "crm.policy"},
     "fencing": {"agents", "agents.durations"},
     "crm.resolved": set(),
@@ -49,6 +50,7 @@ ALLOWED: dict[str, set[str]] = {
     "crm.gateway.proto": set(),
     "crm.gateway.faults": {"crm.api", "crm.gateway.proto"},
     "crm.gateway": {
+        "messaging.log_limit",
         *CLIENT,
         *(
             "crm.gateway.proto",
@@ -62,6 +64,7 @@ ALLOWED: dict[str, set[str]] = {
         ),
     },
     "crm.console": {
+        "messaging.log_limit",
         "crm.wizards",
         *CLIENT,
         *("crm.api", "crm.cib", "crm.editing", "crm.events", "crm.policy", "crm.rehearsal", "crm.verbs"),
