@@ -280,6 +280,8 @@ class GraphWriter:
         """
         if rsc.unique:
             return None
+        if (deleted := self.plan.deletes.get(action)) is not None:
+            return deleted if ":" in deleted else None
         if action.is_probe and action.node in (unseen := self.plan.state.unseen):
             name = unseen[action.node].get(rsc.config_id, "")
             if ":" in name:

@@ -301,7 +301,7 @@ class Primitive(Resource):
     leftover_container: str | None = (
         None  # removed connection: what history says it was launched by (spec: Removed resources)
     )
-    spared_on: tuple[Node, ...] = ()  # a deleted resource: the nodes in maintenance on which it is active
+    spared_on: tuple[Node, ...] = ()  # a deleted resource: where it runs on (in maintenance, or see `namesakes`)
     reconnect_interval_ms: int = 0
     allow_migrate: bool = False
     start_pending: bool = False
@@ -338,7 +338,7 @@ class Primitive(Resource):
         """
         return self.removed and self.parent is None
 
-    def is_spared_on(self, node: Node) -> bool:
+    def is_spared_on(self, node: Node | None) -> bool:
         """Return whether a deleted resource stays on this node, while the cluster stops it on others."""
         return self.managed and node in self.spared_on
 

@@ -28,7 +28,7 @@ from crm.policy.actions.plan import Plan
 from crm.policy.actions.probes import create_probes, hold_promotions
 from crm.policy.actions.remote import mark_reconnects, order_remote
 from crm.policy.actions.requested import create_lock_deletions, create_requested
-from crm.policy.actions.successors import await_removed, mark_unseen_stops, with_namesakes_banned
+from crm.policy.actions.successors import await_removed, mark_unseen_stops
 from crm.policy.actions.unfinished import show_running_starts, unfinished_operations
 from crm.policy.actions.unreached import await_unreached
 from crm.policy.assign import assign
@@ -40,6 +40,7 @@ from crm.policy.constraints.read import Constraints, read_constraints
 from crm.policy.corrections import MAX_ROUNDS, Corrections, Stage
 from crm.policy.graph import GraphWriter
 from crm.policy.model import Assignment, ClusterState, Primitive, ReportItem
+from crm.policy.namesakes import with_namesakes_banned
 from crm.policy.ordering.apply import apply_orderings, order_probes
 from crm.policy.ordering.internal import declare_internal
 from crm.policy.ordering.migrations import finish_despite_aborts

@@ -192,7 +192,7 @@ class _Simulation:
             return
         if action.task == "delete":
             if self.realistic:
-                self.status.forget(action.node.name, action.node.id, name)
+                self.status.forget(action.node.name, action.node.id, self.transition.plan.deletes.get(action, name))
             return
         if action.task == "cancel" and self.realistic:
             self.status.cancel(action.node.name, action.node.id, name, action.get_meta("operation") or "", interval)

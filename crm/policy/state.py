@@ -20,6 +20,7 @@ from crm.policy.history.attempts import missing_machines, prolong_failures
 from crm.policy.history.reader import Reader
 from crm.policy.history.unpack import read_status
 from crm.policy.model import ClusterState, Primitive, Resource
+from crm.policy.namesakes import spare_former_instances
 from crm.policy.nodes import read_nodes
 from crm.policy.opconfig import Operations
 from crm.policy.options import is_quorate, read_options
@@ -61,6 +62,7 @@ def unpack(cib: _Element, now: int, masked: bool = True, given_up: frozenset[str
         state = _unpack(cib, now, masked, given_up, missing)
     if apply_tickets(state):
         state.before_tickets = _unpack(cib, now, masked, given_up, missing)
+    spare_former_instances(state)
     return state
 
 

@@ -10,8 +10,8 @@ from typing import TYPE_CHECKING, Final
 
 from crm.cib.live_migrations import SOURCE
 from crm.cib.states import state_of
-from crm.policy.actions.successors import services_of, staying_namesakes
 from crm.policy.model import Primitive
+from crm.policy.namesakes import services_of, staying_namesakes
 from crm.policy.nodes import find_node
 from crm.policy.state import unpack
 from crm.policy.values import base_name

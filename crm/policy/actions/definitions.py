@@ -51,10 +51,23 @@ class DefinitionCheck:
                         continue
                     if node in rsc.active_nodes or rsc.removed or _is_replaced(rsc, lrm):
                         self._check_resource(rsc, lrm)
+                self._check_anonymous(lrm)
             elif node.online:
                 for rsc in by_name.get(lrm.id, nobody):
                     if rsc.allow_migrate and node in rsc.active_nodes and not (rsc.removed or rsc.is_connection):
                         self._check_leaving(rsc, lrm)
+
+    def _check_anonymous(self, lrm: LrmResource) -> None:
+        """Check the history of an inactive anonymous instance. Under any name, it counts as a probe of the clone."""
+        owner = lrm.resource
+        if owner is None or owner.unique or owner.is_deleted or not _is_replaced(owner, lrm):
+            return
+        plan = self.plan
+        instances = [each for each in owner.top.leaves() if each.config_id == owner.config_id]
+        is_deleted = any(plan.find_exact(each, "delete", lrm.node, 0) for each in instances)
+        if not is_deleted and not any(lrm.node in each.active_nodes for each in instances):
+            able = (each for each in instances if plan.managed[each.index] and not plan.failed[each.index])
+            _clean_up(plan, next(able, owner), lrm)
 
     def _check_leaving(self, rsc: Primitive, lrm: LrmResource) -> None:
         """Check a resource that has to leave its node anyway. A live migration would not apply a new definition."""
@@ -86,18 +99,18 @@ class DefinitionCheck:
         plan, node = self.plan, lrm.node
         if rsc.removed and not self._stays(rsc, node):
             if not (_is_extra_instance(rsc) or _leads_to_lost_services(plan, rsc) or rsc.is_spared_on(node)):
-                _clean_up(plan, rsc, node)
+                _clean_up(plan, rsc, lrm)
             return
         replaced = _is_replaced(rsc, lrm)
         if node not in rsc.active_nodes:
             if replaced:
-                _clean_up(plan, rsc, node)
+                _clean_up(plan, rsc, lrm)
             return
         if replaced:
             plan.request(rsc, "stop", node, optional=False)
             plan.start_pending.add(rsc)
             unfencing.device_changed(plan, rsc, node, "Device definition changed")
-            _clean_up(plan, rsc, node)
+            _clean_up(plan, rsc, lrm)
         if lrm.start_index < lrm.stop_index:
             return
         for entry in lrm.entries[max(lrm.start_index, 0) :]:
@@ -230,11 +243,11 @@ def _leads_to_lost_services(plan: Plan, rsc: Primitive) -> bool:
     return any(node is not None and not node.online and node.running for node in nodes)
 
 
-def _clean_up(plan: Plan, rsc: Primitive, node: Node) -> None:
+def _clean_up(plan: Plan, rsc: Primitive, lrm: LrmResource) -> None:
     """Plan the deletion of a resource's history on a node (spec: Clean-up)."""
-    if plan.failed[rsc.index] or not plan.clean(node):
+    if plan.failed[rsc.index] or not plan.clean(lrm.node):
         return
-    plan.request(rsc, "delete", node, optional=False)
+    plan.deletes.setdefault(plan.request(rsc, "delete", lrm.node, optional=False), lrm.id)
     plan.declare(rsc, "stop", rsc, "delete", ORD)
     plan.declare(rsc, "delete", rsc, "start", ORD)
 
@@ -247,6 +260,6 @@ def clear_removed(plan: Plan) -> None:
         if not isinstance(rsc, Primitive) or not rsc.removed:
             continue
         for node in plan.state.nodes:
-            if plan.online[node.index] and rsc.fail_counts.get(node):
+            if plan.online[node.index] and rsc.fail_counts.get(node) and not rsc.is_spared_on(node):
                 action = clear_failcount(plan, rsc, node, "it is removed")
                 plan.declare_after(action, rsc, "stop", ORD)

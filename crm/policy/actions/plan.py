@@ -74,6 +74,7 @@ class Plan(ActionStore):
         self.start_pending: set[Resource] = {r for r in everything if isinstance(r, Primitive) and r.start_pending}
         self.unfinished: dict[Resource, tuple[str, Node]] = {}  # see `actions.unfinished`
         self.redefined: set[Resource] = set()  # resources that must restart because their definition has changed
+        self.deletes: dict[Action, str] = {}  # for each `delete`, the name of the history that it removes
         self.reloads_first: set[Resource] = set()  # resources that reload before they migrate live
         self.restarting_guests: frozenset[Resource] = frozenset()  # their containers; see `actions.probes`
         self.known_restarts: Mapping[Resource, Action | None] = {}  # see `ordering.promoted`, `ordering.unexpected`

@@ -18,6 +18,8 @@ from crm.policy.model import (
 
 def create_requested(plan: Plan) -> None:
     for request in plan.state.requests:
+        if isinstance(request, ForceStop | ForceDemote) and request.resource.is_spared_on(request.node):
+            continue
         if isinstance(request, FenceNode):
             if not request.node.is_guest:
                 fence(plan, request)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from crm.policy.assign import instances
 from crm.policy.constraints.model import Colocation
-from crm.policy.model import INFINITY, Bundle, Cause, Clone, Node, Primitive, Replica, Resource
+from crm.policy.model import INFINITY, Bundle, Cause, Clone, Node, Primitive, Replica, Resource, Role
 
 if TYPE_CHECKING:
     from crm.policy.assign.state import Run
@@ -68,13 +68,15 @@ def _confine(run: Run, instance: Primitive, home: Node) -> None:
     """Let an instance inside a bundle run on its own bundle node only.
 
     With `on-fail=standby`, a failure closes that node. The instance counts as failed until a clean-up, so it would
-    restart there in every transition.
+    restart there in every transition. A former name of the service that stays there closes it, too.
     """
+    bans = (each for each in run.locations_of.get(instance, ()) if each.role is not Role.PROMOTED)
+    held_up = any(ban.cause.kind == "namesake" and home in ban.scores for ban in bans)
     before = run.before(instance)
     run.changing(instance)
     table = run.tables[instance.index]
     for node in table:
-        if node is not home or home.standby_on_fail:
+        if node is not home or home.standby_on_fail or held_up:
             table[node] = -INFINITY
         elif home not in run.over_threshold.get(instance, ()):
             table[node] = INFINITY

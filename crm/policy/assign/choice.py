@@ -111,7 +111,7 @@ def _choose(run: Run, rsc: Primitive, table: Scores, prefer: Node | None) -> tup
 def _what_decided(run: Run, rsc: Primitive, node: Node) -> Choice:
     """Return why the chosen node is better than the next best one, for people."""
     table, load = run.tables[rsc.index], run.assigned_count
-    usable = [other for other, score in table.items() if score >= 0 and (run.available[other.index] or other.is_guest)]
+    usable = [other for other, score in table.items() if score >= 0 and run.can_host(other)]
     if node not in usable:
         return Choice.NONE_USABLE
     if len(usable) == 1:

@@ -22,10 +22,8 @@ def assign_to(run: Run, rsc: Primitive, node: Node | None, final: bool, *, force
     """
     index = rsc.index
     table = run.tables[index]
-    if node is not None and not forced:
-        usable = table[node] >= 0 and (run.available[node.index] or node.is_guest)
-        if not usable:
-            node = None
+    if node is not None and not forced and not (table[node] >= 0 and run.can_host(node)):
+        node = None
     unassign(run, rsc)
     utilization.release(run, rsc)
     run.settled[index] = True

@@ -166,6 +166,10 @@ class Run:
         self.available[node.index] = self.result.available(node)
         self.all_available = all(self.available)
 
+    def can_host(self, node: Node) -> bool:
+        """Return whether a resource may get a node. A guest need not be up yet, because it may start first."""
+        return self.available[node.index] or (node.is_guest and not node.maintenance)
+
     def migrates_to(self, rsc: Primitive) -> Node | None:
         """Return the target of a live migration that has begun, if the resource is to finish it before it moves again.
 

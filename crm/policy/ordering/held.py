@@ -15,7 +15,7 @@ from typing import Final
 
 from crm.policy.actions.model import FIRSTREQ, OPTIONAL, PSEUDO, RESTART, RUNNABLE, THENREQ, Action
 from crm.policy.actions.plan import Plan
-from crm.policy.model import Node, Primitive
+from crm.policy.model import Group, Node, Primitive, Resource
 from crm.policy.ordering.changes import Changes
 
 _MANDATORY: Final = THENREQ | FIRSTREQ | RESTART
@@ -63,7 +63,11 @@ def _is_origin(plan: Plan, action: Action) -> bool:
     rsc = action.rsc
     if not isinstance(rsc, Primitive) or action.task != "stop" or plan.managed[rsc.index]:
         return False
-    return plan.is_blocked_stop(action, action.flags) or not action.flags & (OPTIONAL | RUNNABLE)
+    if plan.is_blocked_stop(action, action.flags) or not action.flags & (OPTIONAL | RUNNABLE):
+        return True
+    # An inactive member in between keeps the propagation from making this stop required.
+    below = _member_below(rsc, action.node)
+    return below is not None and any(not stop.flags & OPTIONAL for stop in plan.by_task(below, "stop"))
 
 
 def _next(plan: Plan, action: Action) -> Iterator[Action]:
@@ -78,6 +82,16 @@ def _next(plan: Plan, action: Action) -> Iterator[Action]:
         yield from (each for leaf in rsc.leaves() for each in plan.by_task(leaf, action.task))
     elif action.task in ("stop", "stopped") and rsc.parent is not None:
         yield from plan.by_task(rsc.parent, "stopped")
+        if below := _member_below(rsc, action.node):
+            yield from plan.by_task(below, "stop")
+
+
+def _member_below(member: Resource, node: Node | None) -> Resource | None:
+    """Return the nearest earlier member of an ordered group that is active on a node."""
+    if not isinstance(member.parent, Group) or not member.parent.ordered:
+        return None
+    members = member.parent.children
+    return next((each for each in reversed(members[: members.index(member)]) if node in each.active_nodes), None)
 
 
 def _may_be_held(action: Action, node: Node) -> bool:

@@ -129,10 +129,9 @@ def _group(plan: Plan, group: Group) -> None:
                 declare(group, "promote", member, "promote", THENREQ | BLOCK | FGRAPH)
         elif previous is not None:
             _after_previous(plan, member, previous, promotable)
-            if member.active_nodes and not previous.active_nodes and last_active is not None:
-                declare(member, "stop", last_active, "stop", ORD | RESTART)
-            elif last_active is not None and last_active is not previous and _is_unseen(plan, member):
-                declare(member, "stop", last_active, "stop", ORD)  # So that stop waits for the member's probes.
+            # For an unseen member, this lets the stop wait for its probes.
+            if last_active and last_active is not previous and (member.active_nodes or _is_unseen(plan, member)):
+                declare(member, "stop", last_active, "stop", ORD)
         if member.active_nodes:
             last_active = member
         previous = member

@@ -1,8 +1,8 @@
 """Finds restarts that would achieve nothing and would be repeated in every transition.
 
 Theory of operation. If an instance of a clone is to start, a mandatory ordering after the clone restarts the dependent
-resources. If that instance cannot start, and nothing else in the clone changes, the restart changes nothing either. The
-next transition would find the same situation and repeat it. Pacemaker does exactly that. Here, such restarts are found
+resources. If that instance cannot start, and no other one starts, the restart achieves nothing. The next transition
+may find the same situation and repeat it. Pacemaker does exactly that. Here, such restarts are found
 in the finished plan, and the plan is made again without them. The same applies to restarts that depend on actions which
 contradictory orderings prevent (`ordering.executable`).
 
@@ -12,7 +12,7 @@ restart below its services. It stays left out only if its ordering is one of the
 
 from __future__ import annotations
 
-from crm.policy.actions.model import ELEMENTARY, OPTIONAL, PSEUDO, RUNNABLE, THENREQ, Action
+from crm.policy.actions.model import ELEMENTARY, OPTIONAL, RUNNABLE, THENREQ, Action
 from crm.policy.actions.plan import Plan
 from crm.policy.model import Kind, Resource
 from crm.policy.ordering.executable import belong_together
@@ -48,15 +48,11 @@ def _is_empty_demand(plan: Plan, first: Action) -> bool:
     if rsc is None or rsc.kind < Kind.CLONE or first.flags & OPTIONAL or not first.flags & RUNNABLE:
         return False
     task = (first.get_meta("notify_operation") or "") if first.task == "notified" else first.task
-    return ELEMENTARY.get(task, task) in ("start", "promote") and not _changes(plan, rsc)
+    task = ELEMENTARY.get(task, task)
+    return task in ("start", "promote") and not _happens(plan, rsc, task)
 
 
-def _changes(plan: Plan, rsc: Resource) -> bool:
-    """Return whether anything in this resource will start, stop or change its role."""
-    return any(
-        action.task in ("start", "stop", "promote", "demote")
-        and not action.flags & OPTIONAL
-        and action.flags & (RUNNABLE | PSEUDO)
-        for leaf in rsc.leaves()
-        for action in plan.by_rsc[leaf.index]
-    )
+def _happens(plan: Plan, rsc: Resource, task: str) -> bool:
+    """Return whether anything in this resource will really start, or be promoted."""
+    actions = (action for leaf in rsc.leaves() for action in plan.by_task(leaf, task))
+    return any(not action.flags & OPTIONAL and action.flags & RUNNABLE for action in actions)

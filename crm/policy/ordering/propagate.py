@@ -390,12 +390,17 @@ class Propagation:
     def _count_runnable(self, first: Action, then: Action, node: Node | None, flags: int) -> int:
         if then.rsc is not None:
             return self._dispatch(MIN, then.rsc, first, then, node, flags)
-        if flags & RUNNABLE and self._members_can(first):
+        if flags & RUNNABLE and (self._members_can(first) or not self._is_needed(then)):
             then.count += 1
             if then.count >= then.minimum and not then.flags & RUNNABLE:
                 then.flags |= RUNNABLE
                 return _THEN
         return 0
+
+    @staticmethod
+    def _is_needed(counter: Action) -> bool:
+        """Return whether a mandatory ordering follows a minimum. The other kinds make nothing depend on the members."""
+        return any(relation.declared & (THENREQ | ASYM) for relation in counter.outputs)
 
     def _members_can(self, action: Action) -> bool:
         """Return whether all members of a group can do an action. True for other resources.

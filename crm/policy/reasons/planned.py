@@ -277,8 +277,10 @@ class PlannedActions:
                 self._reason(first.rsc, PlannedAction.of(first), depth + 1) if first.rsc and depth < _CHAIN else None
             )
             reasons.append(f"{name}: {behind}" if behind else f"see `crm why {name}`")
-        lack = "none keeps running" if gate.flags & RUNNABLE else "none can start"
-        return f"it needs one of {listed(list(firsts))}, and {lack} ({'; '.join(reasons)})"
+        verb = "be promoted" if all(first.task == "promote" for first in firsts.values()) else "start"
+        needed, few = ("one", "none") if gate.minimum <= 1 else (str(gate.minimum), "too few")
+        lack = "none keeps running" if gate.flags & RUNNABLE else f"{few} can {verb}"
+        return f"it needs {needed} of {listed(list(firsts))}, and {lack} ({'; '.join(reasons)})"
 
     def _verb(self, rsc: Resource, task: str) -> str:
         task = ELEMENTARY.get(task, task)
