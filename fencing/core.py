@@ -42,7 +42,7 @@ from fencing.devices import Device, HostCheck
 from fencing.due import DueOn, DueOns
 from fencing.history import HISTORY_LIMIT, History
 from fencing.jobs import Call, DeviceCalls, Job
-from fencing.plan import WATCHDOG, Round, divided, repeated, rounds_for
+from fencing.plan import WATCHDOG, Round, divided, may_reset_itself, repeated, rounds_for
 from fencing.reach import LIST_VALID_MS, Reach, parse_list
 from fencing.topology import Level, levels_for
 from fencing.types import (
@@ -438,7 +438,9 @@ class Fencer:
 
     def _begin_round(self, job: Job, now_ms: int, epoch_s: int) -> list[Effect]:
         assert job.rounds is not None
-        self_fencing = self.watchdog and job.action is not FenceAction.ON and self._may_reset_itself(job.target)
+        self_fencing = (
+            self.watchdog and job.action is not FenceAction.ON and may_reset_itself(self._devices.values(), job.target)
+        )
         if not job.rounds and self_fencing and not job.watchdog:
             job.watchdog = True
             return [AskWatchdog(job.identity, job.target)]
@@ -476,15 +478,6 @@ class Fencer:
         possible = step.action is FenceAction.REBOOT and job.target != self._node
         return device if possible and device is not None and device.can_divide_reboot else None
 
-    def _may_reset_itself(self, target: str) -> bool:
-        """Return whether the cluster may rely on the target's watchdog.
-
-        If devices with `fence_watchdog` are configured, this depends on their lists of nodes. Otherwise the result is
-        True.
-        """
-        standins = [device for device in self._devices.values() if device.agent.type == SELF_FENCING]
-        return not standins or any(device.knows(target) is not False for device in standins)
-
     # --- doing it ----------------------------------------------------------------------------------------------------
 
     def _step(self, job: Job, now_ms: int, epoch_s: int) -> list[Effect]:
@@ -498,11 +491,16 @@ class Fencer:
         if not hands:
             job.errors.append(_nobody(device, job.target, step.action))
             return self._begin_round(job, now_ms, epoch_s)
+        if len(job.current.steps) == 1:
+            on = hands[min(job.current.nth, len(hands) - 1)]
+        elif untried := [name for name in hands if (job.current.name, device.id, name) not in job.failed]:
+            on = untried[0]
+        else:
+            return self._begin_round(job, now_ms, epoch_s)
         timeout = device.timeout_ms(_limited_as(job, step.action), job.timeout_ms)
         if job.tries == 0:
             job.step_deadline_ms = now_ms + timeout
         job.tries += 1
-        on = hands[min(job.current.nth, len(hands) - 1)]
         call = Call(device.id, "step", step.action, job, job.target, on)
         told: list[Effect] = []
         if device.agent.type == BY_HAND and job.tries == 1:
@@ -524,6 +522,7 @@ class Fencer:
         tries = device.rule(_limited_as(job, call.action)).retries if device is not None else 1
         if job.tries < tries and now_ms < job.step_deadline_ms and result.status not in HOPELESS:
             return self._step(job, now_ms, epoch_s)
+        job.failed.add((job.current.name, call.device, call.on))
         by = "" if call.on == self._node else f" (on {call.on})"
         job.errors.append(f"{call.device}{by} could not switch {job.target} {_word(call.action)}: {_why(result)}")
         if (switch := self._rebooting_switch(job)) is not None and result.status not in HOPELESS:

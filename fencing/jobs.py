@@ -55,6 +55,8 @@ class Job:
     doubts: list[str] = field(default_factory=list)
     by: list[str] = field(default_factory=list)
     """Members on which the agents of this round ran."""
+    failed: set[tuple[str, str, str]] = field(default_factory=set)
+    """Names of the rounds, devices and members of the steps that have failed."""
     unfenced: bool = False
     """Whether a request to unfence the target has begun since this round began."""
     overtaken: bool = False

@@ -20,12 +20,12 @@ Some devices end no node. They only support the others of their level (`fencing.
 a round of their own.
 
 The member that is best placed to reach a device tries a round first. After all rounds have failed, the next members try
-them.
+them. The devices of a level may each need another member.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
@@ -100,17 +100,26 @@ def _is_watchdog(name: str, devices: Mapping[str, Device]) -> bool:
     return name == WATCHDOG if device is None else device.agent.type == SELF_FENCING
 
 
+def may_reset_itself(devices: Iterable[Device], target: str) -> bool:
+    """Return whether the devices let the cluster rely on the target's watchdog.
+
+    If devices with `fence_watchdog` are configured, this depends on their lists of nodes. Otherwise the result is True.
+    """
+    standins = [device for device in devices if device.agent.type == SELF_FENCING]
+    return not standins or any(device.knows(target) is not False for device in standins)
+
+
 def strangers(names: Sequence[str], devices: Mapping[str, Device], target: str) -> list[str]:
     """Return the devices of a level that are only for other nodes."""
     return [name for name in names if target and name in devices and devices[name].knows(target) is False]
 
 
 def repeated(rounds: Sequence[Round], members: Callable[[str], int]) -> list[Round]:
-    """Return the rounds once for each member that may run one of their devices.
+    """Return each round once, and once more for each further member that may run one of its devices.
 
-    `members`: number of such members, by device.
+    `members`: number of such members, by device. Each failure of a round rules out one member for one device.
     """
-    widest = [max((members(step.device) for step in each.steps), default=0) for each in rounds]
+    widest = [1 + sum(max(0, members(step.device) - 1) for step in each.steps) for each in rounds]
     return [
         replace(each, nth=nth)
         for nth in range(max([1, *widest]))

@@ -30,7 +30,7 @@ from crm.policy.values import base_name, truthy
 from crm.rehearsal.faults import Fault
 from crm.rehearsal.votes import Names, Votes
 from crm.verbs import fence_reach
-from crm.verbs.fence_reach import NO_DEFECTS, Defects
+from crm.verbs.fence_reach import NO_SURVEY, Survey
 
 MAX_TRANSITIONS: Final = forecast.MAX_ROUNDS
 FAILED: Final = 1
@@ -102,7 +102,9 @@ class Stage:
     done_ms: Mapping[str, int] = field(default_factory=dict)
     unfenced: Names = frozenset()
     """Lost nodes that are not fenced. Their services wait."""
-    defects: Defects = NO_DEFECTS
+    survey: Survey = NO_SURVEY
+    fence_waits_ms: Mapping[str, int] = field(default_factory=dict)
+    """By node: how long its fencing waits, for a device's delay or for its watchdog."""
     rival: Stage | None = None
     """The result if the other side of a split fences first."""
     left_to_agents: tuple[str, ...] = ()
@@ -118,15 +120,16 @@ Waiting = tuple[Action, Sequence[Action]]
 """An action, and those for which it waits."""
 
 
-def begin(cib: _Element, now: int, votes: Votes, without_watchdog: Names = frozenset()) -> tuple[Stage, ClusterState]:
+def begin(cib: _Element, now: int, votes: Votes, survey: Survey = NO_SURVEY) -> tuple[Stage, ClusterState]:
     """Return the state of the cluster after it has finished its pending actions.
 
     A member that is lost now stays unfenced. Its fencing may have been failing for hours.
     """
     state = unpack(cib, now, masked=False)
     lost = frozenset(node.name for node in state.nodes if node.unclean and not (node.online or node.is_remote))
-    defects = Defects(fence_reach.broken_devices(state), without_watchdog)
-    present = Stage(deepcopy(cib), _online(state).intersection(votes.ids), {}, unfenced=lost, defects=defects)
+    present = Stage(
+        deepcopy(cib), _online(state).intersection(votes.ids), {}, unfenced=lost, survey=survey.about(state)
+    )
     if not state.quorate and any(node.online and node.running for node in state.nodes):
         forecast.lose_quorum(present.cib)  # Only the DC remembers that. But these resources have needed quorum.
     return _settle(present, now, votes, Times(), 0)
@@ -279,7 +282,9 @@ def _settle(stage: Stage, now: int, votes: Votes, times: Times, begun_ms: int) -
 
 def settle(stage: Stage, now: int, votes: Votes) -> tuple[Stage, list[forecast.Round]]:
     """Follow the forecast with the votes and the fence devices that are left. Changes the CIB of the stage."""
-    unfenceable = stage.unfenced.union(fence_reach.beyond_reach(stage.cib, now, stage.nodes, stage.defects))
+    ways = fence_reach.ways(stage.cib, now, stage.nodes, stage.survey)
+    unfenceable = stage.unfenced.union(name for name, each in ways.items() if each.is_out_of_reach)
+    stage = replace(stage, fence_waits_ms={name: each.wait_ms for name, each in ways.items()})
     played = []
     for each in forecast.rounds(
         stage.cib, now, masked=False, unfenceable=unfenceable, lost=stage.unreachable, hopeful=False
@@ -306,16 +311,20 @@ def timed(stage: Stage, rounds: Sequence[Sequence[Waiting]], times: Times, clock
     """Return the stage with the resources that these actions have touched, and with the time of the last action."""
     done: dict[str, int] = {}
     for actions in rounds:
-        clock = _follow(actions, times, clock, done)
+        clock = _follow(actions, times, stage.fence_waits_ms, clock, done)
     started = forecast.left_to_agents(action for actions in rounds for action, _ in actions)
     return replace(stage, touched=frozenset(done), done_ms=done, left_to_agents=started)
 
 
-def _follow(actions: Sequence[Waiting], times: Times, clock: int, done: dict[str, int]) -> int:
+def _follow(
+    actions: Sequence[Waiting], times: Times, waits_ms: Mapping[str, int], clock: int, done: dict[str, int]
+) -> int:
     """Record when each action ends if all start as early as possible. Return the end of the last one."""
     ends: dict[int, int] = {}
     for action, firsts in actions:
         begin = max((ends.get(first.synapse, clock) for first in firsts), default=clock)
+        if action.task == "stonith" and action.node and not action.flags & PSEUDO:
+            begin += waits_ms.get(action.node.name, 0)
         ends[action.synapse] = end = begin + times.of(action)
         if (
             isinstance(action.rsc, Primitive)

@@ -37,5 +37,7 @@ def handicaps(state: ClusterState, start: Stage, votes: Votes) -> Iterator[str]:
     silent = () if votes.standing is None else votes.standing.silent
     if names := sorted(name for name in start.nodes if votes.ids[name] in silent):
         yield f"the tie-breaker does not answer {', '.join(names)}"
-    for device in sorted(start.defects.devices):
-        yield f"the fence device {device} does not work"
+    for device, failures in sorted(start.survey.known.failures.items()):
+        if members := sorted(start.nodes.intersection(failures)):
+            where = "" if len(members) == len(start.nodes) else f" from {', '.join(members)}"
+            yield f"the fence device {device} does not work{where}"

@@ -11,7 +11,9 @@ from crm.rehearsal import assumed
 from crm.rehearsal.play import Times, recorded
 from crm.rehearsal.run import Question
 from crm.rehearsal.votes import Votes
-from crm.verbs import fence_reach, quorum
+from crm.verbs import quorum
+from crm.verbs.fence_survey import survey
+from crm.verbs.target import read
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -22,7 +24,7 @@ if TYPE_CHECKING:
 
 
 def of_cluster(target: Target, cib: _Element, *, double: bool = False) -> Question:
-    """Return the data for a rehearsal, with the live cluster's votes, tie-breaker and watchdogs.
+    """Return the data for a rehearsal, with the live cluster's votes, tie-breaker and ways to fence.
 
     `cib` may be a configuration that is not committed yet. This function changes it.
     """
@@ -34,7 +36,7 @@ def of_cluster(target: Target, cib: _Element, *, double: bool = False) -> Questi
         _question(cib, votes, double),
         tie_breaker=bool(standing.rules.tie_breaker),
         tie_hosts=_tie_hosts(answer.get("evidence_detail") or {}),
-        without_watchdog=fence_reach.without_watchdog(watchdogs, names.values()),
+        survey=survey(target, read(target)),
     )
 
 

@@ -22,6 +22,7 @@ from crm.rehearsal.play import Stage, Times
 from crm.rehearsal.reasons import why_down as why_down
 from crm.rehearsal.together import Together
 from crm.rehearsal.votes import Votes
+from crm.verbs.fence_reach import NO_SURVEY, Survey
 
 WORTH_A_POOL: Final = 40
 """Number of faults from which several processes are faster than one."""
@@ -36,8 +37,7 @@ class Question:
     times: Times
     tie_breaker: bool = False
     double: bool = False
-    without_watchdog: frozenset[str] = frozenset()
-    """Members whose watchdog the others cannot rely on."""
+    survey: Survey = NO_SURVEY
     awaited: tuple[str, ...] = ()
     """Node attributes that the agents of new resources are assumed to set."""
     tie_hosts: frozenset[str] = frozenset()
@@ -109,7 +109,7 @@ class Rehearser:
 
     def __init__(self, question: Question) -> None:
         self.question = question
-        self.start, self.state = play.begin(question.cib, question.now, question.votes, question.without_watchdog)
+        self.start, self.state = play.begin(question.cib, question.now, question.votes, question.survey)
         self.services = outcome.services(question.cib)
         self.faults, self.unwatched = faults.of(self.state, tie_breaker=question.tie_breaker)
         self.related = related(question.cib)

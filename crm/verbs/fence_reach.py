@@ -1,22 +1,25 @@
 """Find the nodes that the cluster could not fence. If such a node dies, its services start nowhere else.
 
 Theory of operation. The status, the forecasts and the questions before a command all ask this module, so they agree. It
-plans the fencing of each node as the fencer would (`fencing.cluster.review`), from the CIB alone. It asks no device.
+gives `fencing.cluster.ways` the configuration, the failures in the CIB, and a `Survey` if there is one. It asks no
+device itself: `crm.verbs.fence_survey` does.
 """
 
 from __future__ import annotations
 
 import time
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final
 
 from crm.policy.model import ClusterState, Primitive
 from crm.policy.reasons.words import listed
 from fencing.cluster.configuration import read_configuration
+from fencing.cluster.registered import Registered
 from fencing.cluster.review import out_of_reach
+from fencing.cluster.ways import Known, NodeReview, ways_to_fence
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Iterable, Mapping, Sequence
+    from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 
     from lxml import etree
 
@@ -28,27 +31,86 @@ MAX_NAMED: Final = 6
 
 
 @dataclass(frozen=True, slots=True)
-class Defects:
-    """Configured ways to fence that do not work: these `devices`, and the `watchdogs` of these nodes."""
+class Survey:
+    """What a running cluster has said about its ways to fence. It is empty for a CIB in a file.
 
-    devices: frozenset[str] = frozenset()
-    watchdogs: frozenset[str] = frozenset()
+    `devices`: those that `known` is about. `members`: those that are present.
+    """
+
+    known: Known = field(default_factory=Known)
+    registered: Registered = field(default_factory=Registered)
+    devices: tuple[Device, ...] = ()
+    members: frozenset[str] = frozenset()
+
+    def about(self, state: ClusterState) -> Survey:
+        """Return the survey for this state of the cluster, whose configuration may be a draft.
+
+        What is known about a device that the draft changes is left out. Recorded failures count where no test is newer.
+        """
+        configuration = self.registered.beside(read_configuration(state.cib, {}, state.now), {})
+        before = {device.id: (device.agent, device.parameters) for device in self.devices}
+        same = {each.id for each in configuration.devices if before.get(each.id) == (each.agent, each.parameters)}
+        tested = {name: members for name, members in self.known.tested.items() if name in same}
+        failures = {name: dict(found) for name, found in self.known.failures.items() if name in same}
+        broken = broken_devices(state)
+        for name, members in failed_on(state).items():
+            for member in configuration.members if name in broken and not tested.get(name) else members:
+                if member not in tested.get(name, ()):
+                    failures.setdefault(name, {}).setdefault(member, "its resource has failed")
+        hosts = {name: found for name, found in self.known.hosts.items() if name in same}
+        deaf = {name: found for name, found in self.known.deaf.items() if name in same}
+        return replace(self, known=replace(self.known, hosts=hosts, failures=failures, tested=tested, deaf=deaf))
 
 
-NO_DEFECTS: Final = Defects()
+NO_SURVEY: Final = Survey()
+
+
+def ways(cib: etree._Element, now: int, present: Collection[str], survey: Survey) -> dict[str, NodeReview]:
+    """Return how the members in `present` would fence each node. Empty if fencing is disabled."""
+    configuration = survey.registered.beside(read_configuration(cib, {}, now), {})
+    absent = configuration.members.difference(present)
+    names = configuration.attributes if configuration.enabled else ()
+    return {name: ways_to_fence(configuration, name, survey.known, absent) for name in names}
+
+
+def _devices(state: ClusterState) -> Iterator[Primitive]:
+    found = (rsc for rsc in state.all_resources if isinstance(rsc, Primitive))
+    return (rsc for rsc in found if rsc.standard == "stonith" and not rsc.removed)
+
+
+def _working_on(state: ClusterState) -> dict[str, set[str]]:
+    found: dict[str, set[str]] = {}
+    for rsc in _devices(state):
+        if rsc.active_nodes and not (rsc.failed or rsc.start_pending):
+            found.setdefault(rsc.config_id, set()).update(node.name for node in rsc.active_nodes)
+    return found
+
+
+def failed_on(state: ClusterState) -> dict[str, set[str]]:
+    """Return the fence devices that have failed, each with the members on which it has not worked again since."""
+    working = _working_on(state)
+    found: dict[str, set[str]] = {}
+    for rsc in _devices(state):
+        if rsc.failed or rsc.fail_counts:
+            nodes = {node.name for node in (*rsc.fail_counts, *(rsc.active_nodes if rsc.failed else ()))}
+            found.setdefault(rsc.config_id, set()).update(nodes.difference(working.get(rsc.config_id, ())))
+    return found
 
 
 def broken_devices(state: ClusterState) -> frozenset[str]:
     """Return the fence devices that have failed, and work on no node now."""
-    devices = [rsc for rsc in state.all_resources if isinstance(rsc, Primitive) and rsc.standard == "stonith"]
-    working = {rsc.config_id for rsc in devices if rsc.active_nodes and not (rsc.failed or rsc.start_pending)}
-    return frozenset(rsc.config_id for rsc in devices if (rsc.failed or rsc.fail_counts) and not rsc.removed) - working
+    return frozenset(failed_on(state).keys() - _working_on(state).keys())
 
 
-def without_watchdog(answer: Mapping[str, Any], members: Iterable[str]) -> frozenset[str]:
-    """Return the members whose watchdog the others cannot rely on. `answer`: from `messaging.query watchdog`."""
-    own = answer["own"].get("open") and answer["own"].get("presumed_ms")
-    return frozenset(name for name in members if answer.get("problem") or not answer["peers"].get(name, own))
+def watchdog_times(answer: Mapping[str, Any], nodes: Iterable[str], present: Collection[str]) -> dict[str, int]:
+    """Return the time in which each node's watchdog resets it; 0 if the others cannot rely on that.
+
+    `answer`: from `messaging.query watchdog`. A node that is absent is taken to come back with a watchdog like this
+    one's.
+    """
+    own, peers = answer.get("own") or {}, answer.get("peers") or {}
+    own_ms = own.get("presumed_ms", 0) if own.get("open") and own.get("outlives_daemon", True) else 0
+    return {name: peers.get(name, own_ms) if name in present else peers.get(name) or own_ms for name in nodes}
 
 
 def without_device(cib: etree._Element) -> bool:
@@ -88,15 +150,11 @@ def endangered(cib: etree._Element, now: int, leaving: Collection[str] = ()) -> 
     return [node for node in out_of_reach(configuration, absent) if node not in absent and present - {node}]
 
 
-def beyond_reach(cib: etree._Element, now: int, present: Collection[str], defects: Defects = NO_DEFECTS) -> list[str]:
-    """Return the nodes that the members in `present` could not fence. Empty if fencing is disabled."""
-    configuration = read_configuration(cib, {}, now)
-    if not configuration.enabled:
-        return []
-    absent = configuration.members.difference(present)
-    working = replace(configuration, devices=tuple(d for d in configuration.devices if d.id not in defects.devices))
-    without_devices = out_of_reach(replace(working, watchdog=False), absent)
-    return sorted(defects.watchdogs.intersection(without_devices).union(out_of_reach(working, absent)))
+def stranded(state: ClusterState) -> list[NodeReview]:
+    """Return the online nodes that nothing can fence, because their devices have failed on all other members."""
+    online = {node.name for node in state.nodes if node.online}
+    found = ways(state.cib, state.now, online, NO_SURVEY.about(state)).values()
+    return [each for each in found if each.name in online and each.is_out_of_reach and each.obstacles]
 
 
 def lost_by_edit(base: etree._Element, root: etree._Element, now: int) -> str:

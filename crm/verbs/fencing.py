@@ -1,41 +1,38 @@
 """Check fencing, test it, and show its history.
 
 Theory of operation. `check` reads the configuration like the daemon does, and asks the agents of this machine what they
-support. If a cluster runs, it also asks the devices which nodes they can fence. `fencing.cluster.review` judges the
-result. `rehearse` really fences a node, and reports each following step with its time.
+support. If a cluster runs, it also has the devices tested (`crm.verbs.fence_survey`). `fencing.cluster.review` judges
+the result. `rehearse` really fences a node, and reports each following step with its time.
 """
 
 from __future__ import annotations
 
 import contextlib
-import os
 import time
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, fields, replace
 from itertools import groupby
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 from agents.types import AgentId
 from crm.api import errors
-from crm.api.client import DEFAULT_RUN_DIR
 from crm.api.errors import ApiError
 from crm.cib import xml
 from crm.cib.states import state_of
-from crm.verbs import agents, quorum
+from crm.policy.state import unpack
+from crm.verbs import agents, fence_reach, quorum
+from crm.verbs.fence_survey import disks, on_corosync, survey
 from crm.verbs.problems import NOT_SO, VerbError
 from crm.verbs.target import read
 from fencing import sbd
 from fencing.abilities import from_metadata
 from fencing.cluster.configuration import FenceConfiguration, read_configuration, where_running
 from fencing.cluster.facts import configured
-from fencing.cluster.registered import Registered
-from fencing.cluster.review import NodeReview, Review, out_of_reach, review
-from fencing.devices import AgentAbilities, Device, HostCheck
-from fencing.poison import pill, settings
+from fencing.cluster.review import Review, review
+from fencing.cluster.ways import NodeReview
+from fencing.devices import AgentAbilities, Device
 from fencing.poison.disk import Disk, DiskError
-from messaging.config import MessagingConfig, load_resolved
-from messaging.errors import SetupError
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -50,12 +47,12 @@ __all__ = (
     "check",
     "forget",
     "history",
+    "on_corosync",
     "rehearse",
     "release",
     "unreachable",
 )
 
-LOOK_AT_DISKS_S: Final = 10.0
 LOOK_S: Final = 1.0
 RETURN_S: Final = 900.0
 """Maximum time in seconds for a machine to start."""
@@ -75,30 +72,35 @@ class Step:
 # --- checking ---------------------------------------------------------------------------------------------------------
 
 
-def check(target: Target) -> Review:
-    """Judge the fencing of a cluster, or of a CIB in a file. For a file, only the configuration counts."""
+def check(target: Target, *, trust_monitors: bool = False) -> Review:
+    """Judge the fencing of a cluster, or of a CIB in a file. For a file, only its content counts.
+
+    `trust_monitors`: see `survey`.
+    """
     document = read(target)
     now = int(time.time())
     live = _alive(target)
-    registered = _registered(target) if live else Registered()
-    abilities, silent = _abilities(registered.beside(read_configuration(document, {}, now), {}))
+    if live:
+        document = _with_started_devices(target, document, read_configuration(document, {}, now).devices)
+    found = survey(target, document, trust_monitors=trust_monitors) if live else fence_reach.NO_SURVEY
+    known = found.about(unpack(document, now, masked=False)).known
+    abilities, silent = _abilities(found.registered.beside(read_configuration(document, {}, now), {}))
     configured_here = read_configuration(document, abilities, now)
-    configuration = registered.beside(configured_here, abilities)
+    configuration = found.registered.beside(configured_here, abilities)
     facts = replace(
         configured(document),
+        **{each.name: getattr(known, each.name) for each in fields(known)},
         silent=silent,
         needed_ms={device.id: needed for device in configuration.devices if (needed := _needed_ms(device))},
     )
     if live:
-        running = _where_running(target, document, configured_here.devices)
+        running = where_running(document)
         duel, returns = _duel(target)
         facts = replace(
             facts,
             running={device.id: running.get(device.id, "") for device in configured_here.devices},
-            registered=registered.names,
-            hosts=_hosts(target, configuration),
-            deaf=_deaf(target, configuration),
-            deadtime_ms=_deadtime_ms(),
+            registered=found.registered.names,
+            absent=configuration.members - found.members,
             duel=duel,
             returns=returns,
             disk=_disk_trouble(target),
@@ -107,30 +109,22 @@ def check(target: Target) -> Review:
     return review(configuration, facts)
 
 
-def _where_running(target: Target, document: _Element, devices: Iterable[Device]) -> Mapping[str, str]:
-    """Return where each device runs. Devices that the cluster is about to start get some time for that."""
+def _with_started_devices(target: Target, document: _Element, devices: Iterable[Device]) -> _Element:
+    """Return the CIB after the devices that the cluster is about to start have had some time for that."""
     running = where_running(document)
     if all(running.get(device.id) for device in devices):
-        return running
+        return document
     with contextlib.suppress(ApiError):  # the cluster is still busy, so judge what is there
         target.call("wait", timeout_ms=START_MS)
-    return where_running(read(target))
+    return read(target)
 
 
 def unreachable(target: Target, document: _Element, absent: Collection[str]) -> frozenset[str]:
-    """Return the nodes that the live cluster certainly could not fence without the members that are `absent`.
-
-    Unlike `crm.verbs.fence_reach`, this knows the devices that were registered by hand, and which nodes have a
-    watchdog.
-    """
-    configuration = _registered(target).beside(read_configuration(document, {}, int(time.time())), {})
-    found = frozenset(out_of_reach(replace(configuration, watchdog=False), absent))
-    if not (found and configuration.watchdog):
-        return found
-    watchdogs = quorum.messaging(target, "watchdog")
-    resets_ms = dict(watchdogs.get("peers") or {})
-    resets_ms[target.call("status")["node"]] = (watchdogs.get("own") or {}).get("presumed_ms")
-    return frozenset(name for name in found if not resets_ms.get(name))
+    """Return the nodes that the live cluster certainly could not fence without the members that are `absent`."""
+    state = unpack(document, int(time.time()), masked=False)
+    present = {node.name for node in state.nodes}.difference(absent)
+    found = fence_reach.ways(document, state.now, present, survey(target, document, trust_monitors=True).about(state))
+    return frozenset(name for name, each in found.items() if each.is_out_of_reach)
 
 
 def duels(target: Target, document: _Element) -> list[str]:
@@ -156,15 +150,6 @@ def _alive(target: Target) -> bool:
     return True
 
 
-def _registered(target: Target) -> Registered:
-    """Return the devices and levels that were registered by hand, which only the daemons know."""
-    found = Registered()
-    answer = target.call("fencing.devices")
-    if "registered" in answer:  # A daemon of an older version does not have this answer.
-        found.take(answer["registered"])
-    return found
-
-
 def _abilities(configuration: FenceConfiguration) -> tuple[dict[AgentId, AgentAbilities], dict[AgentId, str]]:
     """Return the abilities of each fence agent. For agents without usable metadata, return the reason instead."""
     found: dict[AgentId, AgentAbilities] = {}
@@ -182,63 +167,19 @@ def _abilities(configuration: FenceConfiguration) -> tuple[dict[AgentId, AgentAb
     return found, silent
 
 
-def _hosts(target: Target, configuration: FenceConfiguration) -> dict[str, frozenset[str]]:
-    """Return the nodes that each device can fence, for devices that have to be asked.
-
-    Devices without an answer are left out.
-    """
-    found = {}
-    for device in configuration.devices:
-        try:
-            if device.check is HostCheck.DYNAMIC_LIST:
-                answer = target.call("fencing.ask", device=device.id, action="list")
-                found[device.id] = frozenset(str(host) for host in answer["hosts"])
-            elif device.check is HostCheck.STATUS:
-                found[device.id] = frozenset(
-                    name for name in configuration.attributes if _answers_for(target, device, name)
-                )
-        except ApiError:
-            continue
-    return found
-
-
-def _answers_for(target: Target, device: Device, name: str) -> bool:
-    return int(target.call("fencing.ask", device=device.id, action="status", target=name)["rc"]) in (0, 2)
-
-
 def _needed_ms(device: Device) -> int:
     """Return the time in milliseconds that a poison pill takes, according to the timeouts on the device's disks.
 
     Return 0 if this node cannot read the disks.
     """
     needed_s = [0]
-    for path in _disks(device) if device.agent.type in sbd.AGENTS else ():
+    for path in disks(device) if device.agent.type in sbd.AGENTS else ():
         try:
             with Disk(path) as disk:
                 needed_s.append(disk.needed_s)
         except DiskError:
             continue
     return max(needed_s) * 1000
-
-
-def _deaf(target: Target, configuration: FenceConfiguration) -> dict[str, tuple[str, ...]]:
-    """Return the members that do not read their mailboxes on the disks, by poison pill device.
-
-    With corosync the result is empty, because SBD's own daemon reads the mailboxes.
-    """
-    if on_corosync():
-        return {}
-    members = {str(member["name"]) for member in target.call("membership")["members"]}
-    found = {}
-    for device in configuration.devices:
-        if device.agent.type not in sbd.AGENTS or device.parameters.get("watcher") == "sbd":
-            continue
-        try:
-            heard = pill.watched(_disks(device), LOOK_AT_DISKS_S)
-        except pill.PillError:
-            continue  # The monitor of this device fails, too.
-        found[device.id] = tuple(sorted(name for name in members if device.plug(name).lower() not in heard))
-    return found
 
 
 def is_virtual_machine(processors: str = "/proc/cpuinfo") -> bool:
@@ -251,32 +192,6 @@ def is_virtual_machine(processors: str = "/proc/cpuinfo") -> bool:
     except OSError:
         return False
     return any(line.startswith("flags") and "hypervisor" in line.split() for line in lines)
-
-
-def _disks(device: Device) -> tuple[str, ...]:
-    """Return the disks of a poison pill device."""
-    named = device.parameters.get(sbd.AGENTS[device.agent.type]) or settings.read().get("SBD_DEVICE", "")
-    return settings.disks(named)
-
-
-def _resolved() -> MessagingConfig | None:
-    """Return this node's active configuration. None on a machine that is no node."""
-    folder = os.environ.get("VIGIL_RUN_DIR") or DEFAULT_RUN_DIR
-    try:
-        return load_resolved(Path(folder) / "resolved.json")
-    except (SetupError, ValueError, KeyError, TypeError):
-        return None
-
-
-def _deadtime_ms() -> int | None:
-    known = _resolved()
-    return None if known is None else known.timers.deadtime_ms
-
-
-def on_corosync() -> bool | None:
-    """Return whether corosync does this node's messaging. None on a machine that is no node."""
-    known = _resolved()
-    return None if known is None else known.corosync
 
 
 def _duel(target: Target) -> tuple[bool, bool]:

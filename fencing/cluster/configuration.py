@@ -55,6 +55,8 @@ class FenceConfiguration:
     remotes: frozenset[str] = frozenset()
     enabled: bool = True
     action: FenceAction = FenceAction.REBOOT
+    watchdog_ms: int = 0
+    """The configured time for fencing by watchdogs; 0 if the cluster derives it."""
 
     @property
     def members(self) -> frozenset[str]:
@@ -123,6 +125,7 @@ def read_configuration(
         agents=frozenset(agents),
         timeout_ms=limit.ms if limit.is_valid else 0,
         watchdog=watchdog.text.startswith("-") or watchdog.ms > 0,
+        watchdog_ms=0 if watchdog.text.startswith("-") else watchdog.ms,
         remotes=remotes,
         enabled=settings.option("fencing-enabled").is_true,
         action=FenceAction(settings.option("fencing-action").word),

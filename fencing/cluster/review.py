@@ -1,12 +1,8 @@
 """Finds problems of a cluster's fencing before a node has to be fenced.
 
-Theory of operation. `review` gets the configuration and facts about the devices (`Facts`). It plans the fencing of each
-node exactly like the fencer. The result has the ways to fence each node, the longest time that this can take, and the
-findings. An error means that a node could not be fenced, or that the cluster would wrongly treat it as fenced. A
-warning means a problem that appears only in some situations.
-
-The longest time is the time that the fencer would wait: the loss is noticed after deadtime, the delays pass, and every
-step of every round may use its whole time limit.
+Theory of operation. `review` gets the configuration and facts about the devices (`Facts`). The result has the ways to
+fence each node (`fencing.cluster.ways`), and the findings. An error means that a node could not be fenced, or that the
+cluster would wrongly treat it as fenced. A warning means a problem that appears only in some situations.
 """
 
 from __future__ import annotations
@@ -19,8 +15,9 @@ from agents.types import AgentId
 from fencing import sbd
 from fencing.checks import early
 from fencing.cluster.configuration import FenceConfiguration
+from fencing.cluster.ways import Kind, Known, NodeReview, ways_to_fence
 from fencing.devices import COMPANIONS, POWERLESS, AgentAbilities, Device
-from fencing.plan import Round, rounds_for, strangers
+from fencing.plan import strangers
 from fencing.topology import levels_for
 from fencing.types import FenceAction
 
@@ -29,16 +26,14 @@ SHORTEST_MS: Final = 5_000
 """Time limit below which hardly any device can log in and switch."""
 
 
-@dataclass(frozen=True, slots=True)
-class Facts:
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Facts(Known):
     """Facts about fencing that the configuration does not have. Mappings are by device; missing entries are unknown.
 
     - `monitor_ms`: the interval of a device's monitor, 0 for none
     - `running`: the node where a device runs, "" for none
-    - `hosts`: the nodes that a device named when it was asked
     - `silent`: why an agent returns no metadata here
     - `needed_ms`: the least time for a device's actions
-    - `deaf`: members on which no watcher (`vigil-sbd`) reads the messages of a device
     - `registered`: devices and levels that are not in the configuration
     - `disk`: the problem of the quorum disk
     - `virtual`: this node is a virtual machine
@@ -51,14 +46,11 @@ class Facts:
     enabled: bool = True
     monitor_ms: Mapping[str, int] = field(default_factory=dict)
     running: Mapping[str, str] = field(default_factory=dict)
-    hosts: Mapping[str, frozenset[str]] = field(default_factory=dict)
     silent: Mapping[AgentId, str] = field(default_factory=dict)
     needed_ms: Mapping[str, int] = field(default_factory=dict)
-    deaf: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     registered: tuple[str, ...] = ()
     disk: str = ""
     virtual: bool = False
-    deadtime_ms: int | None = None
     duel: bool = False
     returns: bool = False
     delayed: bool = False
@@ -79,32 +71,6 @@ class Finding:
 
 
 @dataclass(frozen=True, slots=True)
-class Span:
-    """A part of the time that fencing takes. `longest_ms` is None if it is unknown."""
-
-    what: str
-    longest_ms: int | None
-
-
-@dataclass(frozen=True, slots=True)
-class NodeReview:
-    """The ways to fence one node.
-
-    `ways` are in the order in which the fencer tries them, as text. `asked`: devices that have to be asked whether they
-    can fence the node.
-    """
-
-    name: str
-    ways: tuple[str, ...]
-    spans: tuple[Span, ...]
-    asked: tuple[str, ...] = ()
-
-    @property
-    def longest_ms(self) -> int:
-        return sum(span.longest_ms or 0 for span in self.spans)
-
-
-@dataclass(frozen=True, slots=True)
 class Review:
     devices: tuple[Device, ...]
     nodes: tuple[NodeReview, ...]
@@ -117,9 +83,9 @@ class Review:
 
 def review(configuration: FenceConfiguration, facts: Facts) -> Review:
     """Return the problems of a cluster's fencing, and how each node would be fenced."""
-    nodes = tuple(_node(configuration, facts, name) for name in sorted(configuration.attributes))
+    nodes = tuple(ways_to_fence(configuration, name, facts, facts.absent) for name in sorted(configuration.attributes))
     findings = [
-        *_cluster(configuration, facts),
+        *_cluster(configuration, facts, nodes),
         *(finding for device in configuration.devices for finding in _device(configuration, facts, device)),
         *(finding for node in nodes for finding in _of_node(configuration, facts, node)),
     ]
@@ -132,101 +98,31 @@ def out_of_reach(configuration: FenceConfiguration, absent: Collection[str] = ()
 
     `absent`: members that cannot run a fence agent. A device that has to be asked may be able to fence each node.
     """
-    facts = Facts(absent=frozenset(absent))
-    nodes = (_node(configuration, facts, name) for name in sorted(configuration.attributes))
-    return [node.name for node in nodes if not (node.ways or node.asked or _resets_itself(configuration, node.name))]
-
-
-def _resets_itself(configuration: FenceConfiguration, name: str) -> bool:
-    """Return whether the cluster may rely on a node's watchdog. Only members tell the others about theirs."""
-    return configuration.watchdog and name not in configuration.remotes
+    names, known = sorted(configuration.attributes), Known()
+    return [name for name in names if ways_to_fence(configuration, name, known, absent).is_out_of_reach]
 
 
 # --- nodes ------------------------------------------------------------------------------------------------------------
 
 
-def _node(configuration: FenceConfiguration, facts: Facts, name: str) -> NodeReview:
-    rounds = _rounds(configuration, facts, name)
-    asked = tuple(
-        device.id
-        for device in _usable(configuration, facts, name).values()
-        if device.knows(name) is None and device.may_know(name) and device.id not in facts.hosts
-    )
-    return NodeReview(
-        name=name,
-        ways=tuple(_words(each) for each in rounds),
-        spans=tuple(_spans(configuration, facts, name, rounds)),
-        asked=() if _levels(configuration, name) else asked,
-    )
-
-
-def _levels(configuration: FenceConfiguration, name: str) -> list[tuple[str, ...]]:
-    return levels_for(configuration.levels, name, configuration.attributes.get(name, {}))
-
-
-def _usable(configuration: FenceConfiguration, facts: Facts, name: str) -> dict[str, Device]:
-    """Return the devices that another member may use to fence a node, by their ids."""
-    others = configuration.members - facts.absent - {name}
-    return {device.id: device for device in configuration.devices if not others or others - device.barred}
-
-
-def _rounds(configuration: FenceConfiguration, facts: Facts, name: str) -> list[Round]:
-    """Return the fencer's plan for a node."""
-
-    def able(device: Device) -> bool:
-        known = device.knows(name)
-        if known is not None:
-            return known
-        hosts = {host.lower() for host in facts.hosts.get(device.id, ())}
-        return device.plug(name).lower() in hosts or name.lower() in hosts
-
-    return rounds_for(
-        configuration.action, _usable(configuration, facts, name), _levels(configuration, name), able, name
-    )[0]
-
-
-def _words(each: Round) -> str:
-    """Return a round as text, for example `scsi off, strip off, then strip on`."""
-    steps = [f"{step.device} {step.action}" for step in each.steps]
-    after = [f"then {step.device} {step.action}" for step in each.after]
-    return ", ".join(steps + after)
-
-
-def _spans(configuration: FenceConfiguration, facts: Facts, name: str, rounds: list[Round]) -> Iterator[Span]:
-    known = {device.id: device for device in configuration.devices}
-    yield Span("its silence is noticed (deadtime)", facts.deadtime_ms)
-    if rounds:
-        delay_ms = known[rounds[0].steps[0].device].delay_ms(name, 1.0) if rounds[0].steps else 0
-        if delay_ms:
-            yield Span("the device's delay (pcmk_delay_base, pcmk_delay_max)", delay_ms)
-    for each in rounds:
-        for step in each.steps:
-            limit_ms = known[step.device].timeout_ms(step.action, configuration.timeout_ms)
-            yield Span(f"{step.device} {step.action}", limit_ms)
-
-
 def _of_node(configuration: FenceConfiguration, facts: Facts, node: NodeReview) -> Iterator[Finding]:
     agents = {device.id: device.agent.type for device in configuration.devices}
-    if not facts.enabled or not configuration.devices:
+    if not facts.enabled or not (configuration.devices or configuration.watchdog):
         return
-    if not node.ways and node.asked:
+    if node.is_out_of_reach:
+        why = f" ({'; '.join(node.obstacles)})" if node.obstacles else ""
+        text = f"no device can fence {node.name}: when it is lost, its resources stay away{why}"
+        yield Finding("error", "no-device", node.name, text)
+    elif not node.means:
         text = f"whether {node.name} can be fenced is known to {', '.join(node.asked)} only, and could not be asked"
         yield Finding("warning", "unknown", node.name, text)
-    elif not node.ways and not _resets_itself(configuration, node.name):
-        yield Finding(
-            "error",
-            "no-device",
-            node.name,
-            f"no device can fence {node.name}: when it is lost, its resources stay away",
-        )
-    elif node.ways and all(agents.get(way.split()[0]) == PERSON for way in node.ways):
-        yield Finding(
-            "warning",
-            "person",
-            node.name,
-            f"only a person can fence {node.name}: until one comes, its resources stay away",
-        )
-    for names in _levels(configuration, node.name):
+    elif node.means[0].kind is Kind.WATCHDOG and node.name not in facts.watchdog_ms:
+        text = f"only its watchdog can fence {node.name}, and only a running cluster knows whether it can rely on that"
+        yield Finding("warning", "unknown", node.name, text)
+    elif all(way.devices and agents[way.devices[0]] == PERSON for way in node.means):
+        text = f"only a person can fence {node.name}: until one comes, its resources stay away"
+        yield Finding("warning", "person", node.name, text)
+    for names in levels_for(configuration.levels, node.name, configuration.attributes[node.name]):
         missing = [name for name in names if name not in agents]
         if missing:
             text = f"a level for {node.name} names {', '.join(missing)}, which does not exist or is disabled"
@@ -259,9 +155,19 @@ def _device(configuration: FenceConfiguration, facts: Facts, device: Device) -> 
     if facts.monitor_ms.get(device.id) == 0:
         text = f"nobody looks whether {device.id} works: add op monitor interval=60s"
         yield Finding("warning", "unwatched", device.id, text)
-    if facts.running.get(device.id) == "":
+    for member, failure in sorted(facts.failures.get(device.id, {}).items()):
+        if device.id in facts.tested or facts.running.get(device.id) != "":
+            yield Finding("warning", "unreachable", device.id, f"{device.id} does not work from {member}: {failure}")
+    if facts.running.get(device.id) == "" and facts.tested.get(device.id):
+        text = f"{device.id} works, but runs nowhere, so nothing monitors it: crm resource cleanup {device.id}"
+        yield Finding("warning", "not-running", device.id, text)
+    elif facts.running.get(device.id) == "":
         text = f"{device.id} runs nowhere, so it has failed or may not start: crm resource status {device.id}"
         yield Finding("error", "not-running", device.id, text)
+    place = facts.running.get(device.id, "") if len(configuration.members - facts.absent) > 1 else ""
+    if place and device.fences and device.may_know(place) and device.id not in facts.tested:
+        text = f"{device.id} is monitored only on {place}, which proves nothing for the fencing of {place} itself"
+        yield Finding("warning", "untested", device.id, text)
     for node in facts.deaf.get(device.id, ()):
         text = f"{device.id} cannot end {node}, where no watcher runs: systemctl enable --now vigil-sbd"
         yield Finding("error", "deaf", device.id, text)
@@ -333,7 +239,7 @@ def _s(duration_ms: int) -> str:
 # --- the cluster ------------------------------------------------------------------------------------------------------
 
 
-def _cluster(configuration: FenceConfiguration, facts: Facts) -> Iterator[Finding]:
+def _cluster(configuration: FenceConfiguration, facts: Facts, nodes: Collection[NodeReview]) -> Iterator[Finding]:
     if facts.disk:
         yield Finding("warning", "quorum-disk", "", facts.disk)
     if not facts.enabled:
@@ -355,7 +261,7 @@ def _cluster(configuration: FenceConfiguration, facts: Facts) -> Iterator[Findin
         len(configuration.members) == 2
         and facts.duel
         and configuration.devices
-        and not _one_waits(configuration, facts)
+        and not _one_waits(configuration, facts, nodes)
     ):
         text = (
             "when the two nodes cannot hear each other, both shoot at once: "
@@ -372,17 +278,16 @@ def _cluster(configuration: FenceConfiguration, facts: Facts) -> Iterator[Findin
         yield Finding("warning", "fences-back", "", text)
 
 
-def _one_waits(configuration: FenceConfiguration, facts: Facts) -> bool:
+def _one_waits(configuration: FenceConfiguration, facts: Facts, nodes: Collection[NodeReview]) -> bool:
     """Return whether one of two nodes fences first, because of a delay for one target, a random delay,
     or priorities.
     """
     if facts.delayed:
         return True
-    names = sorted(configuration.members)
+    devices = {device.id: device for device in configuration.devices}
     first: dict[str, int] = {}
-    for name in names:
-        rounds = _rounds(configuration, facts, name)
-        device = next((each for each in configuration.devices if rounds and each.id == rounds[0].steps[0].device), None)
+    for name, means in ((node.name, node.means) for node in nodes if node.name in configuration.members):
+        device = devices[means[0].devices[0]] if means and means[0].devices else None
         if device is not None and device.delay_max_ms > max([0, *device.delay_base_ms.values()]):
             return True
         first[name] = 0 if device is None else device.delay_ms(name, 0.0)

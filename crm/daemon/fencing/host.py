@@ -7,6 +7,7 @@ its requests. Tests use a host of their own.
 from __future__ import annotations
 
 from collections.abc import Collection
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Protocol
 
 from crm.cib.operations import Operation
@@ -29,6 +30,9 @@ class FencingHost(Protocol):
 
     @property
     def deadtime_ms(self) -> int: ...
+
+    @property
+    def state_dir(self) -> Path: ...
 
     @property
     def trusts_sbd(self) -> bool: ...
@@ -107,6 +111,7 @@ class NodeHost:
         self._node = node
         self.name = node.settings.node_name
         self.node_id = node.settings.node_id
+        self.state_dir = node.settings.state_dir
         self.trusts_sbd = node.settings.corosync
 
     @property

@@ -23,6 +23,7 @@ from typing import Any, Final
 from lxml import etree
 
 from agents.runner import Runner
+from agents.stonith import SELF_FENCING
 from agents.types import ExecStatus, Operation, OperationResult
 from crm.api import errors
 from crm.api.errors import ApiError
@@ -31,6 +32,7 @@ from crm.cib.inventory import Inventory
 from crm.controller import properties
 from crm.controller.effects import Fence
 from crm.daemon.clock import epoch_s, now_ms
+from crm.daemon.fencing import device_tests
 from crm.daemon.fencing.agents import CURIOSITY_S, FenceAgents
 from crm.daemon.fencing.evidence import Evidence
 from crm.daemon.fencing.host import FencingHost, rest_of_group
@@ -101,7 +103,8 @@ class Fencing:
         self.core.proves = True
         self.core.trusts_sbd = host.trusts_sbd
         self.registered = Registered()
-        self.watchdogs = SelfFencing(host, peers)
+        self._tasks = Tasks(host.broken)
+        self.watchdogs = SelfFencing(host, peers, self._tasks)
         self._host = host
         self._peers = peers
         self._evidence = Evidence(host)
@@ -109,7 +112,6 @@ class Fencing:
         """Causal id for the fencing of each node, by its name."""
         self._hands = Hands(host.name, runner, peers, self.members, self._device_ran)
         self._agents = FenceAgents(self._run_agent, self.members)
-        self._tasks = Tasks(host.broken)
         self._listeners: dict[str, list[Callable[[bool, str], None]]] = {}
         self._answers: dict[int, asyncio.Future[tuple[bool, str]]] = {}
         self._tokens: dict[int, str] = {}
@@ -134,6 +136,7 @@ class Fencing:
         )
         self.switching_on = SwitchingOn(host, self.core, self.news, peers, self._tasks, self.members, self._switch_on)
         self.storage = Storage(host, self.ask, self.news, peers, self._look)
+        self._testing = asyncio.Lock()
         self._last_remote = 0
         self._last_question = 0
         self._last_held = 0
@@ -177,7 +180,7 @@ class Fencing:
 
     def on_configuration(self, document: etree._Element, inventory: Inventory) -> None:
         """Use the configuration, when this process starts and after each change."""
-        self._document = self.watchdogs.document = self.switching_on.document = document
+        self._document = self.switching_on.document = document
         self._inventory = inventory
         self.news.panics = properties.setting(document, "fencing-reaction").word == "panic"
         able = self._agents.known
@@ -190,6 +193,7 @@ class Fencing:
         self._known = known
         self.core.configure(known.devices, known.levels, known.attributes)
         self.core.watchdog = known.watchdog
+        self.watchdogs.on_configuration(document, known.members)
         self.budget.shots = properties.setting(document, "fencing-budget").number
         self.budget.window_ms = properties.setting(document, "fencing-budget-window").ms
         for record in self.core.due.open():
@@ -283,22 +287,46 @@ class Fencing:
         self._look()
         return {}
 
-    async def ask(self, device: Device, action: str, target: str | None) -> OperationResult:
-        """Ask a device a question. The best placed member runs the agent."""
+    async def ask(
+        self, device: Device, action: str, target: str | None, on: str | None = None, limit_ms: int = 0
+    ) -> OperationResult:
+        """Ask a device a question. The member `on` runs the agent, or else the best placed one."""
         self._tell_members()
-        hands = self.core.hands(device, target or "", action)
+        hands = [name for name in self.core.hands(device, target or "", action) if on in (None, name)]
         if not hands:
-            return OperationResult(1, ExecStatus.NOT_CONNECTED, f"{device.id} may be used by no member that is there")
+            who = f"not be used by {on}" if on else "be used by no member that is there"
+            return OperationResult(1, ExecStatus.NOT_CONNECTED, f"{device.id} may {who}")
         rule = device.rule(action)
         operation = Operation(
             device.agent,
             rule.name,
             device.id,
             device.options(action, target),
-            timeout_ms=device.timeout_ms(action, self._known.timeout_ms),
+            timeout_ms=limit_ms or device.timeout_ms(action, self._known.timeout_ms),
             environment=ENVIRONMENT,
         )
         return await self._run_agent(hands[0], operation)
+
+    async def test_devices(self, *, trust_monitors: bool) -> dict[str, dict[str, str]]:
+        """Return the results of `device_tests` by device. There are none during a fencing, which needs the devices."""
+        if self._agents.curious:
+            await self._learn()
+        async with self._testing:  # Two tests of one device could make each other fail.
+            if self._document is None or self.core.past.pending():
+                return {}
+            self._tell_members()
+            running = where_running(self._document) if trust_monitors else {}
+            devices = [device for device in self.devices if device.agent.type != SELF_FENCING]
+            tests = (
+                device_tests.results_of(
+                    each, self.core.hands(each, "", "monitor"), self._monitor, (running.get(each.id, ""),)
+                )
+                for each in devices
+            )
+            return dict(zip((device.id for device in devices), await asyncio.gather(*tests), strict=True))
+
+    async def _monitor(self, device: Device, member: str, limit_ms: int) -> OperationResult:
+        return await self.ask(device, "monitor", None, member, limit_ms)
 
     async def close(self) -> None:
         await self._tasks.cancel()
@@ -561,8 +589,9 @@ class Fencing:
         self._perform(self.core.on_heartbeats(job, contradiction, now_ms(), epoch_s()))
 
     def _watchdog_void(self, target: str) -> None:
-        """Stop waiting for a target's watchdog to reset it. The target is heard again, so its watchdog may be fed."""
-        text = f"{target} is heard again before its time is up"
+        """Stop waiting for a target's watchdog to reset it. Its watchdog may be fed."""
+        what = "may have quorum" if self._evidence.member(target) is None else "is heard again"
+        text = f"{target} {what} before its time is up"
         self._perform(self.core.watchdog_void(target, text, now_ms(), epoch_s()))
 
     async def _run(self, run: RunDevice) -> None:

@@ -63,6 +63,7 @@ def register(node: Node) -> None:
         "fencing.forget": fencing.forget,
         "fencing.devices": fencing.devices,
         "fencing.ask": fencing.ask,
+        "fencing.monitor": fencing.monitor,
         "fencing.register": fencing.register,
         "fencing.deregister": fencing.deregister,
         "fencing.release": fencing.release,

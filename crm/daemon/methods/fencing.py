@@ -227,12 +227,18 @@ class FencingMethods(NodeMethods):
         return epoch_s(), self.node.fencing.node
 
     async def ask(self, call: Call) -> dict[str, Any]:
-        """Return a device's answer to `monitor`, `list`, or `status` of a node."""
-        call.only("device", "action", "target")
+        """Return a device's answer to `monitor`, `list`, or `status` of a node. `on`: the member that asks it."""
+        call.only("device", "action", "target", "on")
         action = call.text("action", "monitor", choices=QUESTIONS) or "monitor"
-        result = await self.node.fencing.ask(self._device(call.need_text("device")), action, call.text("target"))
+        device = self._device(call.need_text("device"))
+        result = await self.node.fencing.ask(device, action, call.text("target"), call.text("on"))
         hosts = sorted(parse_list(result.stdout)) if action == "list" and result.ok else []
         return {"ok": result.ok, "rc": int(result.rc), "text": result.exit_reason, "hosts": hosts}
+
+    async def monitor(self, call: Call) -> dict[str, Any]:
+        """Test each device from the members that would use it. Return the failures by member; "" for a success."""
+        call.only("trust_monitors")
+        return {"devices": await self.node.fencing.test_devices(trust_monitors=call.boolean("trust_monitors"))}
 
     def _device(self, name: str) -> Device:
         known = {device.id: device for device in self.node.fencing.devices}

@@ -113,7 +113,7 @@ def _fencing(shell: Shell, named: set[str]) -> Iterator[Finding]:
     `named`: the subjects that notices of the status are about.
     """
     try:
-        findings = fencing.check(shell.live.target).findings
+        findings = fencing.check(shell.live.target, trust_monitors=True).findings
     except ApiError as error:
         # A user may see the status without the right to ask devices.
         if error.code != PERMISSION_DENIED:

@@ -57,12 +57,15 @@ def _say_node(shell: Shell, node: NodeReview) -> None:
     shell.say(f"{node.name}: {'; else '.join(node.ways) or 'no device can fence it'}")
     if not node.ways:
         return
+    for way in node.means:
+        if way.tested_from:
+            shell.say(f"    {'tested':>8}  {', '.join(way.devices)} from {', '.join(way.tested_from)}")
     for span in node.spans:
         if span.longest_ms is not None:
             shell.say(f"    {_seconds(span.longest_ms):>8}  {span.what}")
-    shell.say(
-        f"    {_seconds(node.longest_ms):>8}  at the longest, if every device hangs; then its resources start elsewhere"
-    )
+    if all(way.wait_ms is not None for way in node.means):
+        worst = ", if every device hangs" if node.means[0].devices else ""
+        shell.say(f"    {_seconds(node.longest_ms):>8}  at the longest{worst}; then its resources start elsewhere")
 
 
 def _say_findings(shell: Shell, found: Review) -> None:

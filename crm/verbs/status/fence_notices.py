@@ -1,4 +1,4 @@
-"""Notices of the status about fencing that has not ended as it should."""
+"""Notices of the status about fencing that would fail, or has not ended as it should."""
 
 from __future__ import annotations
 
@@ -6,9 +6,23 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from crm.commands.nodes import ConfirmOff
+from crm.policy.model import ClusterState
+from crm.verbs import fence_reach
 from crm.verbs.status.findings import Code
 from crm.verbs.status.model import Level, Notice
 from crm.verbs.status.remedy import Remedy, Step
+
+
+def stranded(state: ClusterState) -> Iterator[Notice]:
+    """Yield a notice for each node whose devices run, but have failed on the members that would need them.
+
+    A device that works nowhere has a notice of its own.
+    """
+    running = fence_reach.failed_on(state).keys() - fence_reach.broken_devices(state)
+    for node in fence_reach.stranded(state) if running else ():
+        text = f"If {node.name} dies, it may stay unfenced, and its services down: {'; '.join(node.obstacles)}."
+        hint = Step("To test the devices now", "crm fencing check")
+        yield Notice(Level.WARNING, text, hint, about=(node.name,), code=Code.NODE_NOT_FENCEABLE)
 
 
 def due_ons(about: Mapping[str, Any]) -> Iterator[Notice]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable, Collection
 from dataclasses import replace
+from pathlib import Path
 from typing import Any, cast
 
 import pytest
@@ -47,6 +48,7 @@ class Host:
 
     deadtime_ms = 1
     trusts_sbd = False
+    state_dir = Path("/nonexistent")
 
     def __init__(self, cluster: Cluster, node_id: int) -> None:
         self.cluster = cluster

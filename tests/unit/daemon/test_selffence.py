@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from pathlib import Path
 from types import SimpleNamespace
 from typing import Any, cast
 
@@ -13,6 +14,7 @@ from crm.api.errors import ApiError
 from crm.daemon.fencing.host import FencingHost
 from crm.daemon.fencing.watchdogs import SelfFencing
 from crm.daemon.peers import Peers
+from crm.daemon.tasks import Tasks
 from messaging.types import Member, View, ViewId
 
 NEEDED_MS = 3700
@@ -39,9 +41,11 @@ class World:
         self.told: list[Any] = []
         self.refuses = refuses
         self.answer = {"own": {"presumed_ms": NEEDED_MS}, "peers": {"n2": NEEDED_MS if watched else 0}}
-        self.host = SimpleNamespace(name="n1", view=view("n1"), ask_messaging=self.query)
+        self.host = SimpleNamespace(
+            name="n1", state_dir=Path("/nonexistent"), view=view("n1"), ask_messaging=self.query
+        )
         peers = SimpleNamespace(handler=lambda *_: None, call=self.call)
-        self.fencing = SelfFencing(cast(FencingHost, self.host), cast(Peers, peers))
+        self.fencing = SelfFencing(cast(FencingHost, self.host), cast(Peers, peers), Tasks(print))
         self.fencing.document = cib(timeout)
 
     async def query(self, name: str, **parameters: Any) -> dict[str, Any]:

@@ -184,7 +184,7 @@ def test_a_pill_that_no_watcher_would_read_is_an_error() -> None:
         configuration(device("pill", "fence_vigil_sbd", pcmk_host_list="n1 n2")), Facts(deaf={"pill": ("n2",)})
     )
 
-    assert codes(found.findings) == [("deaf", "pill")]
+    assert codes(found.findings) == [("deaf", "pill"), ("no-device", "n2")]
     assert "cannot end n2" in found.findings[0].text
 
 
@@ -272,6 +272,8 @@ class Cluster:
                 return {"xml": CIB.format(disk="")}
             case "fencing.devices":
                 return {"devices": [], "registered": self.registered.to_json()}
+            case "fencing.monitor":
+                return {"devices": {}}
             case "membership":
                 return {"members": [{"name": "n1"}, {"name": "n2"}]}
             case "messaging.query":

@@ -21,7 +21,8 @@ from crm.rehearsal.question import of_file
 from crm.rehearsal.run import RACE, rehearse
 from crm.rehearsal.votes import Votes
 from crm.shell.commandline.tree import run as crm
-from crm.verbs.fence_reach import without_watchdog
+from crm.verbs.fence_reach import Survey, watchdog_times
+from fencing.cluster.ways import Known
 from messaging import forecast
 from messaging.quorum import Rules
 
@@ -67,7 +68,7 @@ def test_a_device_that_has_failed_fences_nobody(spare: str, effect: Effect) -> N
 def test_only_an_active_watchdog_fences_its_node(presumed_ms: int, down: tuple[str, ...]) -> None:
     cib = site("a b c", WEB, AT_B, "property have-watchdog=true fencing-watchdog-timeout=30s")
     answer = {"own": {"open": True, "presumed_ms": 9000}, "peers": {"b": presumed_ms, "c": 9000}}
-    found = rehearse(replace(of_file(cib), without_watchdog=without_watchdog(answer, "abc")))
+    found = rehearse(replace(of_file(cib), survey=Survey(Known(watchdog_ms=watchdog_times(answer, "abc", "abc")))))
     assert single(found, "node b dies").down() == down
 
 
