@@ -22,6 +22,8 @@ OCCASION: Final = "look_occasion"
 """The meta-attribute with the name of a look's occasion."""
 MANAGED_AGAIN: Final = "managed-again"
 """The occasion of a look that is due because of `UNWATCHED`."""
+SOURCE_CHECK: Final = "source-check"
+"""The occasion of a look at the source of a failed migration. It is recorded if the resource runs there."""
 SPARE_CHECK: Final = "spare-check"
 """The occasion of a look that confirms a `Finding`."""
 

@@ -18,6 +18,7 @@ from lxml import etree
 from agents.types import AgentId, ExecStatus, OcfCode, OperationResult
 from crm.cib.digest import digested_parameters, only, operation_digest, without
 from crm.cib.history import is_pending, result_attributes
+from crm.cib.looks import OCCASION
 from crm.cib.xml import FEATURE_SET, ORIGIN
 from crm.executor.types import RELOAD, Order
 
@@ -208,9 +209,9 @@ def _names(names: tuple[str, ...]) -> str:
 
 
 def _places(order: Order) -> dict[str, str]:
-    """Return the ends of a migration, and the resource that contains this one.
+    """Return the ends of a migration, the occasion of a look, and the resource that contains this one.
 
     Only the history knows the container after both have left the configuration. They must still stop in order.
     """
-    values = {name: order.meta(name) for name in ("migrate_source", "migrate_target", "container")}
+    values = {name: order.meta(name) for name in ("migrate_source", "migrate_target", "container", OCCASION)}
     return {name: value for name, value in values.items() if value is not None}

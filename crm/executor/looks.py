@@ -11,7 +11,8 @@ from typing import Final
 
 from agents.types import ExecStatus, OcfCode, OperationResult
 from crm.cib.history import UNSEEING, rc_of
-from crm.cib.looks import LOOK, OCCASION, SPARE_CHECK, Keep
+from crm.cib.looks import LOOK, OCCASION, SOURCE_CHECK, SPARE_CHECK, Keep
+from crm.executor.definitions import is_running
 from crm.executor.history import Entry, failure_id
 from crm.executor.resource import Resource
 from crm.executor.results import is_absent
@@ -44,6 +45,8 @@ def is_news(resource: Resource, order: Order, result: OperationResult) -> bool:
     keep = order.meta(LOOK)
     if keep == Keep.NOTHING:
         return False
+    if order.meta(OCCASION) == SOURCE_CHECK:  # Without this news, the cluster goes on to stop the resource.
+        return is_running(result)
     lacked = _lacks_software(resource.entries.get(f"{resource.id}_last_0"))
     if result.rc == OcfCode.NOT_INSTALLED and not resource.active:
         # A ban needs a check that has seen the same. Probes may be switched off because the agent errs on idle nodes.

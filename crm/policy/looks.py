@@ -16,8 +16,9 @@ from typing import Final
 
 from crm.cib import looks
 from crm.cib.history import NOT_RUNNING, PENDING
-from crm.cib.looks import EVERYTHING, LOOK, OCCASION, THIS_NODE, Keep
+from crm.cib.looks import EVERYTHING, LOOK, OCCASION, SOURCE_CHECK, THIS_NODE, Keep
 from crm.cib.states import State
+from crm.cib.xml import ORIGIN
 from crm.policy.actions.model import Action
 from crm.policy.actions.plan import Plan
 from crm.policy.actions.probes import may_be_sought
@@ -47,6 +48,8 @@ def with_looks(transition: Transition, *, whole: bool = True) -> tuple[Transitio
     `whole`: the transition is one for all resources of the cluster.
     """
     plan = transition.plan
+    if plan.state.cib.find(f"status/node_state[@crm-debug-origin='{ORIGIN}']") is None:
+        return transition, Marks()  # A status that another program has recorded has no nodes to look at.
     situation = Situation(plan.state, transition.synapses)
     sight = Sight(plan, situation)
     awaited: dict[tuple[Wait, Resource | None], dict[Action, None]] = {}
@@ -61,6 +64,8 @@ def with_looks(transition: Transition, *, whole: bool = True) -> tuple[Transitio
             if (name, node) not in made and (rsc := sight.subject(name, node)) is not None:
                 made[name, node] = look = new_look(plan, rsc, node, _keep(situation, rsc, node))
                 look.set_meta(OCCASION, occasion.name)
+                if occasion.name == SOURCE_CHECK:  # The plan holds only if the resource has gone.
+                    look.set_meta("op_target_rc", str(NOT_RUNNING))
             if (name, node) in made:
                 wait = occasion.wait if acts else Wait.START
                 top = None if wait is Wait.TOGETHER else situation.instances[name][0].outermost

@@ -224,6 +224,7 @@ class Resource:
     priority: int = 0
     managed: bool = True
     blocked: bool = False
+    is_held: bool = False  # blocked only for a live migration, see `refused_migrations`
     maintenance: bool = False
     failed: bool = False
     stop_required: bool = False  # with `failed`: recover by stop and start

@@ -24,7 +24,7 @@ from crm.cib.looks import EVERYTHING, THIS_NODE, Finding
 from crm.cib.settings import Reader
 from crm.cib.states import State, state_of
 from crm.policy.actions.model import Action
-from crm.policy.model import ClusterState, Node, Primitive
+from crm.policy.model import ClusterState, Node, Primitive, Resource
 from crm.policy.resources.meta import is_fence_device
 
 _PROMOTED: Final = 8
@@ -66,7 +66,7 @@ class Situation:
     @cached_property
     def manages_nothing(self) -> bool:
         alike = self.instances.values()
-        return bool(self.unmanaged) and not any(each.managed and not each.removed for some in alike for each in some)
+        return bool(self.unmanaged) and not any(not (each.removed or _is_left(each)) for some in alike for each in some)
 
     @cached_property
     def beginning(self) -> frozenset[str]:
@@ -77,6 +77,10 @@ class Situation:
             if each.task in _BEGINNING and isinstance(each.rsc, Primitive)
             if each.rsc.unique or each.task == "promote"
         )
+
+    @cached_property
+    def stopping(self) -> frozenset[Resource | None]:
+        return frozenset(each.rsc for each in self.actions if each.task == "stop")
 
     def left_alone_on(self, node: Node) -> frozenset[str]:
         """Return the words of `#unwatched` that hold for a node now."""
@@ -106,7 +110,7 @@ def lacks_software(instances: Iterable[Primitive], node: Node) -> bool:
 
 
 def _is_left(rsc: Primitive) -> bool:
-    return not rsc.managed and not rsc.removed
+    return not (rsc.managed or rsc.removed or rsc.is_held)
 
 
 # --- the occasions ----------------------------------------------------------------------------------------------------
@@ -124,13 +128,15 @@ def _managed_again(situation: Situation) -> Iterator[tuple[str, Node]]:
 
 
 def _vanished(situation: Situation) -> Iterator[Primitive]:
-    """Yield the resources that start or are promoted, after a monitor has missed them or their promoted role."""
+    """Yield the resources that the graph recovers, after a monitor has missed them or their promoted role."""
     for failed in situation.state.failed_ops:
         rsc, entry = failed.resource, failed.entry
         if entry.operation != "monitor" or not entry.interval_ms or entry.rc not in (0, NOT_RUNNING):
             continue
         missed = entry.expected_rc == _PROMOTED or (rsc.unique and entry.expected_rc == 0 and entry.rc == NOT_RUNNING)
-        if missed and _awaits_recovery(situation, rsc):
+        # With `on-fail=stop` it starts only after a clean-up, which deletes the failure.
+        ends = rsc.unique and rsc.id in situation.instances and state_on([rsc], failed.node) is State.DIED
+        if missed and (_awaits_recovery(situation, rsc) or (ends and rsc in situation.stopping)):
             yield rsc
 
 
@@ -177,6 +183,16 @@ def _migration_failed(situation: Situation) -> Iterator[tuple[str, Node]]:
             yield from situation.elsewhere(name_of(failed.resource))
 
 
+def _source_may_run(situation: Situation) -> Iterator[tuple[str, Node]]:
+    """Yield the source of a failed migration, if the graph stops the resource there (`refused_migrations`)."""
+    for failed in situation.state.failed_ops:
+        rsc, node = failed.resource, failed.node
+        if failed.entry.operation == "migrate_to" and name_of(rsc) in situation.instances and node in rsc.history:
+            latest = rsc.history[node].entries[-1].operation == "migrate_to"
+            if latest and rsc in situation.stopping and not node.shutdown:
+                yield name_of(rsc), node
+
+
 def _host_lost(situation: Situation) -> Iterator[tuple[str, Node]]:
     """Yield the machines of a lost node. A person may have migrated them, and then switched the node off."""
     for node in situation.state.nodes:
@@ -195,11 +211,17 @@ def _findings(situation: Situation) -> Iterator[tuple[str, Node, Finding]]:
 
 
 def _copy_reported(situation: Situation) -> Iterator[tuple[str, Node]]:
-    """Yield the copies that a check has found. A cluster that only reports them still starts no further one."""
+    """Yield the copies that a check has found. A cluster that only reports them still starts no further one.
+
+    The places that the status knows are looked at, too, because the resource may have been moved.
+    """
     state = situation.state
     for name, node, finding in _findings(situation):
         if finding is Finding.RUNNING and (name in situation.beginning or looks.recovers(Reader(state.cib, state.now))):
             yield name, node
+            yield from (
+                (name, known) for each in situation.instances[name] if each.unique for known in each.active_nodes
+            )
 
 
 def _software_changed(situation: Situation) -> Iterator[tuple[str, Node]]:
@@ -225,6 +247,7 @@ OCCASIONS: Final = (
     Occasion("found-elsewhere", _found_elsewhere, Wait.SERVICE),
     Occasion("machine-vanished", _vanished_machine, Wait.SERVICE),
     Occasion("vanished", _vanished_service, Wait.START),
+    Occasion(looks.SOURCE_CHECK, _source_may_run, Wait.SERVICE),
     Occasion("migration-failed", _migration_failed, Wait.START),
     Occasion("host-lost", _host_lost, Wait.START),
 )

@@ -20,6 +20,7 @@ from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
+from crm.policy import refused_migrations
 from crm.policy.actions.collective import create_actions
 from crm.policy.actions.definitions import DefinitionCheck, clear_removed
 from crm.policy.actions.fencing import create_fencing
@@ -163,13 +164,19 @@ def schedule(
 
     def read(given_up: frozenset[str]) -> tuple[ClusterState, Constraints]:
         state = unpack(cib, now, masked, given_up)
+        refused_migrations.hold(state, held)
         constraints = read_constraints(state)
         safe = with_newcomers_banned(state, with_namesakes_banned(state, constraints.locations))
         return state, replace(constraints, locations=safe)
 
     place = partial(assign, explain=explain, show_scores=show_scores, show_utilization=show_utilization)
+    held: frozenset[str] = frozenset()
     with without_collection():
-        return _corrected(read, place)
+        transition = _corrected(read, place)
+        while more := refused_migrations.repeated(transition.state, transition.synapses) - held:
+            held |= more
+            transition = _corrected(read, place)
+    return transition
 
 
 def plan_transition(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 from calm_cluster import primitive, set_role
-from test_changed_by_hand import SCOPES, change, cluster, passes, places
+from test_changed_by_hand import SCOPES, change, cluster, move, passes, places
 from test_guest_in_maintenance import cluster_with
 from test_live_migration_meanwhile import prefer
 
@@ -110,6 +110,16 @@ def test_a_cluster_that_only_reports_starts_no_further_copy() -> None:
         assert places(run) == ["n2"]
 
     passes(story, checked(cluster(), None))
+
+
+def test_a_service_without_a_monitor_that_was_moved_is_no_second_copy() -> None:
+    def story(run: Course) -> None:
+        starts = run.world.watch.counts.starts
+        move(run, "n1", "n2")
+        run.world.run_for(ROUND_MS)
+        assert (places(run), run.world.watch.counts.starts) == (["n2"], starts)
+
+    passes(story, checked(cluster(inside="")))
 
 
 def test_a_service_that_should_be_stopped_is_stopped_again() -> None:

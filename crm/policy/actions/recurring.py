@@ -13,7 +13,7 @@ _NEVER_RECUR = frozenset(("stop", "start", "demote", "promote", "reload-agent", 
 
 
 def create(plan: Plan, rsc: Primitive) -> None:
-    if plan.blocked[rsc.index] or rsc.maintenance or not rsc.ops:
+    if (plan.blocked[rsc.index] and not rsc.is_held) or rsc.maintenance or not rsc.ops:
         return
     node = plan.node[rsc.index]
     start: Action | None = None

@@ -212,6 +212,11 @@ class Interpreter:
             self.rsc.role = Role.STOPPED
             return
         reaction = on_fail(self.state, self.rsc, self.node, entry)
+        if reaction is OnFail.RESTART and migration.has_stayed(entry):
+            self._record(entry)
+            self._set_active()
+            self.rsc.not_migratable |= self.node.shutdown
+            return
         if rc == 9 and status in (TIMED_OUT, NOT_INSTALLED):
             # The agent has not answered. The executor knows that the instance was promoted before.
             self.rsc.role = Role.PROMOTED

@@ -13,7 +13,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from crm.cib.history import DONE, PENDING, compare
+from crm.cib.history import DONE, PENDING, compare, sorted_entries
+from crm.cib.looks import OCCASION, SOURCE_CHECK
 from crm.cib.xml import ORIGIN
 from crm.policy.history.activity import add_active_node
 from crm.policy.model import HistoryEntry, Node, NodeKind, Primitive, Role
@@ -136,6 +137,15 @@ def stays_connected(rsc: Primitive, entry: HistoryEntry) -> bool:
     """
     remote = rsc.remote_node
     return remote is not None and remote.kind is NodeKind.REMOTE and entry.xml.get("crm-debug-origin") == ORIGIN
+
+
+def has_stayed(entry: HistoryEntry) -> bool:
+    """Return whether an entry is a failed `migrate_to`, after which a look has found the resource still running."""
+    history = entry.xml.getparent()
+    if entry.operation != "migrate_to" or history is None or not entry.failed:
+        return False
+    later = (each for each in sorted_entries(history) if each.call_id > entry.call_id)
+    return any(each.xml.get(OCCASION) == SOURCE_CHECK and each.rc in (0, 190) for each in later)
 
 
 def migrated_to(reader: Reader, rsc: Primitive, node: Node, entry: HistoryEntry) -> None:
