@@ -9,14 +9,14 @@ from crm.simulator.cluster.course import run
 
 LIMIT = 60
 NOTICED = {
-    "trust-maintenance": (1, ("a second copy has outlived", "active twice")),
-    "trust-vanishing": (1, ("active twice",)),
-    "trust-blind-stop": (1, ("active twice",)),
-    "skip-spares": (1, ("after a round of checks, a second copy was not found",)),
-    "ignore-copies": (1, ("a second copy was found and has stayed",)),
-    "always-recover": (1, ("a cluster that only reports",)),
-    "overlook-missing": (1, ("counts as able",)),
-    "overlook-repairs": (1, ("counts as unable",)),
+    "trust-maintenance": (2, ("a second copy has outlived", "active twice")),
+    "trust-vanishing": (4, ("active twice",)),
+    "trust-blind-stop": (2, ("active twice",)),
+    "skip-spares": (2, ("after a round of checks, a second copy was not found",)),
+    "ignore-copies": (2, ("a second copy was found and has stayed",)),
+    "always-recover": (5, ("a cluster that only reports",)),
+    "overlook-missing": (7, ("counts as able",)),
+    "overlook-repairs": (7, ("counts as unable",)),
 }
 """By mutant: a seed that finds it, and the words of its check."""
 
