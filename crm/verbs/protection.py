@@ -10,9 +10,11 @@ from typing import TYPE_CHECKING, Final
 
 from lxml import etree
 
+from crm.policy import inject
 from crm.policy.model import Primitive
 from crm.policy.reasons.words import listed
-from crm.policy.simulate import StatusSection
+from crm.policy.schedule import schedule
+from crm.policy.simulate import execute
 from crm.policy.state import unpack
 
 if TYPE_CHECKING:
@@ -30,15 +32,14 @@ class Unprotected:
     running: tuple[str, ...] = ()
     down: tuple[str, ...] = ()
     failing_over: tuple[str, ...] = ()
-    """Services on a node in maintenance. They are still recovered after the loss of that node."""
+    """Those of `running` that are on a node in maintenance, and are still recovered after the loss of that node."""
 
     def __str__(self) -> str:
         found = []
-        if self.running:
-            it = "it" if len(self.running) == 1 else "one of them"
+        if alone := [name for name in self.running if name not in self.failing_over]:
+            it = "it" if len(alone) == 1 else "one of them"
             found.append(
-                f"The cluster stops protecting {listed(self.running, _MAX_NAMED)}: if {it} or its node fails, "
-                f"it stays down."
+                f"The cluster stops protecting {listed(alone, _MAX_NAMED)}: if {it} or its node fails, it stays down."
             )
         if self.failing_over:
             it = "it" if len(self.failing_over) == 1 else "one of them"
@@ -62,21 +63,23 @@ def lost(base: etree._Element, root: etree._Element) -> Unprotected:
         cared.pop(leaf.id, None)
     running = dict.fromkeys(leaf.top.id for leaf in cared.values() if not _is_lost(leaf))
     down = dict.fromkeys(leaf.top.id for leaf in cared.values() if _is_lost(leaf))
-    left = [name for name in running if name not in down]
+    left = tuple(name for name in running if name not in down)
     moving = _failing_over(root, now_s) if left else set()
-    return Unprotected(
-        tuple(name for name in left if name not in moving), tuple(down), tuple(name for name in left if name in moving)
-    )
+    return Unprotected(left, tuple(down), tuple(name for name in left if name in moving))
 
 
 def _failing_over(cib: etree._Element, now_s: int) -> set[str]:
-    """Return the services that the cluster manages again after the loss of the nodes in maintenance."""
+    """Return the services that the cluster manages again after the loss of the nodes in maintenance.
+
+    It has to fence these nodes first, and does not if it manages no resource at all.
+    """
     resting = [node for node in unpack(cib, now_s).nodes if node.maintenance and node.online]
     if not resting:
         return set()
     lost = deepcopy(cib)
     for node in resting:
-        StatusSection(lost, now_s).fence(node.name, node.id)
+        inject.node_fail(lost, node.name)
+    execute(lost, schedule(lost, now_s), now_s, realistic=True)
     return {top.id for top in unpack(lost, now_s).resources if all(leaf.managed for leaf in top.leaves())}
 
 

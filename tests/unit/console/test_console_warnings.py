@@ -62,8 +62,9 @@ def test_the_warnings_of_the_daemon_are_on_the_page_of_the_action() -> None:
 
 @pytest.mark.parametrize("command", ["maintenance on", "resource unmanage web", "node maintenance n1"])
 def test_maintenance_says_that_services_lose_their_protection(command: str) -> None:
+    failover = "if it fails, it stays down. It starts elsewhere only if its node fails."
     assert warnings(command, cluster()) == (
-        "The cluster stops protecting web: if it or its node fails, it stays down.",
+        f"The cluster stops protecting web: {failover if 'n1' in command else 'if it or its node fails, it stays down.'}",
     )
 
 

@@ -191,10 +191,8 @@ def test_agents_miss_the_tie_breaker_too(
 
 @pytest.mark.parametrize(("name", "disturbed"), [("pingd", False), ("check", True)])
 def test_only_a_dampened_attribute_outlasts_the_restart_of_its_agent(name: str, disturbed: bool) -> None:
-    cib = measured(name, "", "location home vip 500: a", "location first sensors 1: a")
-    node = "a" if "sensor:0 fails on a" in {str(each.faults[0]) for each in rehearse(of_file(cib)).results} else "b"
-    found = rehearse(of_file(settled(cib, f"location home vip 500: {node}")))
-    assert (single(found, f"sensor:0 fails on {node}").outcomes["vip"].effect is not Effect.NONE) is disturbed
+    found = rehearse(of_file(measured(name, "", "location home vip 500: a")))
+    assert ("vip" in single(found, "sensor:0 fails on a").affected) is disturbed
     assert found.all_clear
 
 
@@ -221,10 +219,15 @@ def test_a_split_shows_the_move_that_either_winner_causes(home: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("setting", "moves"), [("node a attributes maintenance=true", True), ("property maintenance-mode=true", False)]
+    ("setting", "device", "moves"),
+    [
+        ("node a attributes maintenance=true", "b", True),
+        ("node a attributes maintenance=true", "a", False),
+        ("property maintenance-mode=true", "b", False),
+    ],
 )
-def test_the_warning_about_maintenance_agrees_with_the_rehearsal(setting: str, moves: bool) -> None:
-    cib = site("a b", POWER, VIP, "location home vip 500: a")
+def test_the_warning_about_maintenance_agrees_with_the_rehearsal(setting: str, device: str, moves: bool) -> None:
+    cib = site("a b", POWER, VIP, "location home vip 500: a", f"location device power 500: {device}")
     then = edited(cib, setting)
     assert ("It starts elsewhere only if its node fails" in str(protection.lost(cib, then))) is moves
     assert (single(rehearse(of_file(then)), "node a dies").outcomes["vip"].effect is Effect.MOVED) is moves
