@@ -20,6 +20,7 @@ from agents.paths import AgentPaths
 from agents.runner import Runner
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
 from crm.cib.looks import LOOK
+from crm.simulator.cluster import sensors
 from crm.simulator.cluster.box import PROMOTED, STARTED, Box, Job
 from crm.simulator.cluster.loop import CURRENT
 from crm.simulator.cluster.moment import Moment
@@ -152,6 +153,8 @@ class SimulatedRunner(Runner):
 
     def _effect_then_end(self, job: Job, rest_ms: int) -> None:
         result = self._effect(job)
+        if job.alive:
+            sensors.measure(self._world, self._box, job.operation)
         self._world.remotes.follow()
         if job.alive and operation_changes(job.operation):
             self._world.moment(Moment.EFFECT, self._box)

@@ -1,4 +1,4 @@
-"""Runs seeds of the scopes `cluster`, `edits` and `meddling`. Prints each failed seed, and then the totals."""
+"""Runs seeds of the scopes with whole clusters. Prints each failed seed, and then the totals."""
 
 from __future__ import annotations
 
@@ -56,7 +56,14 @@ class Totals:
 
 def run_one(scope: str, seed: int, mutant: str | None, trace: bool) -> Outcome:
     with installed(mutant):
-        return run(seed, trace, faultless=scope == "edits", statements=scope != "meddling", meddled=scope == "meddling")
+        return run(
+            seed,
+            trace,
+            faultless=scope == "edits",
+            statements=scope != "meddling",
+            meddled=scope == "meddling",
+            tied=scope == "tie-breaker",
+        )
 
 
 def main(seeds: Iterable[int], mutant: str | None, trace: bool, jobs: int, scope: str = "cluster") -> int:

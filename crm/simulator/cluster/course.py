@@ -39,7 +39,7 @@ from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
 from crm.policy.state import unpack
 from crm.simulator.clock import Violation
-from crm.simulator.cluster import meddling
+from crm.simulator.cluster import meddling, tie_breaker
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.clients import Clients
@@ -98,15 +98,21 @@ class Outcome:
 
 
 def run(
-    seed: int, trace: bool = False, faultless: bool = False, statements: bool = False, meddled: bool = False
+    seed: int,
+    trace: bool = False,
+    faultless: bool = False,
+    statements: bool = False,
+    meddled: bool = False,
+    tied: bool = False,
 ) -> Outcome:
     """Run all phases of one seed. A Violation or any other error becomes the failure of the outcome.
 
     `statements`: afterwards, check plans, rehearsals and verdicts in the settled cluster. `meddled`: a person
-    disturbs the cluster instead of faults (`meddling`).
+    disturbs the cluster instead of faults (`meddling`). `tied`: two nodes with a ping node (`tie_breaker`).
     """
     dice = Dice(seed)
-    swarm = meddling.draw(dice) if meddled else draw_faultless(dice) if faultless else draw(dice)
+    drawing = meddling.draw if meddled else draw_faultless if faultless else draw
+    swarm = tie_breaker.draw(seed) if tied else drawing(dice)
     outcome = Outcome(seed, swarm)
     place = "/dev/shm" if Path("/dev/shm").is_dir() else None
     silenced = logging.root.manager.disable

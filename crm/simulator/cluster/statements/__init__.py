@@ -8,6 +8,7 @@ the machines. Nothing is repaired between two checks, so the later ones meet a d
     truth      what really runs, and whether the cluster is at rest
     plans      the plan of a random command
     faults     the rehearsal of a random fault
+    measured   forecasts that have to follow an agent's attribute, and the loss of the tie-breaker
     health     the verdict of health
     sequence   the order of the checks
 """

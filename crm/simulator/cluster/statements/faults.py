@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import random
 from collections.abc import Collection, Mapping
+from dataclasses import replace
+from typing import Final
 
 from crm.policy.forecast import agent_decides
 from crm.policy.values import base_name
@@ -11,6 +13,7 @@ from crm.rehearsal.faults import Fault
 from crm.rehearsal.question import of_cluster
 from crm.rehearsal.run import RACE, Rehearser
 from crm.simulator.clock import Violation
+from crm.simulator.cluster import sensors
 from crm.simulator.cluster.box import Box
 from crm.simulator.cluster.statements import truth
 from crm.simulator.cluster.statements.terminal import Terminal
@@ -18,11 +21,15 @@ from crm.simulator.cluster.statements.truth import Instance
 from crm.simulator.cluster.world import ClusterWorld
 from crm.verbs.target import read
 
+NOTICED_MS: Final = 3_000
+"""Time within which the tie-breaker and the monitors of the agents have missed a host."""
+
 
 def check(world: ClusterWorld, terminal: Terminal, rng: random.Random, kind: str) -> bool:
     """Raise Violation if the rehearsal of a fault of this kind is wrong. Return whether the cluster is at rest."""
     cib = read(terminal)
-    services, rehearser = truth.services(cib), Rehearser(of_cluster(terminal, cib))
+    question = replace(of_cluster(terminal, cib), tie_hosts=frozenset((sensors.TARGET,)))
+    services, rehearser = truth.services(cib), Rehearser(question)
     possible = [each for each in rehearser.faults if each.kind == kind and _can_cause(world, each)]
     if not possible:
         return True
@@ -59,6 +66,12 @@ def _cause(world: ClusterWorld, fault: Fault) -> None:
         world.network.cut = {
             (a.node_id, b.node_id) for a in boxes for b in boxes if (a.name in half) != (b.name in half)
         }
+        return
+    if fault.kind == "tie-breaker":
+        for node_id, machine in world.machines.items():
+            machine.sees_target = False
+            world.probe(node_id)
+        world.run_for(NOTICED_MS)
         return
     box = world.box_named(fault.node or fault.what)
     assert box is not None

@@ -7,15 +7,18 @@ from collections.abc import Iterator
 from typing import Final
 
 from crm.daemon.methods import register
-from crm.simulator.cluster.statements import faults, health, plans, truth
+from crm.simulator.cluster.statements import faults, health, measured, plans, truth
 from crm.simulator.cluster.statements.terminal import Terminal, virtual_time
 from crm.simulator.cluster.world import ClusterWorld
+from crm.simulator.swarm import Mode
 
 DEGRADED: Final = 0.35
 """Share of the runs in which a node dies first."""
 COMMANDS: Final = 2
 TAKEN_BACK: Final = 0.6
 """Share of the commands that a further one takes back."""
+MEASURED: Final = 0.4
+"""Share of the runs without a ping tie-breaker that get an agent which sets an attribute."""
 
 
 def check(world: ClusterWorld) -> None:
@@ -56,6 +59,10 @@ def _changes(world: ClusterWorld, rng: random.Random) -> Iterator[bool]:
     for command in later:
         yield plans.check(world, _terminal(world, rng), command)
     yield faults.check(world, _terminal(world, rng), rng, rng.choice(("node", "network", "resource")))
+    # These come last and have their own dice, so that the checks above keep their course.
+    own = world.dice.of("measured statements")
+    if (own.random() < MEASURED or world.swarm.mode is Mode.PING) and measured.is_possible(world):
+        yield from measured.changes(world, own)
 
 
 def _terminal(world: ClusterWorld, rng: random.Random) -> Terminal:
