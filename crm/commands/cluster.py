@@ -9,11 +9,12 @@ from typing import TYPE_CHECKING, ClassVar, Final, Self
 from crm.commands.command import Author, Command, Departure, at_once
 from crm.commands.forms import Form
 from crm.policy.values import truthy
-from crm.verbs import attributes, maintenance, moves, nodes, quorum, tickets
+from crm.verbs import attributes, maintenance, moves, nodes, tickets
 from crm.verbs.target import read
 
 if TYPE_CHECKING:
     from crm.verbs.documents import DocumentTarget
+    from crm.verbs.quorum import Quorum
     from crm.verbs.target import Target
 
 _TICKET_VERBS: Final = {
@@ -118,7 +119,7 @@ class ChangeTicket(Command[None]):
 
 
 @dataclass(frozen=True)
-class UnblockQuorum(Command[quorum.Quorum]):
+class UnblockQuorum(Command["Quorum"]):
     """Stops waiting for nodes that were never seen."""
 
     forms: ClassVar = (
@@ -133,7 +134,9 @@ class UnblockQuorum(Command[quorum.Quorum]):
         ),
     )
 
-    def run(self, target: Target, author: Author) -> quorum.Quorum:
+    def run(self, target: Target, author: Author) -> Quorum:
+        from crm.verbs import quorum  # The status prints this command, and needs no arithmetic of votes.
+
         return quorum.unblock(target)
 
     def assume(self, copy: DocumentTarget) -> None:

@@ -10,17 +10,17 @@ from typing import TYPE_CHECKING, ClassVar, Final, Generic, Self, TypeVar
 
 from crm.commands.costs import Cost, Kind
 from crm.commands.forms import Form
-from crm.verbs.documents import DocumentTarget
 from crm.verbs.target import edit
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
+    from crm.verbs.documents import DocumentTarget
     from crm.verbs.target import Target
 
 T = TypeVar("T")
 T_co = TypeVar("T_co", covariant=True)
-Stage = Callable[[DocumentTarget], object]
+Stage = Callable[["DocumentTarget"], object]
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,4 +114,6 @@ class Edit(Command[T]):
 
 def at_once(target: Target, author: Author, verb: Callable[[DocumentTarget], T]) -> T:
     """Commit all that a verb does to the configuration as one transaction. The status section stays as it is."""
+    from crm.verbs.documents import DocumentTarget  # The status only prints commands, and starts faster without it.
+
     return edit(target, lambda cib: verb(DocumentTarget(cib, check=False)), author.program)
