@@ -38,7 +38,14 @@ class PostgreSQL(Parameters):
     other nodes. Only a copy with every acknowledged write is promoted. A former primary follows by itself.
     """
 
-    timeouts: ClassVar[Mapping[str, int]] = {"start": 60, "stop": 120, "promote": 300, "demote": 120, "monitor": 30}
+    timeouts: ClassVar[Mapping[str, int]] = {
+        "start": 60,
+        "stop": 120,
+        "promote": 300,
+        "demote": 120,
+        "monitor": 30,
+        "reload-agent": 60,
+    }
     interval = 1
 
     def validate(self) -> None:
@@ -57,11 +64,17 @@ class PostgreSQL(Parameters):
 
     def stop(self) -> None:
         Daemon(self).stop(signal.SIGKILL)
-        self.file("verdict").unlink(missing_ok=True)
+        for name in ("verdict", "password"):
+            self.file(name).unlink(missing_ok=True)
         server = self._server()
         with server.account.acting():
             server.stop(self.timeout_s * SHARE * SHARE)
         self._report_rest(server)
+
+    def reload(self) -> None:
+        """Give the new parameters to a new keeper. The server runs on."""
+        self.check_values()
+        _state(self._new_keeper())
 
     def promote(self) -> None:
         self._ask("promote")
@@ -76,6 +89,9 @@ class PostgreSQL(Parameters):
         keeper = Daemon(self)
         if keeper.path.exists():
             if found := verdict.read(self.file("verdict"), keeper.pid):
+                if self.ocf_action == "monitor" and self._has_new_password():
+                    self.log("the password has changed, and goes to a new keeper")
+                    found = self._new_keeper()
                 return _state(found)
             if self.ocf_action == "stop":
                 return State.FAILED
@@ -97,11 +113,20 @@ class PostgreSQL(Parameters):
 
         return Server(self)
 
+    def _has_new_password(self) -> bool:
+        """Return whether the secret has changed. The cluster cannot know that."""
+        known = self.file("password")
+        usable = bool(self.password) and self.password.isascii() and self.password.isprintable()
+        return usable and known.exists() and known.read_text(encoding="utf-8") != f"{self.password}\n"
+
     def _new_keeper(self) -> verdict.Verdict:
         """Start a keeper, and return its first verdict."""
         keeper, deadline = Daemon(self), time.monotonic() + self.timeout_s * SHARE
         keeper.stop(signal.SIGKILL)
         self.file("verdict").unlink(missing_ok=True)
+        self.file("password").parent.mkdir(parents=True, exist_ok=True)
+        self.file("password").touch(0o600)
+        self.file("password").write_text(f"{self.password}\n", encoding="utf-8")
         command = (sys.executable, "-I", "-S", "-c", _KEEPER, Path(__file__).parents[2], self.instance)
         pid = keeper.start(command, output=self.file("errors"))
         while not (found := verdict.read(self.file("verdict"), pid)):

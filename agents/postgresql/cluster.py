@@ -6,6 +6,7 @@ The command-line tools cannot replace a value only if it is unchanged, and each 
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping
 from contextlib import suppress
 from ipaddress import ip_address
@@ -19,7 +20,9 @@ from agents.postgresql.account import privileged
 from agents.postgresql.facts import Report
 from agents.postgresql.parameters import Parameters
 from agents.postgresql.record import Condition, Record
+from agents.postgresql.sight import ATTRIBUTE as SIGHT
 from agents.sdk import AgentFailure
+from crm.api import errors
 from crm.api.client import Client
 from crm.api.errors import ApiError
 
@@ -34,8 +37,15 @@ class NoQuorum(NotNow):
     """It is of no use to wait for this: the cluster wants to stop the resources of this node."""
 
 
+class Unsaved(NotNow):
+    """A change is in effect, but some members cannot save it. The text names them."""
+
+
 class View(NamedTuple):
-    """The cluster at one moment. `version`: that of the CIB. `own`: the transient attributes of this node."""
+    """The cluster at one moment. `version`: that of the CIB. `own`: the transient attributes of this node.
+
+    `doubtful`: the record comes from a backup. `restored`: the nodes that `crm database restore` has named.
+    """
 
     nodes: tuple[str, ...]
     present: frozenset[str]
@@ -43,6 +53,8 @@ class View(NamedTuple):
     version: str
     reports: Mapping[str, Report]
     own: Mapping[str, str]
+    doubtful: bool = False
+    restored: frozenset[str] = frozenset()
 
 
 class Cluster:
@@ -59,10 +71,14 @@ class Cluster:
         membership = self._call("membership")
         # The reports come first, so that none is newer than an intact CIB.
         values = self._call("attribute.query", lifetime="reboot", held=True)["values"]
-        stored, version = self._stored()
+        text, version = self._stored()
+        name = record.TAKE_OVER.format(self._given.instance)
+        restored = frozenset(node for node in membership["group"] if values.get(node, {}).get(name) == record.RESTORE)
+        stored, doubtful = record.parse(text), record.DOUBTFUL in text.split()
         texts = {node: values.get(node, {}).get(self._report, "") for node in membership["group"]}
         reports = {node: report for node, text in texts.items() if (report := facts.parse_report(text))}
-        return View(_nodes(membership), frozenset(texts), stored, version, reports, values.get(self._given.node, {}))
+        own = values.get(self._given.node, {})
+        return View(_nodes(membership), frozenset(texts), stored, version, reports, own, doubtful, restored)
 
     def addresses(self) -> dict[str, str]:
         """Return the address for replication of each node."""
@@ -78,23 +94,31 @@ class Cluster:
         return (links[widest[0]] if widest else {}) | self._given.given_addresses
 
     def store(self, new: Record, view: View) -> None:
-        """Replace the record of a view. Return only if it is on the disk of each node that could go on."""
+        """Replace the record of a view. Return only if it is on the disk of a node in each group that could go on."""
         before = self._bound()
         holder = ElementTree.Element("cluster_property_set", id=self._set)
         ElementTree.SubElement(
             holder, "nvpair", id=f"{self._set}-{self._property}", name=self._property, value=new.text()
         )
-        answer = self._call(
-            "cib.apply",
-            operation="modify",
-            scope="crm_config",
-            xml=ElementTree.tostring(holder, encoding="unicode"),
-            allow_create=True,
-            if_version=view.version,
-            client="ocf:vigil:PostgreSQL",
-        )
-        doubted = any(item["code"] == "no-quorum" for item in answer["items"])
-        if doubted or self._bound() != before or self._stored()[0] != new:
+        try:
+            answer = self._call(
+                "cib.apply",
+                operation="modify",
+                scope="crm_config",
+                xml=ElementTree.tostring(holder, encoding="unicode"),
+                allow_create=True,
+                if_version=view.version,
+                client="ocf:vigil:PostgreSQL",
+            )
+            doubted = any(item["code"] == "no-quorum" for item in answer["items"])
+        except Unsaved as error:
+            # This node's notes stand in for its own disk.
+            named = set(re.findall(r"[\w.-]*\w", str(error))).intersection(view.nodes)
+            lacking = (named | set(view.nodes) - view.present) - {self._given.node}
+            if not named or "quorum" in str(error) or not rules.is_saved_enough(view.nodes, lacking):
+                raise
+            doubted = False
+        if doubted or self._bound() != before or record.parse(self._stored()[0]) != new:
             raise NotNow("the members have changed while the record was stored")
 
     def publish(
@@ -105,24 +129,29 @@ class Cluster:
         score: str = "",
         details: str = "",
         warnings: Mapping[str, str] | None = None,
+        sight: str = "",
     ) -> None:
         """Set the attributes of this node that differ from the view. Empty values delete them."""
         name = self._given.instance
-        for each in (record.LOWERED, record.UNSYNCED, record.KEPT, record.UNARCHIVED):
+        for each in record.WARNINGS:
             self.set(view, each.format(name), (warnings or {}).get(each, ""))
         self.set(view, self._report, facts.text_of(report), private=True)
         self.set(view, f"{measurement.PREFIX}{name}", details, private=True)
         self.set(view, f"master-{name}", score)
         self.set(view, f"replication-{name}", condition or "")
+        self.set(view, SIGHT.format(name), sight, private=True)
 
     def set(self, view: View, name: str, value: str, *, private: bool = False) -> None:
         if view.own.get(name, "") != value:
             self._call("attribute.update", node=self._given.node, name=name, value=value or None, private=private)
 
-    def _stored(self) -> tuple[Record | None, str]:
+    def forget(self, node: str, name: str) -> None:
+        self._call("attribute.update", node=node, name=name, value=None)
+
+    def _stored(self) -> tuple[str, str]:
         answer = self._call("cib.query", scope="crm_config")
         pair = ElementTree.fromstring(answer["xml"]).find(f"*[@id='{self._set}']/nvpair[@name='{self._property}']")
-        return None if pair is None else record.parse(pair.get("value", "")), answer["version"]
+        return "" if pair is None else pair.get("value", ""), answer["version"]
 
     def _bound(self) -> str:
         """Return the id of the present membership, if a change binds all nodes."""
@@ -146,7 +175,7 @@ class Cluster:
             with privileged():
                 return self._client.call(method, **parameters)
         except ApiError as error:
-            raise NotNow(error.message) from None
+            raise (Unsaved if error.code == errors.UNSAVED else NotNow)(error.message) from None
 
 
 def _nodes(membership: Any) -> tuple[str, ...]:

@@ -96,7 +96,8 @@ class Past(NamedTuple):
     seen. `end`: its last checkpoint, if the cluster has shut it down as a primary. `outside`: it was writable without
     the cluster. `doubtful`: it may have acknowledged writes that no other copy has. `stuck`: an LSN beyond which it has
     confirmed WAL that it could not replay. `failed`: its last promotion has failed. `restoring`: it is a backup that
-    has neither been promoted nor followed a primary.
+    has neither been promoted nor followed a primary. `approved`: the time of the last start that has turned out well,
+    even if a person has made it.
     """
 
     led: bool | None = None
@@ -107,6 +108,7 @@ class Past(NamedTuple):
     stuck: int = 0
     failed: bool = False
     restoring: bool = False
+    approved: int = 0
 
 
 class Stage(StrEnum):
@@ -130,6 +132,7 @@ class Notes(NamedTuple):
     `era`: that of its own data, or 0 if they are from before the cluster. `wal` and `tablespaces`: the folders outside
     the data folder, during a copy. `superseded`: folders with former data, to delete when this copy is entitled.
     `kept`: those that only a person may delete. `attempt`: the record from before a promotion that has not ended.
+    `shared`: the settings that the agent has written for the parameter `settings`.
     """
 
     record: Record | None = None
@@ -142,6 +145,7 @@ class Notes(NamedTuple):
     kept: tuple[str, ...] = ()
     past: Past = Past()
     attempt: Record | None = None
+    shared: tuple[str, ...] = ()
 
 
 class Source(NamedTuple):
@@ -186,7 +190,7 @@ class Copy(NamedTuple):
     LSN at which its timeline began. `stalled`: its replay has found no WAL for a while. `rewinds`: attempts that did
     not help. `independent`: it is not set up as a standby. `unreplayed`: it has confirmed records beyond its position.
     `lagging`: that has lasted. `spoilt`: a restart has not helped it. `full`: its disk has no room for a new timeline.
-    `targeted`: a recovery target is in force.
+    `targeted`: a recovery target is in force. `unwanted`: the operator has asked for a new copy.
     """
 
     database: str = ""
@@ -203,6 +207,7 @@ class Copy(NamedTuple):
     spoilt: bool = False
     full: bool = False
     targeted: bool = False
+    unwanted: bool = False
 
 
 def text_of(value: Notes | Report) -> str:
@@ -224,6 +229,7 @@ def parse_notes(text: str) -> Notes | None:
         past = Past(**{name: value for name, value in each.get("past", {}).items() if name in Past._fields})
         return notes._replace(
             kept=tuple(each.get("kept", ())),
+            shared=tuple(each.get("shared", ())),
             past=past._replace(end=Position(*past.end)),
             attempt=record.parse(each.get("attempt", "")),
         )

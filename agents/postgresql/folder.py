@@ -78,9 +78,14 @@ class Folder:
         return Traces(self.control(), self.had_foreign_start(), *files)
 
     def had_foreign_start(self) -> bool:
-        """Return whether the last start was not the agent's, which alone names the data on the command line."""
+        """Return whether a person has made the last start. Only the agent names the data in an option."""
         words = read(self.path / "postmaster.opts")
-        return bool(words) and '"data_directory=' not in words
+        return bool(words) and '"data_directory=' not in words and self.started() != self.notes.past.approved
+
+    def started(self) -> int:
+        """Return the time of the last start, in nanoseconds."""
+        file = self.path / "postmaster.opts"
+        return file.stat().st_mtime_ns if file.exists() else 0
 
     def has_unlogged_tables(self) -> bool:
         return any(any(self.path.glob(f"{place}/*/*_init")) for place in ("base", "pg_tblspc/*/*"))

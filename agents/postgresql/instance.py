@@ -27,6 +27,9 @@ START_S: Final = 5.0
 """Time that a start waits for connections. A longer recovery goes on in the background."""
 RESTART_S: Final = 5.0
 """Time for the clean shutdown of a standby that the keeper restarts."""
+_OTHER_DATABASE: Final = (
+    "If it is to replace that one, as after an upgrade, use crm database restore. Else move it away"
+)
 
 
 class Instance:
@@ -49,6 +52,7 @@ class Instance:
         self._me = server.given.node
         self._should_run = False
         self._start_error = ""
+        self._shuns_archive = False
         self._starting_until_s = time.monotonic() + START_S
         self._before_restart: Position | None = None
         self._replay = Replay(server.given.standby_timeout)
@@ -77,7 +81,12 @@ class Instance:
         self.is_writable, self._should_run, self.failure = False, False, ""
         self._before_restart, self._starting_until_s = end, time.monotonic() + START_S
 
-    def look(self) -> None:
+    def look(self, *, unwanted: bool = False) -> None:
+        """`unwanted`: the operator has asked for a new copy."""
+        self._look()
+        self.copy = self.copy._replace(unwanted=unwanted)
+
+    def _look(self) -> None:
         database, seen, self.failure = "", None, ""
         try:
             self.repairs.advance()
@@ -131,12 +140,17 @@ class Instance:
                 past = past._replace(stuck=copy.position.lsn)
         elif self._server.postmaster() is None and not self._should_run:
             past = origins.examined(past, folder.traces())
+            if self._before_restart and not past.outside and past.end > self._before_restart:
+                self._before_restart = past.end  # The shutdown came after the last look.
+                self.copy = copy._replace(position=past.end, received=past.end.lsn)
         folder.note_past(past)
 
     def _see(self, database: str) -> Seen | None:
         server, rewound = self._server, self._folder.notes.stage is Stage.REWOUND
         if server.postmaster() is None:
             server.disconnect()
+            if self._should_run and self._is_misled():
+                self._should_run, self._shuns_archive = False, True
             if self._should_run and not rewound:
                 raise AgentFailure(self._start_error or f"PostgreSQL has ended{server.last_error()}")
             if self._should_run:
@@ -175,7 +189,7 @@ class Instance:
         if unused and self._server.given.replace_unused:
             self._unused = database
             return ""
-        remedy = "It was never used: set replace_unused=true" if unused else "Move it away to get a copy"
+        remedy = "It was never used: set replace_unused=true" if unused else _OTHER_DATABASE
         return f"{folder.path} has another database ({database}, expected {record.database}). {remedy}"
 
     def follow(self, known: Knowledge, addresses: Mapping[str, str], *, chosen: bool) -> None:
@@ -223,6 +237,7 @@ class Instance:
         last = chosen or self.is_resting or (known.record is not None and known.record.primary == self._me)
         if last and known.source is None and traces.control.is_closed and not traces.backup_label:
             with suppress(AgentFailure):  # The start reports a wrong configuration.
+                self._server.share_settings()
                 self.is_resting = self.is_resting or origins.needs_direct_start(
                     traces.control, self._server.limits(), unlogged=folder.has_unlogged_tables()
                 )
@@ -240,11 +255,14 @@ class Instance:
         try:
             server.stop(0)
             server.settings.prepare()
+            server.share_settings()
             if how is not Start.RESTORE:
                 server.settings.forget_targets()
                 folder.end_restore()
             control = folder.control()
             overrides = origins.overrides(how, control, server.limits(), hurried=hurried)
+            if how is Start.STANDBY and (self._shuns_archive or origins.has_crashed(folder.traces())):
+                overrides["restore_command"] = ""
             self.resumed = control.checkpoint.lsn if how is Start.DIRECT else 0
             if how is Start.DIRECT:
                 folder.allow_writable_start()
@@ -278,11 +296,21 @@ class Instance:
             reason = "a recovery target is in force"
         elif copy.hold is Hold.PAUSE and origins.raised(self._folder.control(), self._limits_in_force()):
             reason = "its primary has higher limits"
+        elif self._server.connection is None and self._is_misled():
+            reason, self._shuns_archive = "the archive has a timeline that this copy cannot follow", True
         elif copy.stalled and copy.unreplayed and not copy.spoilt:
             reason, self._restarted_at = "it cannot replay the WAL that it has confirmed", copy.position
         if reason:
             self.restart(reason)
         return bool(reason)
+
+    def _is_misled(self) -> bool:
+        """Return whether restore_command has fetched a timeline that forks before this copy's checkpoint."""
+        folder = self._folder
+        if self._shuns_archive or self.is_writable or folder.notes.past.restoring or not folder.database():
+            return False
+        control, newest = folder.control(), folder.newest_history()
+        return newest > control.timeline and not origins.leads_through(folder.forks(newest), control)
 
     def _limits_in_force(self) -> dict[str, int]:
         [values] = self._server.query("SELECT " + ", ".join(f"current_setting('{name}')" for name in LIMITS))
@@ -298,9 +326,13 @@ class Instance:
         wanted = {"primary_conninfo": connection, "primary_slot_name": slot_of(self._me), LIST: list_text((NOBODY,))}
         if server.takes_signals() and server.settings.change(wanted):
             server.reload()
+        if self._me in server.given.readers and self.copy.streaming:
+            # No record will name it, and it has acknowledged nothing.
+            folder.note(folder.notes._replace(era=record.era))
+            self.repairs.tidy()
         if self._me in record.standbys and self.copy.streaming:
             # It has replayed up to the primary's mark, so the primary has all that it has.
-            past = folder.notes.past._replace(doubtful=folder.had_foreign_start(), failed=False, restoring=False)
+            past = folder.notes.past._replace(doubtful=False, failed=False, restoring=False, approved=folder.started())
             folder.note(folder.notes._replace(era=record.era, past=past))
             self.repairs.tidy()
 
@@ -310,8 +342,9 @@ class Instance:
             self.repairs.rewind(connection)
         else:
             superseded = rules.is_superseded(record, self._folder.notes, self.copy)
-            self.repairs.copy(connection, record.era, superseded=superseded)
+            self.repairs.copy(connection, record, superseded=superseded)
         self._should_run, self._before_restart, self._starting_until_s = False, None, 0
+        self._shuns_archive = False
         self.is_resting, self._confirmed, self._restarted_at = False, Position(0, 0), None
         self._server.disconnect()
         self._server.log(f"{repair.name.lower()} from {record.primary}")

@@ -13,27 +13,33 @@ import os
 import select
 import socket
 import time
-from collections.abc import Mapping
 from contextlib import chdir, closing, suppress
 from pathlib import Path
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from agents.measurement import Measurement
+from agents.postgresql import record as names
 from agents.postgresql import rules, verdict
 from agents.postgresql.account import privileged
 from agents.postgresql.cluster import Cluster, NoQuorum, NotNow, View
-from agents.postgresql.facts import Hold, Report
+from agents.postgresql.facts import Hold, Report, Stage
 from agents.postgresql.instance import Instance
 from agents.postgresql.parameters import Parameters
 from agents.postgresql.primary import REPORT_S, Primary
 from agents.postgresql.promotion import Promotion
-from agents.postgresql.record import KEPT, LOWERED, MEANINGS, PROMOTABLE, TAKE_OVER, UNARCHIVED, UNSYNCED, Condition
-from agents.postgresql.rules import NEVER, Knowledge, Mode
+from agents.postgresql.record import COPY_ANEW, MEANINGS, PROMOTABLE, RESTORE, TAKE_OVER, Condition
+from agents.postgresql.rules import NEVER, Duty, Knowledge, Mode
 from agents.postgresql.server import Server
-from agents.postgresql.settings import is_settled
+from agents.postgresql.sight import Sight
+from agents.postgresql.upkeep import Upkeep
 from agents.postgresql.verdict import Verdict
 from agents.sdk import AgentFailure, Misconfigured, NotInstalled, State
 
+if TYPE_CHECKING:
+    from agents.postgresql.checks import Checks
+
+SIGHT_S: Final = 2.0
+"""Time between two reports for people, unless the situation changes."""
 CALM_S: Final = 0.5
 BUSY_S: Final = 0.1
 """Time between two rounds: usually, and for `EAGER_S` after a change."""
@@ -42,9 +48,8 @@ ROUND_LIMIT_S: Final = 30.0
 """Time for a round, besides `server_timeout`. After it, the monitor replaces the keeper."""
 RESUME_S: Final = 5.0
 """Time for the cluster to act when its primary has come back as a standby. In maintenance it does not."""
-_UNSYNCED: Final = """SELECT name || '=off' FROM unnest('{fsync,full_page_writes}'::text[]) name
-    WHERE current_setting(name) = 'off'"""
 _BROKEN: Final = (Condition.OLD, Condition.UNUSABLE, Condition.REWINDING, Condition.COPYING, Condition.STRANGER)
+_UNREADABLE: Final = (*_BROKEN, Condition.FAILED, Condition.RESTORED)
 
 
 class Keeper:
@@ -57,12 +62,12 @@ class Keeper:
         self._promotion = Promotion(server, cluster, self._instance)
         self._promoted = False
         self._writable_s = 0.0
-        self._unsynced = ""
-        self._hba = Path()
+        self._upkeep = Upkeep(server)
+        self._checks: Checks | None = None
+        self._sight = "", 0.0
         self._primary: Primary | None = None
         self._refusal: Verdict | None = None
         self._trouble = ""
-        self._admitted: object = None
         self._situation: object = None
         self._changed_s = time.monotonic()
 
@@ -92,14 +97,18 @@ class Keeper:
         if trouble and trouble != self._trouble:
             self._server.log(trouble)
         self._trouble = trouble
+        if self._instance.failure:
+            self._show()
         if self._refusal or not self._instance.is_starting:
             self._give_verdict()
 
     def _look(self, *, examine: bool = True) -> tuple[View, Knowledge]:
+        unwanted = False
         try:
             view = self._cluster.view()
+            unwanted = bool(view.own.get(COPY_ANEW.format(self._given.instance)))
         finally:
-            self._instance.look()  # It comes second, so that the copy is not older than the floor.
+            self._instance.look(unwanted=unwanted)  # It comes second, so that the copy is not older than the floor.
         if not self._instance.is_writable:
             self.end_term()
         folder = self._server.folder
@@ -109,7 +118,8 @@ class Keeper:
         if examine and not self._promotion.is_open:
             with suppress(AgentFailure, OSError):
                 self._instance.note_past()
-        return view, rules.know(self._me, view.stored, notes, view.reports, len(view.nodes))
+        known = rules.know(self._me, view.stored, notes, view.reports, len(view.nodes), doubtful=view.doubtful)
+        return view, known._replace(outranked=True) if view.restored - {self._me} and not known.source else known
 
     def _work(self, view: View, known: Knowledge) -> None:
         instance, chosen = self._instance, self._is_chosen(view, known)
@@ -131,17 +141,15 @@ class Keeper:
             if self._primary.work(view, known, instance.copy.position):
                 self._changed_s = time.monotonic()
         if self._server.connection is not None:
-            self._admit(addresses)
-            self._unsynced = ", ".join(each for [each] in self._server.query(_UNSYNCED))
+            self._upkeep.work(addresses.values())
         instance.backlog.send()
+        if self._given.http_port and self._checks is None:
+            from agents.postgresql.checks import Checks  # It loads much, and most keepers do not need it.
 
-    def _admit(self, addresses: Mapping[str, str]) -> None:
-        """Keep the agent's lines in pg_hba.conf, which others write, too."""
-        server, is_new = self._server, self._admitted is not self._server.connection
-        if is_new:
-            self._hba, self._admitted = Path(server.query("SHOW hba_file")[0][0]), server.connection
-        if (is_new or is_settled(self._hba)) and server.settings.admit(self._hba, addresses.values()):
-            server.reload()
+            try:
+                self._checks = Checks(self._given.http_address, self._given.http_port, self._given.server_timeout)
+            except OSError as error:
+                raise AgentFailure(f"http_port {self._given.http_port} cannot be used: {error.strerror}") from None
 
     def _resume(self, view: View, known: Knowledge) -> None:
         """Promote the primary again, if a crashed backend or a restart by hand has made it a standby."""
@@ -160,7 +168,7 @@ class Keeper:
         if known.record is None:
             return self._me == self._given.first_primary
         served = any(report.source for report in view.reports.values())
-        return view.own.get(TAKE_OVER.format(self._given.instance)) == "true" and not served
+        return view.own.get(TAKE_OVER.format(self._given.instance)) in ("true", RESTORE) and not served
 
     def _objection(self, view: View, known: Knowledge, chosen: bool) -> Verdict | None:
         record, first = known.record, self._given.first_primary
@@ -187,17 +195,53 @@ class Keeper:
             rogue=instance.is_writable and self._refusal is not None,
         )
         warnings = {
-            LOWERED: primary.lowered if primary else "",
-            UNSYNCED: self._unsynced,
-            KEPT: ", ".join(each for each in notes.kept if Path(each).exists()),
-            UNARCHIVED: str(instance.backlog.path) if instance.backlog.has_failed else "",
+            names.LOWERED: primary.lowered if primary else "",
+            names.UNSYNCED: self._upkeep.unsynced,
+            names.PENDING: ", ".join(self._upkeep.pending),
+            names.REJECTED: ", ".join(self._server.rejected),
+            names.SLOTS: self._upkeep.slots if primary else "",
+            names.KEPT: ", ".join(each for each in notes.kept if Path(each).exists()),
+            names.UNARCHIVED: str(instance.backlog.path) if instance.backlog.has_failed else "",
         }
         details = "" if condition is Condition.ENTITLED else self._details(known)
         if (situation := (condition, known.record, view.present, bool(known.source))) != self._situation:
             self._situation, self._changed_s = situation, time.monotonic()
-        self._cluster.publish(view, report, condition, score, details, warnings)
-        if known.source or instance.is_writable:
-            self._cluster.set(view, TAKE_OVER.format(self._given.instance), "")
+        if time.monotonic() > self._sight[1] + SIGHT_S:
+            self._sight = self._see(known).text(), time.monotonic()
+        self._show(known, condition)
+        self._cluster.publish(view, report, condition, score, details, warnings, self._sight[0])
+        self._end_requests(view, known)
+
+    def _end_requests(self, view: View, known: Knowledge) -> None:
+        """Delete the operator's attributes that are carried out, or that have no effect."""
+        name, writable = self._given.instance, self._instance.is_writable and not self._refusal
+        if known.source or self._instance.is_writable:
+            self._cluster.set(view, TAKE_OVER.format(name), "")
+        for node in view.restored - {self._me} if writable else ():
+            self._cluster.forget(node, TAKE_OVER.format(name))  # It would hold up the next failover.
+        if writable or self._server.folder.notes.stage in (Stage.CLEARING, Stage.COPYING):
+            self._cluster.set(view, COPY_ANEW.format(name), "")
+
+    def _see(self, known: Knowledge) -> Sight:
+        copy, upkeep, lags = self._instance.copy, self._upkeep, self._primary.lags if self._primary else {}
+        timeline, lsn = copy.position or (0, 0)
+        problem = self._instance.failure or self._problem(known)
+        return Sight(timeline, lsn, copy.streaming, problem, lags, upkeep.settings, upkeep.pending, upkeep.lowers)
+
+    def _show(self, known: Knowledge | None = None, condition: Condition = Condition.FAILED) -> None:
+        """Tell the load balancers what this server is good for. Without arguments: for nothing."""
+        if self._checks is None:
+            return
+        from agents.postgresql.checks import Snapshot
+
+        copy, writable = self._instance.copy, self._instance.is_writable
+        if not (known and known.record and copy.position and self._server.connection) or condition in _UNREADABLE:
+            self._checks.show(Snapshot())
+            return
+        newest = max(copy.received, known.source.position.lsn) if known.source and copy.streaming else None
+        lag_bytes = None if newest is None else newest - copy.position.lsn
+        synchronous = known.record.synchronous and self._me in known.record.standbys
+        self._checks.show(Snapshot(writable, not writable, synchronous, lag_bytes, copy.position.timeline))
 
     def _condition(self, view: View, known: Knowledge) -> Condition:
         instance = self._instance
@@ -206,19 +250,30 @@ class Keeper:
         if instance.is_writable:
             return Condition.BLOCKED if self._primary and self._primary.is_blocked else Condition.ENTITLED
         notes, chosen = self._server.folder.notes, self._is_chosen(view, known)
-        return instance.repairs.doing or rules.condition(self._me, known, notes, instance.copy, chosen=chosen)
+        found = instance.repairs.doing or rules.condition(self._me, known, notes, instance.copy, chosen=chosen)
+        return found if chosen else rules.on_duty(found, self._duty(known), instance.copy)
+
+    def _duty(self, known: Knowledge) -> Duty:
+        given = self._given
+        if known.record and known.record.entitled == (self._me,):
+            return Duty.ALL  # No other copy has the data.
+        if self._me in given.readers:
+            return Duty.READER
+        return Duty.WITNESS if self._me in given.never_promoted.split() else Duty.ALL
 
     def _details(self, known: Knowledge) -> str:
         copy, source = self._instance.copy, known.source
         lag_bytes = max(0, source.position.lsn - copy.received) if source and copy.streaming else None
-        problem = self._instance.repairs.progress() or self._trouble or self._obstacle(known)
+        problem = self._problem(known)
         if lag_bytes is None and not problem:
             return ""
         return Measurement(int(time.time() // REPORT_S * REPORT_S), lag_bytes=lag_bytes, problem=problem).text()
 
-    def _obstacle(self, known: Knowledge) -> str:
-        """Return why a standby does not follow, as far as its server says."""
+    def _problem(self, known: Knowledge) -> str:
+        """Return why a standby does not follow, as far as that is known."""
         copy = self._instance.copy
+        if found := self._instance.repairs.progress() or self._trouble:
+            return found
         if copy.hold not in (Hold.NONE, Hold.NO_WAL):
             return copy.hold
         if copy.targeted and copy.stalled:
@@ -290,6 +345,7 @@ class Keeper:
                 connection.send("CHECKPOINT")
                 if connection.has_answered(max(0, deadline - time.monotonic()) / 3):
                     connection.rows()
+        self._show()
         server.stop((deadline - time.monotonic()) * 2 / 3 if healthy else 0)
         self.end_term()
         end, self._refusal, self._promoted = self._instance.copy.position, None, False

@@ -7,7 +7,7 @@ traces which PostgreSQL leaves in the folder. The result is a fact in the notes,
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
@@ -60,12 +60,12 @@ def running(past: Past, position: Position, *, writable: bool, foreign: bool) ->
     return past if past.led else past._replace(outside=True, doubtful=True)
 
 
-def leading(past: Past, timeline: int, *, lowered: bool) -> Past:
+def leading(past: Past, timeline: int, *, lowered: bool, started: int = 0) -> Past:
     """Return the past of the record's primary. What it has is the database now.
 
-    `lowered`: the server acknowledges writes that no standby has.
+    `lowered`: the server acknowledges writes that no standby has. `started`: the time of its start.
     """
-    return Past(led=True, timeline=timeline, doubtful=lowered or (past.doubtful and not past.outside))
+    return Past(led=True, timeline=timeline, doubtful=lowered or (past.doubtful and not past.outside), approved=started)
 
 
 def never_writable(past: Past, control: Control, *, began_timeline: bool, watched: bool) -> bool:
@@ -82,6 +82,17 @@ def never_writable(past: Past, control: Control, *, began_timeline: bool, watche
 def is_restore(past: Past, traces: Traces) -> bool:
     """Return whether the data are a backup whose recovery has not ended."""
     return past.restoring or traces.backup_label or (traces.recovery_signal and not traces.standby_signal)
+
+
+def has_crashed(traces: Traces) -> bool:
+    """Return whether the recovery has to keep to the copy's own WAL, because its tables may have all of that."""
+    return traces.control.ran_as_primary and not traces.control.is_closed and not traces.backup_label
+
+
+def leads_through(forks: Iterable[Position], control: Control) -> bool:
+    """Return whether the history of a later timeline has all that a copy has replayed for certain."""
+    last = max(control.checkpoint._replace(lsn=control.checkpoint.lsn + 1), control.recovered)
+    return any(fork.timeline == last.timeline and fork.lsn >= last.lsn for fork in forks)
 
 
 def needs_direct_start(control: Control, limits: Mapping[str, int], *, unlogged: bool) -> bool:

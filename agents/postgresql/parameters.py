@@ -9,6 +9,8 @@ from functools import cached_property
 from pathlib import Path
 from typing import Final
 
+from agents.durations import milliseconds
+from agents.postgresql import shared
 from agents.sdk import Agent, Misconfigured, parameter
 from agents.sdk.parameters import Seconds
 
@@ -20,7 +22,7 @@ class Parameters(Agent):
     first_primary: str = parameter("The node whose database the cluster adopts. It has no effect after that")
     # It has a default, because a stop must not depend on a secret.
     password: str = parameter(
-        "The password that the agent gives to replication_user. Required", default="", private=True
+        "The password that the agent gives to replication_user. Required", default="", private=True, reloadable=True
     )
     replication: str = parameter(
         "What a commit waits for. sync: for the standbys that keep up, if there are any. strict: for at least one "
@@ -39,14 +41,37 @@ class Parameters(Agent):
         least=0,
     )
     replace_unused: bool = parameter(
-        "Set another database aside if nothing was ever created in it. Debian's package makes one", default=False
+        "Set another database aside if nothing was ever created in it. Debian's package makes one",
+        default=False,
+        reloadable=True,
     )
     keep_lost_writes: bool = parameter(
         "Set the data of a former primary aside instead of rewinding them, if async or a lowered synchronous_commit "
         "has acknowledged writes without a standby",
         default=True,
+        reloadable=True,
     )
-    clients: str = parameter("Networks whose clients may log in with a password, such as 192.0.2.0/24", default="")
+    clients: str = parameter(
+        "Networks whose clients may log in with a password, such as 192.0.2.0/24", default="", reloadable=True
+    )
+    settings: str = parameter("Settings for all copies, such as: work_mem=8MB", default="", reloadable=True)
+    never_promoted: str = parameter("Nodes whose copy is never promoted", default="", reloadable=True)
+    never_synchronous: str = parameter(
+        "Nodes for which no commit waits. They are never promoted", default="", reloadable=True
+    )
+    delayed: str = parameter(
+        "Nodes that replay late, such as: n3=1h. They are never synchronous", default="", reloadable=True
+    )
+    copy_command: str = parameter(
+        "A shell command that fills the empty pgdata from a backup. Default: pg_basebackup", default="", reloadable=True
+    )
+    copy_rate_mb: int = parameter(
+        "The most MB per second for pg_basebackup. 0: no limit", default=0, least=0, most=1024, reloadable=True
+    )
+    http_port: int = parameter(
+        "The TCP port for the checks of load balancers. 0: none", default=0, least=0, most=65535, reloadable=True
+    )
+    http_address: str = parameter("The address for these checks", default="0.0.0.0", reloadable=True)
     addresses: str = parameter(
         "Addresses for replication, such as: n1=192.0.2.1 n2=192.0.2.2. Default: a link of the cluster", default=""
     )
@@ -97,6 +122,21 @@ class Parameters(Agent):
     def given_addresses(self) -> dict[str, str]:
         return dict(word.partition("=")[::2] for word in self.addresses.split())
 
+    @property
+    def delays_ms(self) -> dict[str, int]:
+        """Raise ValueError for a word that has no time."""
+        found = {}
+        for node, _, text in (word.partition("=") for word in self.delayed.split()):
+            if (delay_ms := milliseconds(text)) is None or not 0 < delay_ms < 1 << 31:
+                raise ValueError(text)
+            found[node] = delay_ms
+        return found
+
+    @property
+    def readers(self) -> set[str]:
+        """The nodes for which no commit waits."""
+        return {*self.never_synchronous.split(), *self.delays_ms}
+
     def check_values(self) -> None:
         """Raise Misconfigured for a value with which no node can start."""
         import ipaddress  # Most actions do not need it.
@@ -110,7 +150,13 @@ class Parameters(Agent):
             raise Misconfigured(
                 f"replication_user is {self.replication_user!r}, expected a role of its own: a-z, 0-9, _"
             )
+        try:
+            shared.parse(self.settings)
+        except ValueError as error:
+            raise Misconfigured(f"settings is invalid, expected words such as work_mem=8MB: {error}") from None
         for name, words, read, expected in (
+            ("delayed", self.delayed.split(), lambda _: self.delays_ms, "words such as n3=1h, up to 24 days"),
+            ("http_address", [self.http_address], ipaddress.ip_address, "an IP address"),
             ("clients", self.clients.split(), ipaddress.ip_interface, "networks such as 192.0.2.0/24"),
             ("addresses", self.given_addresses.values(), ipaddress.ip_address, "words such as n1=192.0.2.1"),
         ):

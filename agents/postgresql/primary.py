@@ -41,6 +41,8 @@ _SLOTS: Final = f"""SELECT slot_name, active, wal_status, application_name, stat
 
 _LOWERED: Final = """SELECT 'synchronous_commit=' || reset_val FROM pg_settings
     WHERE name = 'synchronous_commit' AND reset_val NOT IN ('on', 'remote_apply')
+UNION SELECT name || ' on the command line' FROM pg_settings
+    WHERE name = 'synchronous_standby_names' AND source = 'command line'
 UNION SELECT each || coalesce(' for the role ' || rolname, '') || coalesce(' in the database ' || datname, '')
     FROM pg_db_role_setting LEFT JOIN pg_roles ON pg_roles.oid = setrole
     LEFT JOIN pg_database ON pg_database.oid = setdatabase, unnest(setconfig) each
@@ -63,7 +65,7 @@ class Slot(NamedTuple):
 class Primary:
     """One term as the primary. `source`: what it offers. `floor`: the highest so far, which the notes follow.
 
-    `lowered`: the settings with which commits do not wait for the standbys.
+    `lowered`: the settings with which commits do not wait for the standbys. `lags`: see `Sight`.
     """
 
     def __init__(self, server: Server, cluster: Cluster, resumed: int) -> None:
@@ -71,6 +73,7 @@ class Primary:
         self.source: Source | None = None
         self.floor = NOWHERE
         self.lowered = ""
+        self.lags: dict[str, tuple[int, int]] = {}
         self._resumed = resumed
         self._inspected_s = -INSPECT_S
         self._server = server
@@ -104,6 +107,10 @@ class Primary:
         slots = keep_slots(server, view.nodes, running)
         senders = {node: each for node, each in slots.items() if each.node == node and each.flushed and node in running}
         replayed = {node: lsn_of(each.replayed) for node, each in senders.items()}
+        ends = {node: (lsn_of(each.flushed), replayed[node]) for node, each in senders.items()}
+        self.lags = {
+            node: (max(0, position.lsn - got), max(0, position.lsn - done)) for node, (got, done) in ends.items()
+        }
         fit = self._fit(position, senders, {*waited, *record.standbys})
         forks = self.source.forks if self.source else server.folder.forks(position.timeline)[-MAX_FORKS:]
         if (floor := rules.floor(record, waited, replayed, lsn_of(checkpoint))) > (forks[-1].lsn if forks else 0):
@@ -114,6 +121,7 @@ class Primary:
             self._begin_checkpoint(marking=False)
         if server.postmaster() is None:
             return True  # Its senders have ended with it. That is no reason to drop the standbys.
+        known = known._replace(broken=known.broken | server.given.readers)  # Not even strict mode keeps them.
         steps = rules.lead(known, self._mode, waited, {node: replayed[node] for node in fit}, self._mark)
         ranks = ((senders[node].priority, str(rank)) for rank, node in enumerate(waited, 1) if node in senders)
         obeyed = in_force == list_text(waited) and all(found == wanted for found, wanted in ranks)
@@ -145,7 +153,7 @@ class Primary:
         if self._mode is not Mode.ASYNC and time.monotonic() > self._inspected_s + INSPECT_S:
             self.lowered, self._inspected_s = ", ".join(each for [each] in server.query(_LOWERED)), time.monotonic()
         alone = server.given.keep_lost_writes and (self._mode is Mode.ASYNC or bool(self.lowered))
-        folder.note_past(origins.leading(folder.notes.past, timeline, lowered=alone))
+        folder.note_past(origins.leading(folder.notes.past, timeline, lowered=alone, started=folder.started()))
 
     def note_floor(self) -> None:
         folder = self._server.folder
@@ -165,6 +173,7 @@ class Primary:
 
     def _fit(self, position: Position, senders: Mapping[str, Slot], counted: Collection[str]) -> set[str]:
         flushed = {node: lsn_of(each.flushed) for node, each in senders.items() if each.state == "streaming"}
+        flushed = {node: lsn for node, lsn in flushed.items() if node not in self._server.given.readers}
         fit = self._pace.fit(time.monotonic(), position.lsn, flushed, counted)
         if fit.issuperset(self._waited or ()):
             self._flowed_s = time.monotonic()

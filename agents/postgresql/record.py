@@ -11,6 +11,12 @@ PROPERTY_SET: Final = "{}_replication"
 """Id of its set. No file and no rollback changes a set with such an id (`crm.cib.ownership`)."""
 TAKE_OVER: Final = "{}-take-over"
 """Transient node attribute with which an operator makes a copy the database, whatever it lacks."""
+RESTORE: Final = "restore"
+"""Value of TAKE_OVER with which no other copy is promoted, even if the named one does not start."""
+COPY_ANEW: Final = "{}-copy-anew"
+"""Transient node attribute with which an operator has a standby copied again."""
+DOUBTFUL: Final = "restored=true"
+"""Last word of a record that comes from a backup of the cluster. There may have been later ones."""
 LOWERED: Final = "{}-lowered"
 """Transient attribute of the primary: the settings with which it acknowledges writes that no standby has."""
 UNSYNCED: Final = "{}-unsynced"
@@ -19,6 +25,13 @@ KEPT: Final = "{}-kept"
 """Transient node attribute: the folders with data that the database may lack."""
 UNARCHIVED: Final = "{}-unarchived"
 """Transient node attribute: the folder with WAL that this former primary cannot archive."""
+PENDING: Final = "{}-pending"
+"""Transient node attribute: the settings that need a restart."""
+REJECTED: Final = "{}-rejected"
+"""Transient node attribute: those of the parameter `settings` that the server does not accept."""
+SLOTS: Final = "{}-logical-slots"
+"""Transient attribute of the primary: the logical slots, which no other copy has."""
+WARNINGS: Final = (LOWERED, UNSYNCED, KEPT, UNARCHIVED, PENDING, REJECTED, SLOTS)
 
 
 class Record(NamedTuple):
@@ -82,6 +95,8 @@ class Condition(StrEnum):
     STRANGER = "stranger"
     RESTORED = "restored"
     OUTRANKED = "outranked"
+    WITNESS = "witness"
+    READER = "reader"
 
 
 MEANINGS: Final = {
@@ -102,6 +117,8 @@ MEANINGS: Final = {
     Condition.STRANGER: "was writable without the cluster, so its data may differ",
     Condition.RESTORED: "has a restored backup, and waits for a take-over or a primary",
     Condition.OUTRANKED: "leaves the promotion to a copy that was restored, or that has served by hand",
+    Condition.WITNESS: "has every committed row, but is never promoted",
+    Condition.READER: "follows the primary for reading, and is never promoted",
 }
 """Each text continues a sentence that begins with the name of the node."""
 PROMOTABLE: Final = (Condition.ENTITLED, Condition.LAGGING, Condition.FULL, Condition.UNPROVEN)

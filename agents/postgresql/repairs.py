@@ -16,7 +16,7 @@ from typing import Final
 
 from agents.postgresql.facts import Past, Stage
 from agents.postgresql.folder import entries, last_lines, read, relink
-from agents.postgresql.record import Condition
+from agents.postgresql.record import Condition, Record
 from agents.postgresql.server import Server
 from agents.sdk import AgentFailure
 
@@ -37,6 +37,7 @@ class Repairs:
         self._output = server.given.notes_dir / "repair.log"
         self._work: Iterator[None] = iter(())
         self._deleting: subprocess.Popen[bytes] | None = None
+        self._has_tried_backup = False
         self._pause_s = RETRY_S
         self._not_before_s = 0.0
 
@@ -47,8 +48,8 @@ class Repairs:
     def rewind(self, connection: str) -> None:
         self.doing, self._work = Condition.REWINDING, self._rewind(connection)
 
-    def copy(self, connection: str, era: int, *, superseded: bool) -> None:
-        self.doing, self._work = Condition.COPYING, self._copy(connection, era, superseded)
+    def copy(self, connection: str, record: Record, *, superseded: bool) -> None:
+        self.doing, self._work = Condition.COPYING, self._copy(connection, record, superseded)
 
     def advance(self) -> None:
         if self.doing is None:
@@ -70,6 +71,7 @@ class Repairs:
 
     def tidy(self) -> None:
         """Forget the attempts, and delete the data that an entitled copy has replaced."""
+        self._has_tried_backup = False
         self.rewinds, self.problem, notes = 0, "", self._folder.notes
         if notes.superseded and self._deleting is None:
             self._server.log(f"deleting {', '.join(notes.superseded)}")
@@ -97,18 +99,27 @@ class Repairs:
         self._folder.forbid_writable_start()
         self._folder.note(self._folder.notes._replace(stage=Stage.REWOUND, past=Past(led=False)))
 
-    def _copy(self, connection: str, era: int, superseded: bool) -> Iterator[None]:
+    def _copy(self, connection: str, record: Record, superseded: bool) -> Iterator[None]:
         folder, programs = self._folder, self._server.given.programs_dir
         # Nothing is moved for a primary that cannot be reached.
         yield from self._run(programs / "psql", "-Xwd", connection, "-c", "SELECT")
         yield from self._stop_server()
         yield from self._clear(superseded)
         self.enter(Stage.COPYING)
-        wal = ("--waldir", folder.notes.wal) if folder.notes.wal else ()
-        options = ("--checkpoint=fast", "--progress", "--no-password", "--no-manifest", *wal)
-        yield from self._run(programs / "pg_basebackup", "-D", folder.path, "-d", connection, *options)
+        given = self._server.given
+        if given.copy_command and not self._has_tried_backup:
+            self._has_tried_backup = True  # If the backup is of no use, the next copy comes from the primary.
+            yield from self._run("env", f"PGDATA={folder.path}", "sh", "-c", given.copy_command)
+            if folder.database() != record.database:
+                raise AgentFailure(f"copy_command has not put this database into {folder.path}")
+            folder.end_restore()
+        else:
+            wal = ("--waldir", folder.notes.wal) if folder.notes.wal else ()
+            rate = (f"--max-rate={given.copy_rate_mb}M",) if given.copy_rate_mb else ()
+            options = ("--checkpoint=fast", "--progress", "--no-password", "--no-manifest", *wal, *rate)
+            yield from self._run(programs / "pg_basebackup", "-D", folder.path, "-d", connection, *options)
         folder.forbid_writable_start()
-        folder.note(folder.notes._replace(stage=Stage.READY, era=era, past=Past(led=False)))
+        folder.note(folder.notes._replace(stage=Stage.READY, era=record.era, past=Past(led=False)))
         self.rewinds = 0
 
     def _clear(self, superseded: bool) -> Iterator[None]:

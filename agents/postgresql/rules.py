@@ -46,6 +46,16 @@ class Mode(StrEnum):
     ASYNC = "async"
 
 
+class Duty(Enum):
+    """What the operator wants of a standby."""
+
+    ALL = auto()
+    WITNESS = auto()
+    """Commits wait for it, but it is never promoted."""
+    READER = auto()
+    """Commits never wait for it, so it is never promoted either."""
+
+
 class Store(NamedTuple):
     """Replace the record that was read. The next step may follow only if the new one is agreed and in the notes."""
 
@@ -101,6 +111,11 @@ def binds(nodes: Collection[str], present: Collection[str], off: Collection[str]
     return 2 * len(present) > len(nodes) or all(node in present or node in off for node in nodes)
 
 
+def is_saved_enough(nodes: Collection[str], lacking: Collection[str]) -> bool:
+    """Return whether a record counts although the disks of some other nodes lack it. They must be no majority."""
+    return 2 * len(lacking) <= len(nodes)
+
+
 def learn(notes: Notes, reports: Collection[Report]) -> Notes:
     """Return the notes with the newest record and the highest floor that anybody has."""
     known = [(each.record, each.floor) for each in (Report(notes.record, notes.floor), *reports) if each.record]
@@ -110,15 +125,20 @@ def learn(notes: Notes, reports: Collection[Report]) -> Notes:
     return notes._replace(record=newest, floor=max(floor for record, floor in known if record.era == newest.era))
 
 
-def know(me: str, stored: Record | None, notes: Notes, reports: Mapping[str, Report], nodes: int) -> Knowledge:
-    """Combine the record in the CIB with notes that have learnt from the reports. `nodes`: the size of the cluster."""
+def know(
+    me: str, stored: Record | None, notes: Notes, reports: Mapping[str, Report], nodes: int, *, doubtful: bool = False
+) -> Knowledge:
+    """Combine the record in the CIB with notes that have learnt from the reports.
+
+    `nodes`: the size of the cluster. `doubtful`: the CIB comes from a backup.
+    """
     noted = notes.record
     record = stored if stored and (noted is None or stored.version > noted.version) else noted
     if record is None:
         return Knowledge(None, NOWHERE, False, False, None, frozenset())
     heard = {me, *reports}
     # A majority has a member that was present at the last change. That proves nothing if the CIB was set back.
-    witnessed = record == stored and (reports.get(me, Report()).informed or 2 * len(heard) > nodes)
+    witnessed = record == stored and (reports.get(me, Report()).informed or (2 * len(heard) > nodes and not doubtful))
     leader = reports.get(record.primary, Report())
     others = {node: report for node, report in reports.items() if node != me and report.running}
     return Knowledge(
@@ -168,6 +188,14 @@ def condition(me: str, known: Knowledge, notes: Notes, copy: Copy, *, chosen: bo
     if past.failed or copy.full:
         return Condition.FULL if copy.full else Condition.UNPROVEN
     return Condition.LAGGING if copy.lagging else Condition.ENTITLED
+
+
+def on_duty(found: Condition, duty: Duty, copy: Copy) -> Condition:
+    """Return the condition of a standby with this duty."""
+    if duty is Duty.READER and (found in PROMOTABLE or found in (Condition.BEHIND, Condition.DISCONNECTED)):
+        # A delayed standby connects only when it has replayed what it had.
+        return Condition.READER if copy.streaming or copy.hold is Hold.DELAY else Condition.DISCONNECTED
+    return Condition.WITNESS if duty is Duty.WITNESS and found in PROMOTABLE else found
 
 
 def is_stranger(me: str, record: Record, notes: Notes) -> bool:
@@ -280,6 +308,8 @@ def repair(me: str, known: Knowledge, notes: Notes, copy: Copy) -> Repair | None
     # Machines from one image share identifier and timeline. No position shows that each has written its own WAL.
     stranger = copy.independent if notes.era == 0 else notes.era != record.era
     if stranger and me not in record.entitled:
+        return Repair.COPY
+    if copy.unwanted and source and me != record.primary:
         return Repair.COPY
     if source is None or copy.position is None or me == record.primary:
         return None

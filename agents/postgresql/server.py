@@ -12,7 +12,7 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from agents.postgresql import replay, wire
+from agents.postgresql import replay, shared, wire
 from agents.postgresql.account import Account
 from agents.postgresql.facts import LIMITS, Hold, Position, lsn_of
 from agents.postgresql.folder import Folder, last_lines, read
@@ -72,6 +72,8 @@ class Server:
         self._socket = f"{given.socket_dir}/.s.PGSQL.{given.port}"
         self._child: subprocess.Popen[bytes] | None = None
         self._knocked_s = 0.0
+        self.rejected: tuple[str, ...] = ()
+        self._shared: dict[str, str] | None = None
         self._admitted_s = -PATIENCE_S
         self._hangs = False
         self._replayed: Position | None = None
@@ -105,10 +107,33 @@ class Server:
         except OSError:
             return False
 
-    def configured(self, name: str) -> str:
-        """Return the value that the files give to a setting."""
-        program, *options = self._command({})  # The program checks its user, unless -C comes first.
+    def configured(self, name: str, overrides: Mapping[str, str] | None = None) -> str:
+        """Return the value that the files give to a setting. Raise AgentFailure if the server would reject them."""
+        program, *options = self._command(overrides or {})  # The program checks its user, unless -C comes first.
         return self.account.run(program, "-C", name, *options).rpartition("\n")[2]
+
+    def share_settings(self) -> bool:
+        """Write the settings that the parameters give to this copy. Return whether the file has changed."""
+        given, folder = self.given, self.folder
+        if self._shared is None:
+            wanted = shared.parse(given.settings)
+            # One wrong value would keep all copies from starting.
+            suspects = {} if self._accepts(wanted) else wanted
+            self.rejected = tuple(name for name, value in suspects.items() if not self._accepts({name: value}))
+            self._shared = {name: value for name, value in wanted.items() if name not in self.rejected}
+            if delay_ms := given.delays_ms.get(given.node):
+                self._shared["recovery_min_apply_delay"] = f"{delay_ms}ms"
+        names = {*self._shared, *self.rejected}
+        before = folder.notes.shared
+        folder.note(folder.notes._replace(shared=tuple(sorted(names.union(before)))))
+        changed = self.settings.change(self._shared, set(before) - names)
+        folder.note(folder.notes._replace(shared=tuple(sorted(names))))
+        return changed
+
+    def _accepts(self, values: Mapping[str, str]) -> bool:
+        with suppress(AgentFailure):
+            return not values or bool(self.configured("port", values))
+        return False
 
     def limits(self) -> dict[str, int]:
         """Return the configured values of `LIMITS`."""

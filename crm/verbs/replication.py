@@ -15,7 +15,7 @@ from crm.policy.model import ClusterState
 from crm.policy.replicas import copies
 from crm.policy.replicas.records import DRBD, MAX_DELAY_S, MEASURED, Progress
 
-__all__ = ["MAX_DELAY_S", "MEASURED", "Progress", "Standby", "read"]
+__all__ = ["MAX_DELAY_S", "MEASURED", "Progress", "Standby", "read", "size_text"]
 
 _UNITS: Final = (("GB", 10**9), ("MB", 10**6), ("kB", 10**3))
 
@@ -47,7 +47,7 @@ class Standby:
         """The text with the numbers of the last measurement."""
         if self.lag_bytes is None:
             return self.text
-        return f"{self.text} (lacked {_size(self.lag_bytes)} {self.age_s} s ago)"
+        return f"{self.text} (lacked {size_text(self.lag_bytes)} {self.age_s} s ago)"
 
 
 def read(state: ClusterState, about: Mapping[str, Any] | None = None) -> list[Standby]:
@@ -78,5 +78,5 @@ def _measured(standby: Standby, record: str, now_s: int) -> Standby:
     return replace(standby, text=text, lag_bytes=last.lag_bytes, age_s=max(0, now_s - last.at_s))
 
 
-def _size(count: int) -> str:
+def size_text(count: int) -> str:
     return next((f"{count / size:.1f} {unit}" for unit, size in _UNITS if count >= size), f"{count} bytes")

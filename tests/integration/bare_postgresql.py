@@ -19,6 +19,7 @@ from pathlib import Path
 from unittest import mock
 
 from agents.postgresql import facts
+from agents.postgresql.account import Account
 from agents.postgresql.cluster import Cluster, NotNow, View
 from agents.postgresql.keeper import Keeper
 from agents.postgresql.parameters import Parameters
@@ -43,7 +44,9 @@ class Members(Cluster):
             name: found for name, own in values.items() if (found := facts.parse_report(own.get("db-report", "")))
         }
         version = str(len(group.records))
-        return View(tuple(values), frozenset(values), group.record, version, reports, values[self._given.node])
+        restored = frozenset(name for name, own in values.items() if own.get("db-take-over") == "restore")
+        own = values[self._given.node]
+        return View(tuple(values), frozenset(values), group.record, version, reports, own, restored=restored)
 
     def addresses(self) -> dict[str, str]:
         return {name: node.address for name, node in self._group.nodes.items()}
@@ -74,6 +77,7 @@ class Node:
             "password": "x",
             "bindir": PROGRAMS,
             "listen": self.address,
+            "http_address": self.address,
             "port": self.group.port,
             "socket_dir": self.home,
             "logfile": self.home / "log",
@@ -94,6 +98,8 @@ class Node:
     def start(self) -> None:
         """Start a keeper. A server that runs goes on."""
         self.server.disconnect()
+        if self.keeper is not None:
+            self.keeper.end_term()
         self.server = server = self._new_server()
         with server.account.acting():
             server.account.make_folder(server.given.notes_dir)
@@ -247,7 +253,13 @@ class Group:
 
 @contextmanager
 def group_of(size: int = 2, **parameters: str) -> Iterator[Group]:
-    with tempfile.TemporaryDirectory(prefix="pg") as folder:
+    spawned, spawn = [], Account.spawn
+
+    def remember(*given, **named):
+        spawned.append(spawn(*given, **named))
+        return spawned[-1]
+
+    with tempfile.TemporaryDirectory(prefix="pg") as folder, mock.patch.object(Account, "spawn", remember):
         Path(folder).chmod(0o755)
         group = Group(Path(folder), size, parameters)
         try:
@@ -256,3 +268,6 @@ def group_of(size: int = 2, **parameters: str) -> Iterator[Group]:
             for node in group:
                 node.crash()
                 sys.stdout.write("".join((f"--- {node.name}\n", *node.log.splitlines(keepends=True)[-45:])))
+            for process in spawned:
+                process.kill()
+                process.wait()

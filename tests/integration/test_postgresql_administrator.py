@@ -17,8 +17,6 @@ from agents.postgresql.facts import LIMITS
 pytestmark = [
     pytest.mark.integration,
     pytest.mark.needs("root", f"{PROGRAMS}/postgres"),
-    # A server outlives the keeper that has started it.
-    pytest.mark.filterwarnings("ignore::ResourceWarning", "ignore::pytest.PytestUnraisableExceptionWarning"),
 ]
 SECRET = "CREATE TABLE orders AS SELECT 'BY-' || 'HAND' AS name"
 
@@ -266,6 +264,7 @@ def test_lowered_durability_is_told_and_its_writes_are_not_rewound_away(pair):
     n1.sql("SELECT pg_reload_conf()")
     pair.until(lambda: n1.attributes["db-lowered"] == "synchronous_commit=local")
     assert n1.attributes["db-unsynced"] == "fsync=off"
+    n1.keeper.end_term()
     n1.keeper, sender = None, int(n1.sql("SELECT pid FROM pg_stat_replication"))
     os.kill(sender, signal.SIGSTOP)
     n1.sql(SECRET, "CHECKPOINT")
@@ -278,10 +277,30 @@ def test_lowered_durability_is_told_and_its_writes_are_not_rewound_away(pair):
 
 
 def test_a_primary_that_restarts_without_the_cluster_takes_writes_again(pair):
-    n1, _ = pair
+    n1, n2 = pair
     os.kill(int(n1.sql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'walwriter'")), signal.SIGKILL)
     pair.until(lambda: "promoted again" in n1.log)
     pair.whole()
+    n1.shell("pg_ctl stop; pg_ctl -l log start")
+    pair.until(lambda: n1.log.count("promoted again") == 2)
+    pair.whole()
+    assert n1.ask("demote") == ""
+    n1.round()
+    assert n1.condition == "entitled"
+    n2.promote()
+    pair.whole()
+    assert "vigil: copy from" not in n1.log
+
+
+def test_a_foreign_timeline_in_the_archive_keeps_no_copy_from_starting(pair):
+    n1, _ = pair
+    n1.shell(r"mkdir archive; printf '1\t0/100000\tdrill\n' | tee archive/00000002.history > archive/00000003.history")
+    pair.stop()
+    for node in pair:
+        node.configure(f"restore_command = 'cp {n1.home}/archive/%f %p'")
+    pair.start(n1)
+    pair.whole()
+    assert "vigil: copy from" not in n1.log
 
 
 def test_a_linked_pg_wal_stays_linked_and_kept_data_keep_their_own():

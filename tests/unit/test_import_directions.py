@@ -35,7 +35,12 @@ ALLOWED: dict[str, set[str]] = {
     "agents.durations": set(),
     "agents.exit_codes": set(),
     "agents.postgresql.record": set(),
-    "agents.postgresql": {"agents", "agents.postgresql.record", "crm.api"},
+    "agents.postgresql.shared": set(),
+    "agents.postgresql.sight": set(),
+    "agents.postgresql": {
+        *("agents", "agents.durations", "crm.api"),
+        *("agents.postgresql.record", "agents.postgresql.shared", "agents.postgresql.sight"),
+    },
     "agents.preparation.job": set(),
     "agents.preparation": {"agents", "agents.postgresql", "agents.preparation.job"},
     "agents": {"agents.durations", "agents.exit_codes", "agents.syscalls"},
@@ -134,7 +139,7 @@ ALLOWED: dict[str, set[str]] = {
         *("crm.availability", "crm.config", "agents", "agents.durations", "fencing", "fencing.cluster", "messaging"),
     },
     "crm.verbs": {
-        "agents.postgresql.record",
+        *("agents.postgresql.record", "agents.postgresql.shared", "agents.postgresql.sight"),
         *("crm.availability", "crm.events"),
         *("crm.api", "crm.cib", "crm.policy", "crm.config", "crm.controller", "fencing.cluster"),
         *("messaging", "agents", "agents.durations", "fencing", "fencing.poison"),

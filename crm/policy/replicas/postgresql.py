@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-from agents.postgresql.record import LOWERED, MEANINGS, PROMOTABLE, PROPERTY, TAKE_OVER, Condition, Record, parse
+from agents.postgresql.record import LOWERED, MEANINGS, PROMOTABLE, PROPERTY, Condition, Record, parse
 from crm.cib.settings import Reader
 from crm.policy.model import ClusterState, Node
 from crm.policy.replicas.records import MEASURED, Progress, Reading
@@ -27,7 +27,9 @@ def reading(state: ClusterState, name: str, node: Node) -> Reading:
     record, condition = record_of(state, name), _condition(name, node)
     if record is None:
         return Reading(Progress.UNKNOWN, "waits until the database of first_primary is adopted")
-    if condition not in (None, Condition.ENTITLED, Condition.BLOCKED):
+    if condition is Condition.READER:
+        return Reading(Progress.FOLLOWS, MEANINGS[condition])
+    if condition not in (None, Condition.ENTITLED, Condition.BLOCKED, Condition.WITNESS):
         return Reading(Progress.BEHIND, MEANINGS[condition])
     if node.name not in record.entitled:
         return Reading(Progress.BEHIND, MEANINGS[Condition.BEHIND])
@@ -36,7 +38,7 @@ def reading(state: ClusterState, name: str, node: Node) -> Reading:
     if node.name != record.primary and (settings := lowered(state, name)):
         return Reading(Progress.FOLLOWS, f"follows the primary; with {settings}, a crash can lose the last rows")
     if record.synchronous or node.name == record.primary:
-        return Reading(Progress.CURRENT, MEANINGS[Condition.ENTITLED])
+        return Reading(Progress.CURRENT, MEANINGS[condition if condition is Condition.WITNESS else Condition.ENTITLED])
     return Reading(Progress.FOLLOWS, "follows the primary; a crash of the primary can lose the last rows")
 
 
@@ -50,6 +52,15 @@ def is_reserve(state: ClusterState, name: str, node: Node) -> bool:
     """Return whether a copy has every acknowledged write, even if it is not fit for a planned switch."""
     record = record_of(state, name)
     return record is not None and node.name in record.entitled and _condition(name, node) in PROMOTABLE
+
+
+def is_never_promoted(name: str, node: Node) -> bool:
+    return _condition(name, node) in (Condition.WITNESS, Condition.READER)
+
+
+def meaning(word: str) -> str:
+    """Return the text for a value of the attribute `replication-RESOURCE`."""
+    return next((text for each, text in MEANINGS.items() if each == word), "has not yet checked its copy")
 
 
 def blockade(name: str, primaries: Collection[Node]) -> str:
@@ -67,7 +78,7 @@ def without_primary(state: ClusterState, name: str, running: Collection[Node]) -
     return (
         f"only the data of {' or '.join(record.entitled)} may be promoted. "
         + (f"Let {name} run on {absent} again. " if absent else "")
-        + f"If these data are gone for good, see {TAKE_OVER.format('RESOURCE')} in docs/agents/postgresql.md."
+        + "If these data are gone for good, see crm database restore in docs/agents/postgresql.md."
     )
 
 

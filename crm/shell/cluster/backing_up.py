@@ -231,6 +231,7 @@ def _files(document: dict[str, Any], made: Config, place: Path) -> list[setup.Fi
     """Return all files of this node. Raise ShellError if the node already has a cluster's configuration."""
     from crm import config as configuration
     from crm.shell.cluster import setup
+    from crm.verbs.databases import doubted
 
     cib = made.state_dir / "cib" / "cib.xml"
     if cib.exists():
@@ -241,7 +242,7 @@ def _files(document: dict[str, Any], made: Config, place: Path) -> list[setup.Fi
     files = [
         setup.File(place, configuration.render(made), 0o644),
         setup.File(Path(made.key_file), str(document["keys"]), 0o600),
-        setup.File(cib, str(document["cib"]), 0o600, cib.parent),
+        setup.File(cib, doubted(str(document["cib"])), 0o600, cib.parent),
     ]
     if document.get("certificate"):
         files.append(setup.File(Path(made.quorum.tie_breaker.certificate), str(document["certificate"]), 0o600))

@@ -9,6 +9,7 @@ LEVELS: Final[dict[str, str]] = {
     "configure": "crm.shell.commands.configure",
     "resource": "crm.shell.commands.resource",
     "node": "crm.shell.commands.node",
+    "database": "crm.shell.commands.database",
     "fencing": "crm.shell.commands.fencing",
     "maintenance": "crm.shell.commands.maintenance",
     "cluster": "crm.shell.commands.cluster",

@@ -26,6 +26,7 @@ ALLOWED: Final[Mapping[str, str]] = {
         "untrace secret"
     ),
     "node": "list show server delete",
+    "database": "status set reset",
     "fencing": "check history",
     "maintenance": "check",
     "cluster": "check wait wait_for_startup status health metrics links quorum",

@@ -6,7 +6,6 @@ import shlex
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from agents.postgresql import record
 from crm.policy.model import ClusterState
 from crm.policy.replicas import copies, postgresql, records
 from crm.policy.replicas.copies import Copies
@@ -15,36 +14,10 @@ from crm.verbs import replication
 from crm.verbs.replication import Progress, Standby
 from crm.verbs.status.findings import Code
 from crm.verbs.status.model import Level, Notice
+from crm.verbs.status.postgresql import warnings
 from crm.verbs.status.remedy import Remedy, Step
 
 _GUIDE: Final = "docs/guide/replication.md"
-_POSTGRESQL: Final = (
-    (
-        record.LOWERED,
-        Code.DURABILITY_LOWERED,
-        "{node} acknowledges writes that no standby has, because of {value}",
-        "Set synchronous_commit to on, with ALTER SYSTEM, ALTER ROLE or ALTER DATABASE.",
-    ),
-    (
-        record.UNSYNCED,
-        Code.DURABILITY_LOWERED,
-        "a power cut can damage the copy on {node}, because of {value}",
-        "Switch the setting on, and reload PostgreSQL.",
-    ),
-    (
-        record.KEPT,
-        Code.DATA_KEPT_ASIDE,
-        "{node} had data that the primary may lack. They are kept in {value}",
-        "Take from them what you need, then delete them (docs/agents/postgresql.md).",
-    ),
-    (
-        record.UNARCHIVED,
-        Code.WAL_UNARCHIVED,
-        "{node} cannot archive the last WAL of its time as the primary. It is kept in {value}",
-        "Repair archive_command. Or take a new base backup, and delete these files.",
-    ),
-)
-"""The node attributes in which `ocf:vigil:PostgreSQL` warns, with the code, reason and remedy of each."""
 
 
 def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
@@ -54,7 +27,7 @@ def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
         yield from _split_brain(data)
         yield from _suspended(data)
         yield from bans(data)
-        yield from _of_postgresql(data)
+        yield from (_notice(data, *each) for each in warnings(data))
         explained = {*_split(data), *(node for ban in data.bans for node in ban.banned)}
         for each in standbys:
             if each.instance == data.name and each.endangers and each.node not in explained:
@@ -126,13 +99,6 @@ def _suspended(data: Copies) -> Iterator[Notice]:
             )
             reason = f"DRBD holds back all writes on {node.name}"
             yield _notice(data, Code.WRITES_SUSPENDED, reason, steps, Level.ERROR)
-
-
-def _of_postgresql(data: Copies) -> Iterator[Notice]:
-    for node in data.running if data.agent == records.POSTGRESQL else ():
-        for attribute, code, reason, remedy in _POSTGRESQL:
-            if value := node.attributes.get(attribute.format(data.name)):
-                yield _notice(data, code, reason.format(node=node.name, value=value), Step(remedy))
 
 
 def _device(data: Copies) -> str:

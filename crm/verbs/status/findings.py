@@ -60,6 +60,9 @@ class Code(StrEnum):
     DURABILITY_LOWERED = "durability-lowered"
     DATA_KEPT_ASIDE = "data-kept-aside"
     WAL_UNARCHIVED = "wal-unarchived"
+    SETTING_REJECTED = "setting-rejected"
+    RESTART_PENDING = "restart-pending"
+    SLOTS_NOT_COPIED = "slots-not-copied"
 
     NODE_LOST = "node-lost"
     NODE_OFFLINE = "node-offline"

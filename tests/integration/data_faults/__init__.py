@@ -4,6 +4,7 @@ plans     the steps of a trial, and random trials from a seed
 stores    connections to the databases
 clients   the recording clients
 services  sets a database up, and says what it promises
+administrator  what a person does to PostgreSQL
 site      the lab and its faults
 trial     carries out the steps, and judges them
 """

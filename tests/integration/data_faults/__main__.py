@@ -45,7 +45,7 @@ def keep_evidence(site: Site, result: Result, folder: Path) -> None:
 
 
 def arguments() -> argparse.Namespace:
-    steps = "\n".join(f"  {form:20}{meaning}" for form, meaning in plans.STEPS.items())
+    steps = "\n".join(f"  {form:21}{meaning}" for form, meaning in plans.STEPS.items())
     parser = argparse.ArgumentParser(
         "data_faults",
         description=__doc__,
@@ -61,7 +61,9 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--limit", type=float, default=300, help="seconds after which a wait fails")
     parser.add_argument("--evidence", type=Path, help="the folder for the logs of failed trials")
     options = parser.parse_args()
-    options.lines = options.replay or list(plans.at_random(options.seed, options.nodes, options.faults))
+    administered = SERVICES[options.service].administered
+    at_random = plans.at_random(options.seed, options.nodes, options.faults, administered=administered)
+    options.lines = options.replay or list(at_random)
     try:
         options.faults = sum(plans.count_faults(plans.parse(line, options.nodes)) for line in options.lines)
     except ValueError as error:

@@ -24,6 +24,15 @@ LOSSLESS = {
     "update": "update one node after the other",
     "stop-all": "stop the cluster, switch all nodes off and on, and start it",
 }
+ADMINISTRATOR = {
+    "restart-by-hand:N": "PostgreSQL: restart the server in maintenance",
+    "promote-by-hand:N": "PostgreSQL: in maintenance, stop the primary and promote the standby",
+    "change-limits": "PostgreSQL: lower or raise max_connections, and restart",
+    "query:N": "PostgreSQL: hold back the standby's replay with a long query",
+    "hang-archive": "PostgreSQL: let the primary's archive_command hang",
+    "restore": "PostgreSQL: restore a base backup and all its WAL on the primary",
+    "copy-anew:N": "PostgreSQL: copy the standby again",
+}
 OTHERS = {
     "wait:S": "let seconds pass",
     "boot:N": "switch the node on",
@@ -32,7 +41,7 @@ OTHERS = {
     "rehearse": "note what status and rehearsal say",
     "compare": "expect what the rehearsal has said about the last fault",
 }
-STEPS = ACCIDENTS | LOSSLESS | OTHERS
+STEPS = ACCIDENTS | LOSSLESS | ADMINISTRATOR | OTHERS
 PATTERNS = (
     "rehearse crash:0 compare",
     "rehearse cut:0 compare",
@@ -51,6 +60,17 @@ PATTERNS = (
     "{loss}:0 wait:{later} {accident}:{standby} wait:{moment}",
     "rehearse {loss}:0 compare heal wait:{later} {accident}:{any} wait:{moment}",
     "rehearse crash:{any} compare power-cut boot:{any} wait:{later}",
+)
+ADMINISTERED = (
+    "restart-by-hand:{any}",
+    "promote-by-hand:{standby}",
+    "change-limits",
+    "query:{standby} wait:{later} {accident}:0",
+    "query:{standby} switchover:{standby}",
+    "hang-archive switchover:{standby}",
+    "hang-archive {loss}:0",
+    "restore",
+    "copy-anew:{standby}",
 )
 
 
@@ -89,17 +109,17 @@ def may_hit_primary(steps: list[Step]) -> bool:
     """Return whether an accident can happen to a primary. Planned work can make any node the primary."""
     moved = False
     for step in steps:
-        moved |= step.form in LOSSLESS and step.name != "lag"
+        moved |= step.form in LOSSLESS | ADMINISTRATOR and step.name not in ("lag", "query", "hang-archive")
         if step.form in ACCIDENTS and (moved or step.value == 0):
             return True
     return False
 
 
-def at_random(seed: int, nodes: int, faults: int) -> Iterator[str]:
+def at_random(seed: int, nodes: int, faults: int, *, administered: bool = False) -> Iterator[str]:
     """Yield trials with at least so many faults. All patterns have their turn before one is repeated."""
-    dice = random.Random(seed)
+    dice, patterns = random.Random(seed), PATTERNS + (ADMINISTERED if administered else ())
     while True:
-        for pattern in dice.sample(PATTERNS, len(PATTERNS)):
+        for pattern in dice.sample(patterns, len(patterns)):
             if faults <= 0:
                 return
             line = pattern.format(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable
 from functools import partial
 from typing import NamedTuple
@@ -9,7 +10,7 @@ from typing import NamedTuple
 from conftest import LabCluster
 
 from crm.lab import cluster
-from data_faults import stores
+from data_faults import administrator, stores
 
 POSTGRESQL_TABLE = f"""cd /; runuser -u postgres -- psql -c "create user {stores.USER} password '{stores.PASSWORD}';
     create table writes (k text primary key); grant select, insert on writes to {stores.USER}" """
@@ -27,6 +28,8 @@ class Service(NamedTuple):
     synchronous: bool = False
     rewinds: bool = True
     """An old primary can follow, although it has committed writes that the new one lacks."""
+    administered: bool = False
+    """The steps of `plans.ADMINISTRATOR` work."""
 
 
 def sh(lab: LabCluster, node: str, script: str) -> str:
@@ -57,12 +60,13 @@ def postgresql(lab: LabCluster, replication: str = "sync") -> None:
     rule = f"host all {stores.USER} samenet scram-sha-256"
     for node in lab.lab.nodes:
         sh(lab, node, f"echo {rule} | tee -a /etc/postgresql/*/main/pg_hba.conf")
+        sh(lab, node, f"echo {shlex.quote(administrator.ARCHIVE)} > /etc/postgresql/15/main/conf.d/archive.conf")
     sh(lab, wizard(lab, "postgresql", f"replication={replication}"), POSTGRESQL_TABLE)
 
 
 _POSTGRESQL = (stores.Postgresql, "postgres", "/var/log/postgresql/vigil-*.log")
 SERVICES = {
-    "postgresql": Service(postgresql, *_POSTGRESQL, synchronous=True),
+    "postgresql": Service(postgresql, *_POSTGRESQL, synchronous=True, administered=True),
     "postgresql-async": Service(partial(postgresql, replication="async"), *_POSTGRESQL),
     "redis": Service(redis, stores.Redis, "redis-server", "/var/log/redis/*.log"),
     "mariadb": Service(mariadb, stores.Mariadb, "mariadbd", "/var/log/mysql/*.log", rewinds=False),

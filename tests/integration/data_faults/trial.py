@@ -17,7 +17,7 @@ import recording
 from recording import Write
 
 from crm.lab import cluster
-from data_faults import plans
+from data_faults import administrator, plans
 from data_faults.clients import ADDRESS
 from data_faults.plans import Step
 from data_faults.site import Site
@@ -134,6 +134,8 @@ class Trial:
             began = time.time()
             self._make_faults()
             self._judge_data()
+            for node in site.nodes if site.service.administered else ():
+                self._script(node, administrator.TIDY)
         except Wrong as wrong:
             result.wrongs.append(wrong)
         writes = site.clients.writes[first:]
@@ -159,7 +161,12 @@ class Trial:
         site = self._site
         node = self._nodes[int(step.value)] if step.form.endswith(":N") else ""
         self._note(f"{step.name} {node}")
+        person = administrator.Administrator(self._script, self._nodes[0])
         actions: dict[str, Callable[..., object]] = {
+            **{
+                name: getattr(person, name.replace("-", "_"))
+                for name in (Step(each).name for each in plans.ADMINISTRATOR)
+            },
             "crash": site.crash,
             "pause": site.pause,
             "cut": site.cut,
@@ -191,6 +198,12 @@ class Trial:
         if ended.returncode and not may_fail:
             raise Wrong(Check.PLANNED, said)
         return not ended.returncode
+
+    def _script(self, node: str, script: str) -> None:
+        ended = self._site.run(node, "bash", "-ec", f"cd /; {script}")
+        self._note(said := f"{script} on {node}: code {ended.returncode}\n{ended.stdout}{ended.stderr}".strip())
+        if ended.returncode:
+            raise Wrong(Check.PLANNED, said)
 
     def _server(self, check: Check) -> str:
         """Wait for new acknowledgements at the address and at a node, and return that node."""

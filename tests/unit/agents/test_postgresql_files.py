@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import sys
+from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
@@ -31,7 +32,18 @@ def parameters(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize(
-    "word", ["pgdata=db", "password=", "password=a\nb", "clients=all trust", "addresses=n1", "replication_user=a'b"]
+    "word",
+    [
+        "delayed=n3",
+        "settings=jit",
+        "http_address=x",
+        "pgdata=db",
+        "password=",
+        "password=a\nb",
+        "clients=all trust",
+        "addresses=n1",
+        "replication_user=a'b",
+    ],
 )
 def test_a_wrong_parameter_is_named(
     word: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
@@ -128,3 +140,24 @@ def test_a_record_that_may_be_lost_does_not_count_as_stored(fault: str, monkeypa
     api = LastOfPair(fault)
     with pytest.raises(NotNow):
         Cluster(PostgreSQL()).store(RECORD, view)
+
+
+@pytest.mark.parametrize(("full", "counts"), [("n3", True), ("n1 and n2", True), ("n2 and n3", False)])
+def test_a_full_disk_holds_up_the_record_only_on_a_majority(
+    full: str, counts: bool, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    nodes = ("n1", "n2", "n3")
+
+    class Three(LastOfPair):
+        def call(self, method: str, **given: Any) -> Any:
+            answer = super().call(method, **given)
+            if method == "cib.apply":
+                raise ApiError("unsaved", f"the change is in effect, but {full} cannot save it.")
+            if method == "membership":
+                answer |= {"nodes": [{"id": name[1], "name": name} for name in nodes], "group": nodes}
+            return answer
+
+    monkeypatch.setenv("OCF_RESKEY_CRM_meta_on_node", "n1")
+    monkeypatch.setattr(cluster, "Client", lambda **_: Three(""))
+    with nullcontext() if counts else pytest.raises(NotNow):
+        Cluster(PostgreSQL()).store(RECORD, View(nodes, frozenset(nodes), None, "0.5.0", {}, {}))

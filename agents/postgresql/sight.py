@@ -1,0 +1,48 @@
+"""Defines what a node tells people about its copy, in a private attribute. No decision of the agent rests on it."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+ATTRIBUTE: Final = "{}-sight"
+
+
+class Sight(NamedTuple):
+    """`lsn`: what the copy has replayed or written. `problem`: why it does not follow.
+
+    `lags`: by standby, the bytes that it has yet to receive and to replay; only a primary knows them. `settings`: those
+    from the server's files, with a checksum in the place of each free text. `pending`: those that need a restart.
+    `lowers`: one of them lowers a limit that standbys compare.
+    """
+
+    timeline: int = 0
+    lsn: int = 0
+    streaming: bool = False
+    problem: str = ""
+    lags: Mapping[str, tuple[int, int]] = {}
+    settings: Mapping[str, str] = {}
+    pending: tuple[str, ...] = ()
+    lowers: bool = False
+
+    def text(self) -> str:
+        return json.dumps(self._asdict(), separators=(",", ":"))
+
+
+def parse(text: str) -> Sight | None:
+    """Return the sight in the value of the attribute; None if it is none."""
+    try:
+        each = json.loads(text)
+        return Sight(
+            int(each["timeline"]),
+            int(each["lsn"]),
+            bool(each["streaming"]),
+            str(each["problem"]),
+            {node: (int(receipt), int(replay)) for node, (receipt, replay) in each["lags"].items()},
+            {name: str(value) for name, value in each["settings"].items()},
+            tuple(map(str, each["pending"])),
+            bool(each["lowers"]),
+        )
+    except (AttributeError, KeyError, TypeError, ValueError):
+        return None

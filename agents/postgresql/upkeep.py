@@ -1,0 +1,68 @@
+"""Keeps the files of a running server as the parameters say, and finds what people should know about its settings."""
+
+from __future__ import annotations
+
+import time
+import zlib
+from collections.abc import Iterable
+from pathlib import Path
+from typing import Final
+
+from agents.postgresql import origins, shared
+from agents.postgresql.facts import LIMITS
+from agents.postgresql.server import Server
+from agents.postgresql.settings import is_settled
+
+INSPECT_S: Final = 2.0
+"""Time between two looks at the server's settings."""
+_SETTINGS: Final = """SELECT name, vartype, CASE WHEN source = 'session' THEN reset_val ELSE current_setting(name) END,
+    pending_restart, sourcefile IS NOT NULL OR source = 'command line' FROM pg_settings
+    WHERE sourcefile IS NOT NULL OR pending_restart OR source = 'command line' ORDER BY name"""
+_LOGICAL: Final = "SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary ORDER BY 1"
+
+
+class Upkeep:
+    """The results of the last look are the fields of `Sight`, `unsynced` and the logical `slots`."""
+
+    def __init__(self, server: Server) -> None:
+        self.settings: dict[str, str] = {}
+        self.pending: tuple[str, ...] = ()
+        self.lowers = False
+        self.unsynced = ""
+        self.slots = ""
+        self._server = server
+        self._session: object = None
+        self._hba = Path()
+        self._inspected_s = 0.0
+
+    def work(self, addresses: Iterable[str]) -> None:
+        """Do one round. The server must be connected."""
+        server, is_new = self._server, self._session is not self._server.connection
+        if is_new:
+            self._hba, self._session = Path(server.query("SHOW hba_file")[0][0]), server.connection
+        # Others write pg_hba.conf, too, and one of them may be at it.
+        if (is_new or is_settled(self._hba)) and server.settings.admit(self._hba, addresses):
+            server.reload()
+        if is_new or time.monotonic() > self._inspected_s + INSPECT_S:
+            self._inspected_s = time.monotonic()
+            if server.share_settings():
+                server.reload()
+            self._inspect(is_new=is_new)
+
+    def _inspect(self, *, is_new: bool) -> None:
+        server = self._server
+        rows = [row for row in server.query(_SETTINGS) if not shared.OWN.fullmatch(row[0].lower())]
+        # A free text, such as a command, can have a password.
+        self.settings = {
+            name: f"#{zlib.crc32(value.encode()):08x}" if kind == "string" else value
+            for name, kind, value, _, given in rows
+            if given == "t"
+        }
+        pending = tuple(row[0] for row in rows if row[3] == "t")
+        if is_new or pending != self.pending:
+            self.lowers = bool(LIMITS.keys() & pending and origins.raised(server.folder.control(), server.limits()))
+        self.pending = pending
+        [[fsync, pages]] = server.query("SELECT current_setting('fsync'), current_setting('full_page_writes')")
+        values = {"fsync": fsync, "full_page_writes": pages}
+        self.unsynced = ", ".join(f"{name}=off" for name, value in values.items() if value == "off")
+        self.slots = ", ".join(name for [name] in server.query(_LOGICAL))

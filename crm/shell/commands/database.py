@@ -1,0 +1,190 @@
+"""Implement `crm database`: look after the copies of `ocf:vigil:PostgreSQL`."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from dataclasses import asdict
+from typing import Annotated, Final
+
+import typer
+
+from crm.commands import resources
+from crm.commands.switchover import Switchover
+from crm.commands.values import DeleteValue, SetValue
+from crm.policy.replicas import postgresql
+from crm.policy.replicas.copies import Copies
+from crm.shell.changes import carry_out
+from crm.shell.cluster.links import table
+from crm.shell.commandline.level import make_level
+from crm.shell.session import ShellError
+from crm.shell.shell import Shell, shell_of
+from crm.verbs import databases
+from crm.verbs.databases import SETTINGS, Row
+from crm.verbs.replication import size_text
+from crm.verbs.resources import state_of
+
+app = make_level("database", "Look after the copies of a PostgreSQL database.")
+
+Database = Annotated[str, typer.Argument(metavar="RESOURCE", help="The id of the database, or of its clone.")]
+Timeout = Annotated[int, typer.Option("--timeout", min=0, help="Seconds to wait for each copy.")]
+LIMIT_S: Final = 600
+_HEADINGS: Final = ("NODE", "ROLE", "TIMELINE", "RECEIVE LAG", "REPLAY LAG", "STATE")
+
+
+def _database(shell: Shell, resource: str) -> Copies:
+    return databases.one(state_of(shell.session.target), resource)
+
+
+@app.command()
+def status(
+    context: typer.Context,
+    resource: Annotated[str, typer.Argument(metavar="[RESOURCE]", help="Default: all databases.")] = "",
+    as_json: Annotated[bool, typer.Option("--json", help="Print JSON.")] = False,
+) -> None:
+    """Show role, timeline and lag of each copy, and the settings that differ."""
+    shell = shell_of(context)
+    shell.need_cluster()
+    target = shell.session.target
+    wanted = [_database(shell, resource)] if resource else databases.every(state_of(target))
+    found = {}
+    for data in wanted:
+        seen = databases.sights(target, data)
+        found[data.name] = databases.rows(data, seen), databases.differences(seen)
+    if as_json:
+        parts = {name: {"copies": [*map(asdict, rows)], "differences": other} for name, (rows, other) in found.items()}
+        shell.say(json.dumps(parts, indent=2))
+        return
+    lines = [line for name, (rows, other) in found.items() for line in describe(name, rows, other)]
+    shell.say("\n".join(lines) or "there is no PostgreSQL database; crm script run postgresql sets one up")
+
+
+def describe(name: str, rows: list[Row], differences: Mapping[str, Mapping[str, str]]) -> Iterator[str]:
+    yield f"{name}:"
+    yield from table([_HEADINGS, *map(_cells, rows)])
+    for row in rows:
+        if row.pending_restart:
+            yield f"  {row.node} needs a restart for {', '.join(row.pending_restart)}"
+    for setting, values in differences.items():
+        yield f"  {setting} differs: {', '.join(f'{value} on {node}' for node, value in values.items())}"
+
+
+def _cells(row: Row) -> tuple[str, ...]:
+    lags = ("-" if lag is None else size_text(lag) for lag in (row.receive_lag, row.replay_lag))
+    state = f"{row.state} ({row.problem})" if row.problem else row.state
+    return row.node, row.role, str(row.timeline or "-"), *lags, state
+
+
+@app.command()
+def copy(
+    context: typer.Context,
+    resource: Database,
+    node: Annotated[str, typer.Argument(help="The node of the standby.")],
+    timeout_s: Timeout = LIMIT_S,
+) -> None:
+    """Replace the data of a standby with a new copy, and wait until it follows."""
+    shell = shell_of(context)
+    shell.need_cluster()
+    target, data = shell.session.target, _database(shell, resource)
+    node = databases.check_copy(data, node)
+    others = (each for each in data.standbys if each.name != node)
+    if not any(postgresql.is_reserve(data.state, data.name, each) for each in others):
+        cost = f"No standby can replace the primary of {data.name} until the copy is done."
+        cost += " Commits wait for so long." if data.needs_standby else ""
+        if not shell.sure(f"{cost} Copy {node} anew?", cost=cost):
+            return
+    databases.copy_anew(target, data.name, node, shell.warn)
+    databases.await_standby(target, data.name, node, timeout_s, shell.warn)
+    shell.say(f"{node} has a new copy of {data.name}")
+
+
+@app.command()
+def restore(
+    context: typer.Context,
+    resource: Database,
+    node: Annotated[str, typer.Argument(metavar="[NODE]", help="The node whose data folder has the backup.")] = "",
+    cancel: Annotated[bool, typer.Option("--cancel", help="Take back a restore that has not succeeded.")] = False,
+    timeout_s: Timeout = LIMIT_S,
+) -> None:
+    """Make the data on one node the database, whatever they lack.
+
+    Stop the resource and restore the files first. The other nodes keep their data in another folder, and get a copy.
+    """
+    shell = shell_of(context)
+    shell.need_cluster()
+    target, data = shell.session.target, _database(shell, resource)
+    if cancel == bool(node):
+        raise ShellError("expected either a node or --cancel")
+    if cancel:
+        databases.name_restored(target, data.name, None)
+        shell.say(f"an entitled copy of {data.name} may be promoted again")
+        return
+    node = databases.check_restore(target, data.name, node)
+    cost = f"{data.name} loses all rows that the data on {node} lack."
+    if not shell.sure(f"{cost} Go on?", cost=cost):
+        return
+    databases.name_restored(target, data.name, node)
+    with shell.forcing():
+        carry_out(shell, resources.Cleanup(data.clone.id))
+        carry_out(shell, resources.start(data.clone.id))
+    databases.await_restored(target, data.name, node, timeout_s, shell.warn)
+    shell.say(f"{node} is the primary of {data.name}. The other nodes set their data aside, and copy it")
+
+
+@app.command("set")
+def set_settings(
+    context: typer.Context,
+    resource: Database,
+    words: Annotated[list[str], typer.Argument(metavar="NAME=VALUE...", help="Settings of PostgreSQL.")],
+) -> None:
+    """Change settings of PostgreSQL on all copies, also on those that start later."""
+    shell = shell_of(context)
+    data = _database(shell, resource)
+    _write(shell, data, databases.changed_settings(data, words))
+
+
+@app.command()
+def reset(
+    context: typer.Context,
+    resource: Database,
+    names: Annotated[list[str], typer.Argument(metavar="NAME...", help="Names of settings.")],
+) -> None:
+    """Take back what `set` has changed. Each node's own files count again."""
+    shell = shell_of(context)
+    data = _database(shell, resource)
+    _write(shell, data, databases.changed_settings(data, (), names))
+
+
+def _write(shell: Shell, data: Copies, text: str) -> None:
+    carry_out(
+        shell, SetValue(data.name, "param", SETTINGS, text) if text else DeleteValue(data.name, "param", SETTINGS)
+    )
+    shell.say(f"{data.name} has {text or 'no settings'} for all copies; crm status says if that needs a restart")
+
+
+@app.command()
+def restart(context: typer.Context, resource: Database, timeout_s: Timeout = LIMIT_S) -> None:
+    """Restart the servers one after the other, with one switchover.
+
+    A lower max_connections, or a similar limit, needs the primary first. All servers restart at once then.
+    """
+    shell = shell_of(context)
+    shell.need_cluster()
+    target, data = shell.session.target, _database(shell, resource)
+    if not data.primaries:
+        raise ShellError(f"{data.name} has no primary. To see why:  crm why {data.clone.id}")
+    clone, primary = data.clone.id, databases.sights(target, data).get(data.primaries[0].name)
+    successors = [each for each in data.standbys if not postgresql.is_never_promoted(data.name, each)]
+    at_once = not successors or (primary is not None and primary.lowers)
+    if at_once:
+        carry_out(shell, resources.Restart(clone, limit_s=timeout_s), wait=True)
+        shell.say(f"restarted {data.name} on all nodes")
+    # A standby keeps the former limits until it has replayed the primary's new ones.
+    for node in _database(shell, resource).standbys if not at_once or (primary and primary.lowers) else ():
+        databases.await_standby(target, data.name, node.name, timeout_s, shell.warn)
+        carry_out(shell, resources.Restart(clone, node.name, limit_s=timeout_s), wait=True)
+        databases.await_standby(target, data.name, node.name, timeout_s, shell.warn)
+        shell.say(f"restarted {data.name} on {node.name}")
+    if not at_once:
+        done = carry_out(shell, Switchover(clone, limit_s=timeout_s, tell=shell.warn))
+        shell.say(f"restarted {data.name} on {data.primaries[0].name}; {done.node} is the primary")

@@ -1,0 +1,225 @@
+"""Look at the copies of `ocf:vigil:PostgreSQL`, and give orders to their keepers.
+
+An order is a transient node attribute. The keeper deletes it when it has taken effect, or when it can have none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from lxml import etree
+
+from agents.postgresql import shared, sight
+from agents.postgresql.record import COPY_ANEW, DOUBTFUL, PROPERTY, RESTORE, TAKE_OVER, parse
+from agents.postgresql.sight import Sight
+from crm.api import errors
+from crm.cib import xml
+from crm.cib.settings import Reader
+from crm.policy.replicas import copies, postgresql, records
+from crm.policy.replicas.copies import Copies
+from crm.verbs import catching_up, hands_off
+from crm.verbs.catching_up import Tell
+from crm.verbs.problems import NOT_SO, VerbError
+from crm.verbs.resources import find, find_node, state_of
+from crm.verbs.target import read
+
+if TYPE_CHECKING:
+    from crm.policy.model import ClusterState
+    from crm.verbs.target import Target
+
+SETTINGS: Final = "settings"
+"""The agent's parameter with the settings for all copies."""
+ORDER_S: Final = 120.0
+"""Time for a keeper to begin a new copy."""
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """One copy. `role`: primary, standby or stopped. The lags are in bytes; None is unknown."""
+
+    node: str
+    role: str
+    state: str
+    timeline: int | None = None
+    receive_lag: int | None = None
+    replay_lag: int | None = None
+    problem: str = ""
+    pending_restart: tuple[str, ...] = ()
+
+
+def every(state: ClusterState) -> list[Copies]:
+    return [data for data in copies.read(state) if data.agent == records.POSTGRESQL]
+
+
+def one(state: ClusterState, resource: str) -> Copies:
+    """Return the database that a primitive or its clone names. Raise VerbError if it is none."""
+    for data in copies.read(state, find(state, resource).outermost):
+        if data.agent == records.POSTGRESQL:
+            return data
+    known = ", ".join(data.name for data in every(state))
+    raise _not_so(f"{resource} is no promotable {records.POSTGRESQL}{f'; expected one of {known}' if known else ''}")
+
+
+def sights(target: Target, data: Copies) -> dict[str, Sight]:
+    """Return what the running copies tell. Members of an earlier version tell nothing."""
+    name = sight.ATTRIBUTE.format(data.name)
+    values = target.call("attribute.query", name=name, lifetime="reboot", held=True)["values"]
+    found = {node.name: sight.parse(values.get(node.name, {}).get(name, "")) for node in data.running}
+    return {node: each for node, each in found.items() if each is not None}
+
+
+def rows(data: Copies, seen: Mapping[str, Sight]) -> list[Row]:
+    record = postgresql.record_of(data.state, data.name)
+    lead = next((seen[node.name] for node in data.primaries if node.name in seen), Sight())
+    found = []
+    for node in data.state.nodes:
+        own = seen.get(node.name, Sight())
+        if node in data.running:
+            word = node.attributes.get(f"{records.MEASURED}{data.name}", "")
+            if node in data.primaries:
+                role, state = "primary", "takes writes" if word == "entitled" else postgresql.meaning(word)
+            else:
+                role, state = "standby", data.on(node).text
+            receipt, replay = lead.lags.get(node.name, (None, None))
+            if replay is None and role == "standby" and own.timeline and own.timeline == lead.timeline:
+                replay = max(0, lead.lsn - own.lsn)
+            found.append(Row(node.name, role, state, own.timeline or None, receipt, replay, own.problem, own.pending))
+        elif (record and node.name in record.entitled) or len(data.running) < data.clone.clone_max:
+            state = "is entitled" if record and node.name in record.entitled else "is not entitled"
+            found.append(Row(node.name, "stopped", state, problem="" if node.online else "the node is not online"))
+    return found
+
+
+def differences(seen: Mapping[str, Sight]) -> dict[str, dict[str, str]]:
+    """Return the settings that are not the same on all running servers, with the value of each node."""
+    told = {node: each.settings for node, each in seen.items() if each.settings}
+    names = sorted({name for each in told.values() for name in each})
+    values = {name: {node: each.get(name, "default") for node, each in told.items()} for name in names}
+    return {name: each for name, each in values.items() if len(set(each.values())) > 1}
+
+
+def changed_settings(data: Copies, words: Iterable[str], removed: Iterable[str] = ()) -> str:
+    """Return the new value of the parameter `settings`. Raise VerbError for a wrong word."""
+    try:
+        values = shared.parse(data.parameters.get(SETTINGS, "")) | shared.of_words(words)
+    except ValueError as error:
+        raise VerbError(errors.INVALID, str(error)) from None
+    for name in removed:
+        if values.pop(name.lower(), None) is None:
+            raise _not_so(f"{data.name} has no setting {name} for all copies; it has {', '.join(values) or 'none'}")
+    return shared.text_of(values)
+
+
+# --- a new copy -------------------------------------------------------------------------------------------------------
+
+
+def check_copy(data: Copies, node: str) -> str:
+    """Return the node's name as the cluster spells it. Raise VerbError unless it is a standby of a running primary."""
+    found = find_node(data.state, node)
+    if not data.primaries:
+        raise _not_so(f"{data.name} has no primary to copy from. To see why:  crm why {data.clone.id}")
+    if found in data.primaries:
+        raise _not_so(f"{found.name} is the primary. To swap the roles:  crm resource switchover {data.name}")
+    if found not in data.standbys:
+        raise _not_so(f"{data.name} does not run on {found.name}. To see why:  crm why {data.clone.id} {found.name}")
+    return found.name
+
+
+def copy_anew(target: Target, resource: str, node: str, tell: Tell | None = None) -> None:
+    """Have a standby copied again, and return when that has begun. Raise VerbError if it does not."""
+    data = one(state_of(target), resource)
+    node, name = check_copy(data, node), COPY_ANEW.format(data.name)
+
+    def waiting() -> str:
+        values = target.call("attribute.query", node=node, name=name, lifetime="reboot", held=True)["values"]
+        return f"{node} has not begun the copy." if values.get(node, {}).get(name) else ""
+
+    _order(target, node, name, "true")
+    try:
+        left = catching_up.wait(waiting, ORDER_S, tell)
+    finally:
+        _order(target, node, name, None)  # Nobody would expect a copy at some later time.
+    if left:
+        raise VerbError(errors.TIMEOUT, f"{left} To see why:  crm database status {data.name}")
+    check_copy(one(state_of(target), resource), node)  # A keeper drops the order when it is promoted.
+
+
+def await_standby(target: Target, resource: str, node: str, limit_s: float, tell: Tell | None = None) -> None:
+    """Wait until a standby follows its primary. Raise VerbError after the limit."""
+
+    def lacking() -> str:
+        data = one(state_of(target), resource)
+        reading = data.on(find_node(data.state, node))
+        return "" if reading.progress.is_safe and data.primaries else f"{node} {reading.text}."
+
+    if left := catching_up.wait(lacking, limit_s, tell):
+        raise VerbError(errors.TIMEOUT, f"after {limit_s:g} s: {left} To watch it:  crm database status {resource}")
+
+
+# --- a restore --------------------------------------------------------------------------------------------------------
+
+
+def check_restore(target: Target, resource: str, node: str) -> str:
+    """Return the node's name as the cluster spells it. Raise VerbError if its data cannot become the database now."""
+    data = one(state_of(target), resource)
+    found = find_node(data.state, node)
+    if data.primaries:
+        raise _not_so(
+            f"{data.name} has a primary on {data.primaries[0].name}. "
+            f"Stop it before you restore the files:  crm resource stop {data.clone.id}"
+        )
+    if not found.online or found.standby:
+        raise _not_so(f"{found.name} is not online. To see why:  crm why {found.name}")
+    if reason := hands_off.reason(read(target), data.clone.id, found.name):
+        raise _not_so(f"{reason}: the cluster does not start it")
+    return found.name
+
+
+def name_restored(target: Target, resource: str, node: str | None) -> None:
+    """Let no copy be promoted but that on a node, whatever it lacks. None takes this back."""
+    data = one(state_of(target), resource)
+    for each in data.state.nodes:
+        if each.online:
+            _order(target, each.name, TAKE_OVER.format(data.name), RESTORE if each.name == node else None)
+
+
+def await_restored(target: Target, resource: str, node: str, limit_s: float, tell: Tell | None = None) -> None:
+    """Wait until a node is the primary. Raise VerbError if its instance fails, or after the limit."""
+    rest = f"No other copy is promoted. To allow that again:  crm database restore {resource} --cancel"
+
+    def unfinished() -> str:
+        data = one(state_of(target), resource)
+        found = find_node(data.state, node)
+        if any(each.fail_counts.get(found) for each in data.instances):
+            raise VerbError(errors.FAILED, f"{data.name} has failed on {node}; crm status says why. {rest}")
+        if data.primaries and found not in data.primaries:
+            raise VerbError(errors.FAILED, f"the cluster has promoted {data.primaries[0].name}, and not {node}")
+        if found not in data.running:
+            return f"{data.name} does not yet run on {node}."
+        problem = sights(target, data).get(node, Sight()).problem
+        return "" if data.primaries else f"{node} {data.on(found).text}{f' ({problem})' if problem else ''}."
+
+    if left := catching_up.wait(unfinished, limit_s, tell):
+        raise VerbError(errors.TIMEOUT, f"after {limit_s:g} s: {left} The restore goes on. {rest}")
+
+
+def doubted(cib: str) -> str:
+    """Return the CIB of a backup with a mark on each record of copies. The agent then asks all that it names."""
+    root = xml.parse(cib)
+    reader = Reader.agreed(root)
+    records_of = (reader.option(PROPERTY.format(each.get("id"))) for each in root.iter("primitive"))
+    texts = {each.pair: each.text for each in records_of if parse(each.given or "") and DOUBTFUL not in each.text}
+    for pair, text in texts.items():
+        if pair is not None:
+            pair.set("value", f"{text} {DOUBTFUL}")
+    return etree.tostring(root, encoding="unicode") if texts else cib
+
+
+def _order(target: Target, node: str, name: str, value: str | None) -> None:
+    target.call("attribute.update", node=node, name=name, value=value, lifetime="reboot")
+
+
+def _not_so(text: str) -> VerbError:
+    return VerbError(NOT_SO, text, subject="resource")

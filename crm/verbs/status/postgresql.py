@@ -1,0 +1,74 @@
+"""Translates the node attributes in which `ocf:vigil:PostgreSQL` warns."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from agents.postgresql import record
+from crm.policy.replicas import records
+from crm.policy.replicas.copies import Copies
+from crm.verbs.status.findings import Code
+from crm.verbs.status.model import Level
+from crm.verbs.status.remedy import Step
+
+
+class _Warning(NamedTuple):
+    """`reason` has the node and the attribute's value, and `command` the id of the primitive."""
+
+    code: Code
+    reason: str
+    remedy: str
+    command: str = ""
+    level: Level = Level.WARNING
+
+
+_WARNINGS: Final = {
+    record.LOWERED: _Warning(
+        Code.DURABILITY_LOWERED,
+        "{} acknowledges writes that no standby has, because of {}",
+        "Set synchronous_commit to on, with ALTER SYSTEM, ALTER ROLE or ALTER DATABASE.",
+    ),
+    record.UNSYNCED: _Warning(
+        Code.DURABILITY_LOWERED,
+        "a power cut can damage the copy on {}, because of {}",
+        "Switch the setting on, and reload PostgreSQL.",
+    ),
+    record.KEPT: _Warning(
+        Code.DATA_KEPT_ASIDE,
+        "{} had data that the primary may lack. They are kept in {}",
+        "Take from them what you need, then delete them (docs/agents/postgresql.md).",
+    ),
+    record.UNARCHIVED: _Warning(
+        Code.WAL_UNARCHIVED,
+        "{} cannot archive the last WAL of its time as the primary. It is kept in {}",
+        "Repair archive_command. Or take a new base backup, and delete these files.",
+    ),
+    record.REJECTED: _Warning(
+        Code.SETTING_REJECTED,
+        "PostgreSQL on {} does not accept the name or the value of {}",
+        "Correct it with crm database set, or remove it with crm database reset.",
+    ),
+    record.PENDING: _Warning(
+        Code.RESTART_PENDING,
+        "PostgreSQL on {} needs a restart for {}",
+        "To restart one server after the other",
+        "crm database restart {}",
+        Level.NOTICE,
+    ),
+    record.SLOTS: _Warning(
+        Code.SLOTS_NOT_COPIED,
+        "only {} has the logical replication slots {}",
+        "After a failover or a switchover, create them again and synchronise their consumers.",
+        level=Level.NOTICE,
+    ),
+}
+
+
+def warnings(data: Copies) -> Iterator[tuple[Code, str, Step, Level]]:
+    """Yield the code, reason, remedy and level of each."""
+    for node in data.running if data.agent == records.POSTGRESQL else ():
+        for attribute, each in _WARNINGS.items():
+            if value := node.attributes.get(attribute.format(data.name)):
+                remedy = Step(each.remedy, each.command.format(data.name))
+                yield each.code, each.reason.format(node.name, value), remedy, each.level

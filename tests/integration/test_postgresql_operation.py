@@ -1,0 +1,164 @@
+"""What ocf:vigil:PostgreSQL does for its parameters and for `crm database`, with real servers and without a lab."""
+
+from __future__ import annotations
+
+import os
+import signal
+import socket
+from contextlib import closing
+from http.client import HTTPConnection
+
+import pytest
+from bare_postgresql import PROGRAMS, group_of
+
+from agents.postgresql import sight
+from agents.postgresql.sight import Sight
+
+pytestmark = [
+    pytest.mark.integration,
+    pytest.mark.needs("root", f"{PROGRAMS}/postgres"),
+]
+NEWEST = "/opt/postgresql-newest/bin"
+
+
+def seen(node):
+    return sight.parse(node.attributes.get("db-sight", "")) or Sight()
+
+
+def reload(group, **parameters):
+    group.parameters |= parameters
+    for node in group:
+        node.start()
+
+
+def test_settings_reach_all_copies_and_a_wrong_one_harms_none():
+    with group_of() as pair:
+        n1, n2 = pair
+        pair.begin()
+        reload(pair, settings="work_mem=9MB max_connections=60 log_line_prefix='%m it''s ' sort_of=1 jit=perhaps")
+        pair.until(lambda: all(seen(node).pending == ("max_connections",) for node in pair))
+        assert [node.sql("SHOW work_mem") for node in pair] == ["9MB", "9MB"]
+        assert (n1.attributes["db-rejected"], seen(n1).lowers) == ("sort_of, jit", True)
+        assert seen(n1).settings == seen(n2).settings
+        pair.stop()
+        pair.start(n1)
+        pair.whole()
+        pair.until(lambda: (seen(n1).pending, seen(n2).pending) == ((), ("max_connections",)))
+        reload(pair, settings="max_connections=60")
+        pair.until(lambda: all(node.sql("SHOW work_mem") == "4MB" for node in pair))
+
+
+def test_a_delayed_copy_keeps_its_data_and_no_commit_waits_for_it():
+    with group_of(3, delayed="n3=1h", never_promoted="n2") as group:
+        n1, n2, n3 = group
+        group.start(n1)
+        group.until(lambda: (n2.condition, n3.condition) == ("witness", "reader"))
+        n1.sql("CREATE TABLE t (n int)")
+        group.write()
+        group.until(lambda: n1.sql("SHOW synchronous_standby_names") == 'FIRST 1 ("n2")' and group.has_all(n2))
+        group.until(lambda: (lag := seen(n1).lags.get("n3")) and lag[0] == 0 < lag[1])
+        n3.stop()
+        n3.start()
+        group.until(lambda: n3.condition == "reader")
+        assert (n3.log.count("vigil: copy from"), n3.says("TABLE t")) == (1, "")
+        assert [node.attributes["master-db"] for node in (n2, n3)] == ["-INFINITY"] * 2
+        n1.crash()
+        assert "never promoted" in n2.ask("promote")
+
+
+def test_a_planned_switch_of_asynchronous_copies_needs_the_last_write():
+    with group_of(replication="async") as pair:
+        n1, n2 = pair
+        pair.begin()
+        sender = int(n1.sql("SELECT pid FROM pg_stat_replication"))
+        n2.keeper = None
+        n2.sql("ALTER SYSTEM SET primary_conninfo = ''", "SELECT pg_reload_conf()")
+        os.kill(sender, signal.SIGTERM)
+        n1.keeper, keeper = None, n1.keeper
+        pair.until(lambda: not n2.sql("SELECT pid FROM pg_stat_wal_receiver"))
+        pair.write()
+        n1.keeper = keeper
+        assert n1.ask("demote") == ""
+        n2.start()
+        assert "lacks rows" in n2.ask("promote")
+        n1.promote()
+        pair.whole()
+
+
+def test_load_balancers_see_the_role():
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        port = free.getsockname()[1]
+
+    def status(node, path, method="GET"):
+        with closing(HTTPConnection(node.address, port)) as connection:
+            connection.request(method, path)
+            return connection.getresponse().status
+
+    with group_of(http_port=str(port)) as pair:
+        n1, n2 = pair
+        pair.begin()
+        pair.until(lambda: status(n2, "/replica?lag=1MB") == 200)
+        assert [status(node, "/primary", "OPTIONS") for node in pair] == [200, 503]
+        assert (status(n1, "/replica"), status(n1, "/switchover", "POST")) == (503, 501)
+        assert n1.ask("demote") == ""
+        assert status(n1, "/primary") == 503
+        n2.promote()
+        pair.until(lambda: status(n2, "/") == status(n1, "/sync") == 200)
+
+
+@pytest.mark.needs(f"{NEWEST}/pg_upgrade")
+def test_a_major_upgrade_as_the_manual_says():
+    with group_of() as pair:
+        n1, n2 = pair
+        pair.begin()
+        pair.stop()
+        n1.by_hand("SELECT 1")
+        options = "-N -A peer --wal-segsize=1 --no-locale --no-data-checksums"
+        n1.shell(f"mv data old; {NEWEST}/initdb {options} data; sed -i /^synchronous_standby_names/d old/*.auto.conf")
+        n1.shell(f"unset PGHOST PGPORT; {NEWEST}/pg_upgrade -N -b {PROGRAMS} -d old -D data")
+        for node in pair:
+            node.shell("rm -r data.vigil")  # A new data folder has none.
+        n2.shell("mv data old")
+        n1.attributes["db-take-over"] = "restore"
+        pair.parameters["bindir"] = NEWEST
+        pair.start(n1)
+        pair.whole()
+        assert n2.sql("SHOW server_version_num") > "16"
+
+
+@pytest.mark.needs("pgbackrest")
+def test_pgbackrest_archives_across_a_failover_restores_to_a_time_and_makes_a_standby():
+    with group_of() as pair:
+        n1, n2 = pair
+        paths = " ".join(f"--{name}={n1.home}/{name}" for name in ("repo1-path", "log-path"))
+        backrest = f"pgbackrest --stanza=db {paths} --log-level-file=off --pg1-path=$PWD/data --lock-path=$PWD/lock"
+        connected = f"{backrest} --pg1-port=$PGPORT --pg1-socket-path=$PWD"
+        push = f"pgbackrest --stanza=db {paths} --lock-path={n1.home}/lock --pg1-path=$PWD archive-push %p"
+        n1.configure("archive_mode = on", f"archive_command = '{push}'")
+        pair.begin()
+        n1.shell(f"{connected} stanza-create; {connected} --start-fast --compress-type=none backup")
+        pair.write()
+        n1.crash()
+        n2.promote()
+        n1.start()
+        pair.whole()
+        moment = n2.sql("SELECT clock_timestamp()")
+        n2.sql("DELETE FROM t")
+        last = n2.sql("SELECT pg_walfile_name(pg_switch_wal())")
+        pair.until(lambda: n2.sql("SELECT last_archived_wal FROM pg_stat_archiver") >= last)
+        pair.stop()
+
+        n1.shell(f"{backrest} --delta --type=time --target='{moment}' --target-action=promote restore")
+        n1.attributes["db-take-over"] = "restore"
+        pair.start(n1)
+        pair.whole()
+
+        n1.shell(f"{connected} --start-fast --compress-type=none backup")
+        command = backrest.replace("$PWD/data", "$PGDATA").replace("$PWD", str(n2.home))
+        reload(pair, copy_command=f"{command} --type=standby restore && touch $PGDATA/from-backup")
+        n2.attributes["db-copy-anew"] = "true"
+        pair.until(lambda: not n2.attributes["db-copy-anew"])
+        pair.whole()
+        assert (n2.data / "from-backup").exists()
+        pair.switch(n1, n2)
+        pair.whole()

@@ -1,0 +1,77 @@
+"""What `crm database` shows, refuses and writes."""
+
+from __future__ import annotations
+
+import pytest
+from lxml import etree
+from test_postgresql_copies import ALONE, PAIR, database
+from test_replication import progress
+
+from agents.postgresql import record, rules
+from agents.postgresql.facts import Notes, Report
+from agents.postgresql.sight import Sight
+from crm.shell.commands.database import describe
+from crm.verbs import databases
+from crm.verbs.problems import VerbError
+from crm.verbs.resources import state_in
+
+
+def data(*given, **parameters):
+    return databases.one(state_in(database(*given, **parameters).cib), "datas")
+
+
+def test_the_table_has_lags_reasons_and_differences():
+    seen = {
+        "n1": Sight(3, 9000, lags={"n2": (0, 2500)}, settings={"work_mem": "8MB", "jit": "on"}, pending=("a",)),
+        "n2": Sight(3, 6500, True, settings={"jit": "on"}),
+    }
+    lines = [
+        " ".join(each.split()) for each in describe("data", databases.rows(data(), seen), databases.differences(seen))
+    ]
+    assert lines[2:] == [
+        "n1 primary 3 - - takes writes",
+        "n2 standby 3 0 bytes 2.5 kB has every committed row",
+        "n1 needs a restart for a",
+        "work_mem differs: 8MB on n1, default on n2",
+    ]
+    seen = {"n1": Sight(3, 9000), "n2": Sight(3, 1000, problem="no pg_hba.conf entry")}
+    row = databases.rows(data(ALONE, "disconnected"), seen)[1]
+    assert (row.receive_lag, row.replay_lag, row.problem) == (None, 8000, "no pg_hba.conf entry")
+
+
+def test_members_of_an_earlier_version_have_a_row_without_numbers():
+    assert [(row.role, row.timeline) for row in databases.rows(data(), {})] == [("primary", None), ("standby", None)]
+
+
+def test_what_is_refused():
+    paper = database()
+    for wrong, text in (
+        (lambda: databases.one(state_in(paper.cib), "ip"), "expected one of data"),
+        (lambda: databases.check_copy(data(), "n1"), "n1 is the primary"),
+        (lambda: databases.check_restore(paper, "data", "n2"), "crm resource stop datas"),
+        (lambda: databases.changed_settings(data(), ["port=1"]), "belongs to the agent"),
+        (lambda: databases.changed_settings(data(), [], ["jit"]), "has no setting jit"),
+    ):
+        with pytest.raises(VerbError, match=text):
+            wrong()
+
+
+def test_settings_are_merged():
+    assert databases.changed_settings(data(settings="jit=on"), ["Work_Mem=8 MB"]) == "jit=on work_mem='8 MB'"
+    assert databases.changed_settings(data(settings="jit=on"), [], ["JIT"]) == ""
+
+
+def test_a_majority_does_not_trust_the_record_of_a_backup():
+    text = databases.doubted(etree.tostring(database().cib, encoding="unicode"))
+    assert databases.doubted(text) == text
+    [value] = etree.fromstring(text).xpath("//nvpair[@name='data-copies']/@value")
+    assert (record.parse(value), value.split()[-1]) == (PAIR, record.DOUBTFUL)
+    for heard, informed in (("n3", False), ("n1", True)):
+        assert rules.know("n2", PAIR, Notes(), {heard: Report()}, 3, doubtful=True).informed is informed
+
+
+def test_copies_that_are_never_promoted_cause_no_warning():
+    for stored, word, expected in ((PAIR, "witness", "current"), (ALONE, "reader", "follows")):
+        paper = database(stored, word)
+        assert progress(paper.cib) == expected
+        assert "replica-behind" not in paper.findings()
