@@ -135,6 +135,7 @@ ALLOWED: dict[str, set[str]] = {
         "messaging",
     },
     "crm.verbs.status": {
+        "agents.postgresql.record",
         *("crm.commands", "crm.verbs", "crm.api", "crm.cib", "crm.controller", "crm.events", "crm.policy"),
         *("crm.availability", "crm.config", "agents", "agents.durations", "fencing", "fencing.cluster", "messaging"),
     },
