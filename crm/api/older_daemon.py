@@ -14,7 +14,7 @@ from typing import Any, Final
 from crm.api import errors
 from crm.api.calls import NAMING
 from crm.api.errors import ApiError
-from crm.api.peer_credentials import groups_of
+from crm.api.users import groups_of
 from crm.cib import acl, xml
 from crm.cib.acl import Access
 
