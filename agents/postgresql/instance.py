@@ -56,6 +56,7 @@ class Instance:
         self._starting_until_s = time.monotonic() + START_S
         self._before_restart: Position | None = None
         self._replay = Replay(server.given.standby_timeout)
+        self._limits: Mapping[str, int] | None = None
         self._confirmed = Position(0, 0)
         self._restarted_at: Position | None = None
         self._unused = ""
@@ -76,8 +77,12 @@ class Instance:
             return Verdict(State.FAILED_PROMOTED if self.is_writable else State.FAILED, self.failure)
         return Verdict(State.PROMOTED if self.is_writable else State.RUNNING)
 
-    def stopped(self, end: Position | None) -> None:
-        """Take note of a demotion. The copy keeps its position, and so its score, while the server restarts."""
+    def stopped(self, end: Position | None, limits: Mapping[str, int] | None = None) -> None:
+        """Take note of a demotion. The copy keeps its position, and so its score, while the server restarts.
+
+        `limits`: the configured ones. To read them anew would take the processor from the next primary.
+        """
+        self._limits = limits
         self.is_writable, self._should_run, self.failure = False, False, ""
         self._before_restart, self._starting_until_s = end, time.monotonic() + START_S
 
@@ -102,7 +107,7 @@ class Instance:
             began = next((fork.lsn for fork in reversed(self._folder.forks(seen.position.timeline))), None)
         self.is_writable = seen.writable
         copy = Copy(database, seen.position, seen.received, began, seen.streaming, rewinds=self.repairs.rewinds)
-        self.copy = copy
+        self.copy = copy._replace(unreplayed=seen.received > seen.position.lsn)
         if not seen.writable:
             with suppress(AgentFailure, OSError):
                 self.copy = self._judge_replay(copy, seen)
@@ -201,6 +206,8 @@ class Instance:
         if folder.notes.stage is Stage.COPYING and self.copy.database and not (folder.path / "backup_label").exists():
             folder.note(folder.notes._replace(stage=Stage.READY, era=0, superseded=(), past=Past()))
             self.note_past()
+        if known.source and folder.notes.past.restoring:
+            folder.note_past(folder.notes.past._replace(restoring=False))  # It follows that primary, beyond any target.
         repair = rules.repair(self._me, known, folder.notes, self.copy)
         if not self._should_run:
             self._starting_until_s = 0
@@ -231,24 +238,24 @@ class Instance:
             folder.note_past(past._replace(restoring=True))
             self.start(Start.RESTORE)
             return
-        if past.restoring and known.source is None:
+        if past.restoring:
             return  # A start would replay beyond the target, and the operator may yet name this copy.
-        folder.note_past(past._replace(restoring=False))
+        limits, self._limits = self._limits, None
         last = chosen or self.is_resting or (known.record is not None and known.record.primary == self._me)
         if last and known.source is None and traces.control.is_closed and not traces.backup_label:
             with suppress(AgentFailure):  # The start reports a wrong configuration.
-                self._server.share_settings()
-                self.is_resting = self.is_resting or origins.needs_direct_start(
-                    traces.control, self._server.limits(), unlogged=folder.has_unlogged_tables()
-                )
+                if not self.is_resting:
+                    self._server.share_settings()
+                    limits, unlogged = limits or self._server.limits(), folder.has_unlogged_tables()
+                    self.is_resting = origins.needs_direct_start(traces.control, limits, unlogged=unlogged)
             if self.is_resting:
                 self._before_restart = traces.control.checkpoint
                 folder.forbid_writable_start()
                 return
-        self.start(Start.STANDBY)
+        self.start(Start.STANDBY, limits=limits)
 
-    def start(self, how: Start, *, hurried: bool = False) -> None:
-        """Start a server that follows nobody."""
+    def start(self, how: Start, *, hurried: bool = False, limits: Mapping[str, int] | None = None) -> None:
+        """Start a server that follows nobody. `limits`: the configured ones, if they were just read."""
         server, folder = self._server, self._folder
         self._should_run, self._starting_until_s, self._start_error = True, time.monotonic() + START_S, ""
         self.is_resting, self._replay = False, Replay(server.given.standby_timeout)
@@ -260,7 +267,7 @@ class Instance:
                 server.settings.forget_targets()
                 folder.end_restore()
             control = folder.control()
-            overrides = origins.overrides(how, control, server.limits(), hurried=hurried)
+            overrides = origins.overrides(how, control, limits or server.limits(), hurried=hurried)
             if how is Start.STANDBY and (self._shuns_archive or origins.has_crashed(folder.traces())):
                 overrides["restore_command"] = ""
             self.resumed = control.checkpoint.lsn if how is Start.DIRECT else 0
@@ -332,7 +339,7 @@ class Instance:
             self.repairs.tidy()
         if self._me in record.standbys and self.copy.streaming:
             # It has replayed up to the primary's mark, so the primary has all that it has.
-            past = folder.notes.past._replace(doubtful=False, failed=False, restoring=False, approved=folder.started())
+            past = folder.notes.past._replace(doubtful=False, failed=False, approved=folder.started())
             folder.note(folder.notes._replace(era=record.era, past=past))
             self.repairs.tidy()
 
@@ -344,7 +351,7 @@ class Instance:
             superseded = rules.is_superseded(record, self._folder.notes, self.copy)
             self.repairs.copy(connection, record, superseded=superseded)
         self._should_run, self._before_restart, self._starting_until_s = False, None, 0
-        self._shuns_archive = False
+        self._shuns_archive, self._limits = False, None
         self.is_resting, self._confirmed, self._restarted_at = False, Position(0, 0), None
         self._server.disconnect()
         self._server.log(f"{repair.name.lower()} from {record.primary}")

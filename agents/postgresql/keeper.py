@@ -27,7 +27,7 @@ from agents.postgresql.instance import Instance
 from agents.postgresql.parameters import Parameters
 from agents.postgresql.primary import REPORT_S, Primary
 from agents.postgresql.promotion import Promotion
-from agents.postgresql.record import COPY_ANEW, MEANINGS, PROMOTABLE, RESTORE, TAKE_OVER, Condition
+from agents.postgresql.record import COPY_ANEW, MEANINGS, RESTORE, TAKE_OVER, Condition
 from agents.postgresql.rules import NEVER, Duty, Knowledge, Mode
 from agents.postgresql.server import Server
 from agents.postgresql.sight import Sight
@@ -327,7 +327,7 @@ class Keeper:
         if instance.is_starting:
             self._work(view, known)
             raise NotNow("PostgreSQL is starting")
-        if (condition := self._condition(view, known)) not in PROMOTABLE:
+        if rules.score(self._me, known, condition := self._condition(view, known)) == NEVER:
             raise AgentFailure(f"{self._me} is not promoted: it {MEANINGS[condition]}")
         self._promotion.prepare(chosen=chosen)
         mode, notes = Mode(self._given.replication), server.folder.notes
@@ -339,7 +339,10 @@ class Keeper:
     def _demote(self, deadline: float) -> None:
         """Shut the primary down. The next round starts it as a standby, so the new primary does not wait for that."""
         server, primary, healthy = self._server, self._primary, not self._instance.failure
+        limits = None
         if healthy:
+            with suppress(AgentFailure, OSError):
+                limits = server.limits()
             # Clients still work during this checkpoint, and it leaves little for that of the shutdown.
             with suppress(AgentFailure, OSError), closing(server.connect()) as connection:
                 connection.send("CHECKPOINT")
@@ -355,7 +358,7 @@ class Keeper:
                 end = primary.floor = max(primary.floor, server.folder.control().checkpoint)
             if primary:
                 primary.note_floor()
-        self._instance.stopped(end and max(end, server.folder.notes.floor))
+        self._instance.stopped(end and max(end, server.folder.notes.floor), limits)
         with suppress(AgentFailure, OSError):
             self._publish(*self._look(examine=False))  # Clients wait, and the next round does that.
 

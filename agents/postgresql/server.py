@@ -49,6 +49,9 @@ _LOOK: Final = f"""SELECT pg_last_wal_replay_lsn(), pg_last_wal_receive_lsn(),
     CASE WHEN pg_is_in_recovery() THEN
         (SELECT wait_event_type || ' ' || wait_event FROM pg_stat_get_activity(NULL) WHERE backend_type = 'startup')
     END, {_TARGETED}"""
+_LIMITS: Final = f"""WITH files AS (SELECT * FROM pg_file_settings) SELECT name,
+    coalesce((SELECT setting FROM files WHERE lower(files.name) = known.name ORDER BY seqno DESC LIMIT 1), boot_val)
+    FROM pg_settings known WHERE name = ANY('{{{",".join(LIMITS)}}}')"""
 
 
 class Seen(NamedTuple):
@@ -136,7 +139,10 @@ class Server:
         return False
 
     def limits(self) -> dict[str, int]:
-        """Return the configured values of `LIMITS`."""
+        """Return the configured values of `LIMITS`. Each costs a process, unless the server can be asked."""
+        with suppress(AgentFailure, OSError, ValueError):
+            if self.connection is not None:
+                return {name: int(value) for name, value in self.query(_LIMITS)}
         try:
             return {name: int(self.configured(name)) for name in LIMITS}
         except ValueError as error:

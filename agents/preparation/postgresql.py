@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import os
-import shutil
 import zlib
 from dataclasses import replace
 from pathlib import Path
@@ -89,7 +88,6 @@ def copy(job: Job) -> None:
     if wal is not None and aside is not None:
         # The link stays, and tells the agent where the WAL of the new copy belongs.
         if wal_aside := replace(server, folder=wal).set_aside():
-            shutil.chown(wal_aside, server.user)
             relink({server.folder: aside, wal: wal_aside})
         link.symlink_to(wal)
 

@@ -222,6 +222,23 @@ def test_a_recovery_target_counts_for_the_restore_only(pair, file):
     pair.whole()
 
 
+def test_a_restore_that_misses_its_target_waits_and_can_be_taken_back(pair):
+    n1, n2 = pair
+    n1.shell("pg_basebackup -N -c fast -D backup")
+    pair.write()
+    pair.stop()
+    n1.shell("rm -r data; mv backup data; touch data/recovery.signal")
+    n1.configure("restore_command = false", "recovery_target_name = missing")
+    n1.attributes["db-take-over"] = "restore"
+    for node in pair:
+        node.start()
+    pair.until(lambda: "archive+ends" in n1.attributes["measurement-db"] and n2.condition == "outranked")
+    assert "not yet replayed" in n1.ask("promote")
+    n1.attributes["db-take-over"] = ""
+    n2.promote()
+    pair.whole()
+
+
 def test_a_demotion_does_not_wait_for_the_archive_and_leaves_no_gap_in_it():
     with group_of() as pair:
         n1, n2 = pair
