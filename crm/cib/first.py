@@ -16,7 +16,7 @@ from lxml import etree
 
 from crm.cib import schema, xml
 from crm.cib.lineage import Lineage
-from crm.cib.nvpairs import FIRST_OPTIONS, OPTIONS
+from crm.cib.nvpairs import FIRST_OPTIONS
 from crm.cib.replica import durable_bytes
 from crm.cib.store import CibStore
 from crm.cib.xml import Version
@@ -33,7 +33,7 @@ def save(store: CibStore, cluster: str) -> None:
     holder = etree.SubElement(etree.SubElement(configuration, "rsc_defaults"), "meta_attributes", {"id": "rsc-options"})
     for name, value in DEFAULTS.items():
         etree.SubElement(holder, "nvpair", {"id": f"rsc-options-{name}", "name": name, "value": value})
-    properties = etree.SubElement(xml.ensure_section(document, "crm_config"), OPTIONS, {"id": FIRST_OPTIONS})
+    (properties,) = xml.ensure_section(document, "crm_config")  # the set with the cluster's name
     for name, value in PROPERTIES.items():
         etree.SubElement(properties, "nvpair", {"id": f"{FIRST_OPTIONS}-{name}", "name": name, "value": value})
     xml.set_version(document, Version(0, 1, 0))
