@@ -106,12 +106,10 @@ class Bench:
         timeout_ms: int = 0,
         kill_after_s: float = 0.0,
         level: str = "",
-        patient: bool = False,
     ) -> OperationResult:
         """Run one action.
 
-        `kill_after_s`: kill its processes after this time, as the kernel does without free memory. `patient`: the
-        action has a reason to wait, so only its timeout ends it.
+        `kill_after_s`: kill its processes after this time, as the kernel does without free memory.
         """
         environment = {"VIGIL_WORKBENCH": str(self.folder)}
         timeout_ms = timeout_ms or self.timeouts_ms.get(action, USUAL_TIMEOUT_MS)
@@ -129,7 +127,7 @@ class Bench:
             if not running.done():
                 self.end_all()  # Everything that the action started is ended with it.
             return await running
-        return await self._watch(running, self.processes(), 0.0 if patient else self.patience_s)
+        return await self._watch(running, self.processes(), self.patience_s)
 
     async def _watch(
         self, running: asyncio.Future[OperationResult], before: frozenset[int], patience_s: float
@@ -209,6 +207,15 @@ class Bench:
             return Path(f"/proc/{pid}/cmdline").read_bytes().decode(errors="replace").split("\0")
         except OSError:
             return []
+
+    def leaders(self, pids: frozenset[int]) -> frozenset[int]:
+        """Return those of these processes that none of the others has started."""
+        found = set()
+        for pid in pids:
+            with contextlib.suppress(OSError):
+                if int(_fields(pid)[1]) not in pids:
+                    found.add(pid)
+        return frozenset(found)
 
     def freeze(self, pids: frozenset[int]) -> None:
         """Let processes of the service hang. They still exist, and react to no signal but SIGKILL and SIGCONT."""

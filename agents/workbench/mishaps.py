@@ -74,6 +74,7 @@ class Mishaps:
             yield skipped("stop-frozen", title, _NO_PROCESS)
             return
         did = f"start, then kill -STOP {bench.names(victims)}"
+        leaders = bench.leaders(victims)
         bench.freeze(victims)
         probe = await bench.run("monitor", timeout_ms=FROZEN_MONITOR_MS)
         overlooks = probe.status is ExecStatus.DONE and probe.rc == OcfCode.NOT_RUNNING and victims & bench.processes()
@@ -86,14 +87,16 @@ class Mishaps:
             answer_of(probe),
             "return 7 only if the process is gone, and 1 if it does not answer: after 7 it may start on another node",
         )
-        result = await bench.run("stop", patient=True)
+        result = await bench.run("stop")
         left = victims & bench.processes() and victims & bench.settled()
         verdict, seen = Verdict.HOLDS, answer_of(result)
-        mend = "wait until the process is gone, whatever monitor says; send SIGKILL after most of the timeout"
+        mend = "wait until all processes are gone, whatever monitor says; send SIGKILL after most of the timeout"
         if not result.ok:
             verdict, mend = Verdict.WARNING, f"{mend}. A stop that fails gets the node fenced"
         elif left:
-            verdict, seen = Verdict.BROKEN, f"{seen}, and there is still {bench.names(left)}"
+            # Many agents kill only the main process, and rely on its workers to end with it.
+            verdict = Verdict.BROKEN if left & leaders else Verdict.WARNING
+            seen = f"{seen}, and there is still {bench.names(left)}"
         yield Finding("stop-frozen", title, verdict, f"{did}, then stop", "0, and no process", seen, mend)
         await self._clean_up()
 

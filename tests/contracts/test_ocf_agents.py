@@ -52,7 +52,8 @@ def machine(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SystemdMachine
 @pytest.mark.parametrize("agent", AGENTS)
 def test_a_good_agent_passes(machine: SystemdMachine, agent: str) -> None:
     crm = Path(sys.executable).with_name("crm")
-    ran = machine.run(str(crm), "ra", "test", "--json", agent, *AGENTS[agent].split(), check=False)
+    options = ("--json", "--patience", "25")  # Some stops wait two minutes for a frozen service.
+    ran = machine.run(str(crm), "ra", "test", *options, agent, *AGENTS[agent].split(), check=False)
     told = json.loads(ran.stdout)
     assert [rule for rule in told["rules"] if rule["verdict"] == "broken"] == []
     assert sum(rule["verdict"] == "holds" for rule in told["rules"]) > 8

@@ -29,6 +29,7 @@ stop) {stop}; rm -f $P ;;
 monitor) {monitor} ;;
 esac
 """
+WITH_WORKER = "setsid sh -c 'sleep 600 & exec sleep 600' >/dev/null 2>&1 & echo $! >$P; until ours; do :; done"
 RIGHT = {"start": "ours || launch", "stop": "ours && end", "monitor": "ours || exit 7; answers"}
 
 
@@ -64,6 +65,7 @@ def faults(tmp_path, monkeypatch):
         ({"stop": "answers && end"}, {"stop-frozen": "broken"}),
         ({"stop": "ours && kill $(cat $P)"}, {"stop-frozen": "broken"}),
         ({"stop": "if ours; then answers || exit 1; end; fi"}, {"stop-frozen": "warning"}),
+        ({"start": f"ours || {{ {WITH_WORKER}; }}"}, {"stop-frozen": "warning"}),
         ({"monitor": "exists || exit 7"}, {"stale-pid": "warning"}),
         ({"stop": "exists && end"}, {"stale-pid": "warning"}),
         ({"start": "[ -e $P ] || launch"}, {"start-stale": "warning", "stale-pid": "skipped"}),
@@ -75,6 +77,7 @@ def faults(tmp_path, monkeypatch):
         "stop believes the silence",
         "stop does not wait",
         "stop gives up",
+        "stop leaves a worker",
         "monitor believes any process",
         "stop kills any process",
         "start believes the pid file",
