@@ -16,7 +16,14 @@ from crm.cib.operations import Kind, Operation
 
 OF_THE_CLUSTER: Final = ("have-quorum", "dc-uuid")
 """Attributes of `<cib>` that the DC writes."""
-OF_A_DECISION: Final = ("execution-date", "no-quorum-panic", "fencing-refused", "never-quorate", "dc-has-watchdog")
+OF_A_DECISION: Final = (
+    "execution-date",
+    "no-quorum-panic",
+    "fencing-refused",
+    "never-quorate",
+    "may-run-elsewhere",
+    "dc-has-watchdog",
+)
 """Attributes of `<cib>` that the DC adds to the input of one decision. They hold for no other decision."""
 
 

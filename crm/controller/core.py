@@ -427,6 +427,7 @@ class Controller:
                 facts=join.facts,
                 memory=self._memory,
                 hands=self,
+                guard=self._guard,
                 expected_nodes=self.settings.expected_nodes,
                 died=frozenset(self._silence.died),
                 deadtime_ms=self.settings.deadtime_ms,

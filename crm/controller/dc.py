@@ -40,7 +40,9 @@ from crm.controller.dispatch import FENCING_PATIENCE_MS, FENCING_RETRY_MS, Dispa
 from crm.controller.effects import AddNodes, CibPort, Decide, Disable, Effect, Record, Resign, UseFeatures
 from crm.controller.election import Facts, common_features
 from crm.controller.expected_members import ExpectedMembers
+from crm.controller.foresight import probes_after_boots
 from crm.controller.graph import INFINITY, ActionKind, Graph
+from crm.controller.guard import Guard
 from crm.controller.limits import Limits
 from crm.controller.memory import Memory
 from crm.controller.messages import Changes, Orders, Refusal
@@ -97,6 +99,7 @@ class Coordinator:
     facts: Mapping[int, Facts]
     memory: Memory
     hands: Hands
+    guard: Guard
     expected_nodes: frozenset[str]
     died: frozenset[int] = frozenset()
     deadtime_ms: int = 1000
@@ -176,6 +179,8 @@ class Coordinator:
         if crashing := self.memory.crashes.looping(now_ms) & (self.view.member_ids - self.view.group):
             names = [status.node_name(document, str(node)) for node in sorted(crashing)]
             effects.append(Record("crm_keeps_crashing", {"nodes": names}, self._cause))
+        if probes := probes_after_boots(document, self.facts.values(), self.guard):
+            effects += self.hands.publish(Changes(tuple(probes), (), "a member is back without its history", True))
         effects += self._write_membership("membership of the view")
         effects += self._leave_time_to_stop(now_ms)
         features = common_features(self.facts.values())
@@ -617,7 +622,8 @@ class Coordinator:
             newcomers = membership.never_quorate(self.cib.document, self.view, self.facts.values())
             # Their entries may come too late: the configuration can stay closed until these nodes are fenced.
             lost = membership.lost_strangers(self.cib.document, self.view, self.expected_nodes)
-            effects.append(Decide(self._deciding, self._need, self._need_causes, panics, newcomers, lost))
+            ended = () if self.view.quorate else self.guard.given_up(self.cib.document)
+            effects.append(Decide(self._deciding, self._need, self._need_causes, panics, newcomers, lost, ended))
             self._deciding_causes, self._need_causes = self._need_causes, ()
             self._need = None
         return effects

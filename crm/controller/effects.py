@@ -70,6 +70,8 @@ class Decide:
     """The members to which no service may move, because a part with quorum may take them for off."""
     lost_strangers: tuple[tuple[str, str], ...] = ()
     """Id and name of the lost members that have no `<node>` yet. The policy engine would not fence them without one."""
+    may_run_elsewhere: tuple[str, ...] = ()
+    """The resources that a part without quorum must not start again, because the interlock would refuse that."""
 
 
 @dataclass(frozen=True, slots=True)

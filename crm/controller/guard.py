@@ -92,6 +92,19 @@ class Guard:
         """Return whether something may be active on a node."""
         return (self._interlock.rows.get(node) or {}).get(what) is not None
 
+    def taken_on(self, node: str) -> list[str]:
+        """Return the resources that may be active on a node."""
+        row = self._interlock.rows.get(node) or {}
+        return sorted({what.partition(" ")[0] for what, orders in row.items() if orders is not None})
+
+    def given_up(self, document: etree._Element) -> tuple[str, ...]:
+        """Return the resources that had ended here when members were lost. These members may have started them."""
+        lost = frozenset() if self._may_start_early(document) else status.lost_members(document)
+        rows = (row for node, row in self._interlock.rows.items() if row and node not in lost)
+        ended = {what for row in rows for what, orders in row.items() if orders is None and " " not in what}
+        refusals = ((what, self._interlock.refusal(Step("", what, ""), lost)) for what in sorted(ended))
+        return tuple(what for what, places in refusals if not lost.isdisjoint(places))
+
     # --- views -------------------------------------------------------------------------------------------------------
 
     def on_view(self, view: View) -> None:

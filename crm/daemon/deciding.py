@@ -31,6 +31,8 @@ It is not part of the replicated document.
 """
 NEWCOMERS: Final = "never-quorate"
 """Attribute that names the members of a part without quorum that never had it. It is not replicated either."""
+ELSEWHERE: Final = "may-run-elsewhere"
+"""Attribute that names the resources which the part with quorum may have started. It is not replicated either."""
 WATCHDOG: Final = "dc-has-watchdog"
 """Attribute that tells the policy engine that the DC has a watchdog. It is not part of the replicated document.
 
@@ -68,6 +70,8 @@ class Deciding:
             text = _with_attribute(text, PANIC, "1")
         if wanted.never_quorate:
             text = _with_attribute(text, NEWCOMERS, " ".join(wanted.never_quorate))
+        if wanted.may_run_elsewhere:
+            text = _with_attribute(text, ELSEWHERE, " ".join(wanted.may_run_elsewhere))
         if unstated_watchdog:
             text = _with_attribute(text, WATCHDOG, "1")
         if names := " ".join(spared):

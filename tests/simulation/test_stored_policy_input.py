@@ -32,6 +32,7 @@ def test_a_cluster_with_watchdogs_names_them_only_by_the_option() -> None:
         'dc-has-watchdog="1"',
         'execution-date="5"',
         'never-quorate="n1"',
+        'may-run-elsewhere="p0"',
     ],
 )
 def test_what_a_client_copies_from_a_stored_input_affects_no_decision(copied: str) -> None:

@@ -89,6 +89,7 @@ class Plan(ActionStore):
         self.dropped: list[Dropped] = []  # orderings that contradicted others, and actions that nothing could reach:
         self.unreachable: list[Unreachable] = []  # see `ordering.executable`
         self.clock = 0  # propagation's
+        self._elsewhere = frozenset(state.cib.get("may-run-elsewhere", "").split())
         self._devices: list[Primitive] | None = None
 
     def adopt(self, assignment: Assignment) -> None:
@@ -300,11 +301,13 @@ class Plan(ActionStore):
     def _may_be_in_other_part(self, rsc: Resource) -> bool:
         """Return whether a resource counts as active here although it may run in the part with quorum.
 
-        Either nothing but a failed probe says that it is here, or it has migrated live to a node that is now lost. A
-        part without quorum must not restart it (spec: Without quorum).
+        Nothing but a failed probe says that it is here, or it had ended before the split, or it has migrated live to a
+        node that is now lost. A part without quorum must not restart it (spec: Without quorum).
         """
         if not isinstance(rsc, Primitive):
             return False
+        if rsc.instance is None and not rsc.is_connection and rsc.id in self._elsewhere:
+            return True
         histories = [rsc.history[node].entries for node in rsc.active_nodes if node in rsc.history]
         results = [entry for entries in histories for entry in entries if entry.status != PENDING]
         if results and all(entry.is_failed_probe for entry in results):
