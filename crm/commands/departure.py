@@ -14,7 +14,7 @@ from crm.api.errors import ApiError
 from crm.commands.command import Command, Departure, Stage
 from crm.commands.costs import Cost, Kind
 from crm.policy import forecast, inject
-from crm.verbs import attributes, quorum
+from crm.verbs import attributes, hands_off, quorum
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.resources import state_in
 
@@ -41,7 +41,19 @@ def assume(command: Command[object], cluster: Target, after: _Element) -> tuple[
             inject.node_fail(after, name)
     for name in going if state.options.shutdown_lock and not power else ():  # Unlike a standby, it moves nothing.
         attributes.put(DocumentTarget(after, check=False), attributes.transient(name, "shutdown"), str(state.now))
-    return costs, [partial(_switch_off, off)] if off else []
+    later: list[Stage] = [partial(_switch_off, off)] if off else []
+    # Only with fencing does the policy engine read the history of an absent node.
+    keeping = [node.name for node in members if node.name in going and hands_off.left_alone_on(node)]
+    if keeping and not power and state.options.fencing_enabled:
+        later.append(partial(_leave_running, keeping))
+    return costs, later
+
+
+def _leave_running(nodes: Collection[str], copy: DocumentTarget) -> None:
+    """Let nodes leave with services that the cluster leaves alone. What depends on these services then stops."""
+    for node in state_in(copy.load()).nodes:
+        if node.name in nodes and not any(rsc.managed for rsc in node.running):
+            inject.node_down(copy.load(), node.name, keeps_running=True)
 
 
 def _switch_off(off: Collection[str], copy: DocumentTarget) -> None:

@@ -84,11 +84,11 @@ def node_up(cib: _Element, name: str) -> str:
     return f"Bringing node {name} online"
 
 
-def node_down(cib: _Element, name: str) -> str:
-    """Record a clean shutdown of a node. Nothing runs there any more."""
+def node_down(cib: _Element, name: str, *, keeps_running: bool = False) -> str:
+    """Record a clean shutdown of a node. Nothing runs there any more, unless it keeps its unmanaged resources."""
     element = node_state(cib, name)
     _set_state(element, "false", "offline", "down", "down")
-    for tag in ("lrm", "transient_attributes"):
+    for tag in () if keeps_running else ("lrm", "transient_attributes"):
         for block in list(element.iterchildren(tag)):
             element.remove(block)
     return f"Taking node {name} offline"

@@ -25,6 +25,7 @@ from crm.editing.review.following import following
 from crm.policy.agent_values import doubts
 from crm.policy.forecast import LOST_QUORUM, agent_decides, fencing_decides, left_to_agents, until_idle
 from crm.policy.model import Clone, Primitive, Role
+from crm.policy.numbering import Numbering
 from crm.policy.reasons.held_up import HeldUp, held_up
 from crm.policy.render.summary import Change
 from crm.policy.schedule import Transition, schedule
@@ -215,9 +216,10 @@ def _new_changes(transitions: list[Transition], anyway: list[Transition]) -> lis
 
 def _changes(transitions: list[Transition]) -> dict[tuple[str, str, str], Change]:
     """Return each change once. A change may be blocked at first, so its last transition counts."""
-    ended = power_cuts.stops(transitions)
+    numbering = Numbering(transitions[0].state)
+    planned = [each for one in transitions for each in numbering.of(one.state, _as_executed(one))]
+    ended = numbering.ended(power_cuts.stops(transitions))
     gone = {(each.resource.id, _step(each).origin) for each in ended}
-    planned = (each for one in transitions for each in _as_executed(one))
     kept = (each for each in planned if not each.blocked or (each.resource.id, _step(each).origin) not in gone)
     return {(each.change, each.resource.id, each.details): each for each in (*kept, *ended)}
 

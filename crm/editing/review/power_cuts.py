@@ -2,17 +2,21 @@
 
 The policy engine only lists what the cluster does. It has no stop for an unmanaged service on a fenced node, and calls
 each stop on a lost node blocked while there is no quorum. These services end all the same, and so do their guests.
+An unmanaged service also ends with its guest, if that stops, restarts, or moves without a live migration.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
+from crm.editing.review.unwatched import ENDS_A_GUEST
 from crm.policy.history.fencing import container_of
 from crm.policy.model import Node, Primitive, Role
 from crm.policy.render.summary import Change
 from crm.policy.schedule import Transition
 from crm.policy.values import ROLE_NAMES
+
+_Place = tuple[Primitive, Node, Role]
 
 
 def nodes(transitions: Sequence[Transition]) -> set[str]:
@@ -28,33 +32,42 @@ def nodes(transitions: Sequence[Transition]) -> set[str]:
 
 
 def stops(transitions: Sequence[Transition]) -> list[Change]:
-    """Return a stop for each service that the transitions leave on such a machine."""
+    """Return a stop for each service that the transitions leave on such a machine, or in a guest that ends."""
     off = nodes(transitions)
-    left = _places(transitions) if off else []
+    has_guests = any(node.is_guest and node.running for node in transitions[0].state.nodes)
+    left, died = _places(transitions) if off or has_guests else ([], [])
     ended = {rsc.id for rsc, node, _ in left if node.name in off}
+    died += [each for each in left if each[1].name in off or _is_inside(each[1], ended)]
     return [
         Change(
             "Stop", rsc, f"{ROLE_NAMES[role]} {node.name}" if role > Role.STARTED else node.name, "without power", node
         )
-        for rsc, node, role in left
-        if node.name in off or ((container := container_of(node)) is not None and container.id in ended)
+        for rsc, node, role in died
     ]
 
 
-def _places(transitions: Sequence[Transition]) -> list[tuple[Primitive, Node, Role]]:
-    """Return where the primitives are after all changes that can happen."""
+def _is_inside(node: Node, containers: Collection[str]) -> bool:
+    return (container := container_of(node)) is not None and container.id in containers
+
+
+def _places(transitions: Sequence[Transition]) -> tuple[list[_Place], list[_Place]]:
+    """Return where the primitives are after all changes that can happen, and those that have ended with a guest."""
 
     def key(rsc: Primitive, node: Node) -> tuple[str, str]:
         return rsc.id if rsc.unique else rsc.config_id, node.name  # Anonymous instances change their numbers.
 
     leaves = (rsc for rsc in transitions[0].state.all_resources if isinstance(rsc, Primitive))
     found = {key(rsc, node): (rsc, node, rsc.role) for rsc in leaves for node in rsc.active_nodes}
+    died: list[_Place] = []
     for transition in transitions:
         changes = [each for each in transition.summary.changes if not each.blocked]
         for each in changes:
             if each.origin is not None:
                 found.pop(key(each.resource, each.origin), None)
+        stopped = {action.rsc.id for action in transition.synapses if action.task == "stop" and action.rsc}
+        ending = {each.resource.id for each in changes if each.change in ENDS_A_GUEST} & stopped
+        died += [found.pop(name) for name, (_, node, _) in list(found.items()) if _is_inside(node, ending)]
         for each in changes:
             if each.change != "Stop" and (node := each.destination or each.origin) is not None:
                 found[key(each.resource, node)] = (each.resource, node, each.next_role)
-    return list(found.values())
+    return list(found.values()), died

@@ -8,6 +8,7 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Final
 
 from lxml import etree
@@ -15,6 +16,7 @@ from lxml import etree
 from crm.editing.review import power_cuts
 from crm.editing.review.plan import Later, course, depends_on
 from crm.policy.actions.model import PSEUDO
+from crm.policy.numbering import Numbering
 from crm.policy.render.summary import Summary
 from crm.policy.schedule import Transition, schedule
 
@@ -35,12 +37,17 @@ def of(
     """
     now = int(time.time())
     transition = schedule(cib, now, masked=masked)
-    lines = [*transition.summary.lines(), *_also(transition)]
+    numbering = Numbering(transition.state)
+
+    def lines_of(one: Transition) -> list[str]:
+        return replace(one.summary, changes=numbering.of(one.state, one.summary.changes)).lines()
+
+    lines = [*lines_of(transition), *_also(transition)]
     transitions = course(cib, transition, later, masked=masked, earlier=earlier)
     for each in transitions[1:]:
-        more = [line for line in each.summary.lines() if line not in lines]
+        more = [line for line in lines_of(each) if line not in lines]
         lines += ["Then:", *more] if more else []
-    ended = Summary([], power_cuts.stops(transitions)).lines()
+    ended = Summary([], numbering.ended(power_cuts.stops(transitions))).lines()
     return [*lines, *ended, *depends_on(transitions)]
 
 

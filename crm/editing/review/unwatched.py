@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 MAX_NAMED: Final = 8
 """Maximum number of services that a sentence names. The others are counted."""
-_ENDS_A_GUEST: Final = ("Stop", "Move", "Restart", "Recover")
+ENDS_A_GUEST: Final = ("Stop", "Move", "Restart", "Recover")
 
 
 def sentence(state: ClusterState, held: Collection[tuple[Node, Primitive]], *, power: bool) -> str:
@@ -37,7 +37,7 @@ def on_remote_nodes(state: ClusterState, changes: Collection[tuple[str, str]]) -
         if not held or node.connection is None:
             continue
         container = container_of(node)
-        if container is not None and any((change, container.id) in changes for change in _ENDS_A_GUEST):
+        if container is not None and any((change, container.id) in changes for change in ENDS_A_GUEST):
             yield sentence(state, held, power=True)
         elif ("Stop", node.connection.id) in changes:
             yield f"{sentence(state, held, power=False)} {_later(state, node)}"
