@@ -49,6 +49,7 @@ READING: Final = frozenset(
         *("events.recent", "events.query", "metrics", "wait", "messaging.query", "maintenance.check", "secret.get"),
         "availability.record",
         "database.inspect",
+        *("fencing.devices", "fencing.monitor", "fencing.ask"),
     }
 )
 """API methods that change nothing."""
