@@ -104,6 +104,9 @@ class DocumentTarget:
         self, operation: str, steps: Any = (), client: str = "", user: str = "", **fields: Any
     ) -> dict[str, str]:
         document, user = self.load(), user or self.user
+        seen = fields.get("if_configuration")
+        if seen and (seen == xml.configuration_digest(document) or seen == self._digest_as_read(user)):
+            del fields["if_configuration"]
         asked, _ = resolved(document, _operation(operation, steps, fields))
         if items := schema.unknown_in(document, asked) or rules_in_effect.brought_by(document, asked):
             raise _error(operations.Refusal(operations.Code.INVALID, items[0].message, tuple(items)))
@@ -117,6 +120,10 @@ class DocumentTarget:
             self.store(document)
         self.report(document, ids, change.written)
         return {"version": str(result.version)}
+
+    def _digest_as_read(self, user: str) -> str:
+        """Return the digest that a reader gets. A document in memory may have white space, which the reader drops."""
+        return xml.configuration_digest(xml.parse(self._query("", "", user)["xml"]))
 
     def report(self, document: _Element, ids: IdIndex, written: tuple[str, ...]) -> None:
         """Report nothing: a document in memory is a trial, or is committed later."""

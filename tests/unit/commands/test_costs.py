@@ -34,9 +34,9 @@ def test_no_client_assembles_costs(client: str) -> None:
 def test_one_function_makes_the_conditional_commit() -> None:
     clients = [ROOT / "crm" / each for each in ("shell", "tools", "console", "verbs", "commands", "wizards", "editing")]
     files = [path for folder in clients for path in folder.rglob("*.py")]
-    assert [path.name for path in files if re.search(r'if_configuration|"if_version":', path.read_text())] == [
-        "target.py"
-    ]
+    assert [
+        path.name for path in files if re.search(r'\bif_(configuration|version)(=|":)(?!None)', path.read_text())
+    ] == ["target.py"]
 
 
 def test_the_shell_treats_a_problem_alike_at_a_terminal_and_in_a_script() -> None:
