@@ -30,7 +30,7 @@ def why_down(stage: Stage, parts: Sequence[str], now: int) -> dict[str, str]:
         return {}
     if not stage.nodes:
         return dict.fromkeys(parts, "no member is left: a node without quorum may be reset or fenced, too")
-    found = {}
+    found: dict[str, str] = {}
     for cib, some in [(stage.cib, parts)] if len(parts) <= AT_ONCE else _Groups(stage.cib, now).of(stage.cib, parts):
         explanation = Explanation.of(cib, now)
         found |= {part: _reason(stage, explanation, part) for part in some}
