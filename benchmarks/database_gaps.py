@@ -4,7 +4,8 @@ Usage: make database-gaps [OPTIONS="--rounds 10 --steps"]
 
 Both have two nodes in a lab, synchronous replication, and the same clients. Patroni has one etcd on a third node. It
 has no service address, so the gap ends when any node acknowledges a write. Vigil's gap at its address is printed, too.
-Needs root, and Debian's postgresql and etcd-server. Exit code 1: a write is lost, or a ratio is above its limit.
+After the gaps, pgbench runs on the primary.
+Needs root, and Debian's postgresql and etcd-server. Exit code 1: a write is lost, or a ratio is beyond its limit.
 """
 
 from __future__ import annotations
@@ -13,6 +14,7 @@ import argparse
 import json
 import os
 import random
+import re
 import signal
 import statistics
 import sys
@@ -21,19 +23,22 @@ from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import closing, contextmanager, suppress
 from datetime import datetime
+from functools import partial
 from pathlib import Path
 
 import recording
 from conftest import LabCluster, make_labs
 from data_faults import stores
 from data_faults.clients import ADDRESS, Clients
-from data_faults.services import POSTGRESQL_TABLE, SERVICES, sh
+from data_faults.services import POSTGRESQL_TABLE, SERVICES, postgresql, sh
 from data_faults.site import Site, built
 from data_faults.trial import Recovery
 
 from crm.lab.layout import TieBreaker, Timers
 
 LIMITS = {"crash": 0.15, "switch": 0.6}
+LEAST_THROUGHPUT = 0.97
+PGBENCH_RUNS = 3
 INTERVAL_S = 0.02
 SERVES_S = 1.0
 """A measurement goes on for so long after the first acknowledgement, in case that writes stall again."""
@@ -131,7 +136,8 @@ class Patroni:
 
 @contextmanager
 def vigil() -> Iterator[Vigil]:
-    with built(SERVICES["postgresql"], timers=VIGIL_TIMERS, interval_s=INTERVAL_S, flushes=True) as site:
+    without_archive = SERVICES["postgresql"]._replace(set_up=partial(postgresql, settings=""))
+    with built(without_archive, timers=VIGIL_TIMERS, interval_s=INTERVAL_S, flushes=True) as site:
         yield Vigil(site)
 
 
@@ -177,6 +183,18 @@ def one(system: Vigil | Patroni, event: str, gaps: Gaps, steps: bool) -> None:
         system.bring_back(old, began)
 
 
+def throughput(system: Vigil | Patroni, seconds: int) -> float:
+    """Return the median of pgbench's transactions per second."""
+    primary, user = system.settle(), "cd /; runuser -u postgres --"
+    # Only Debian's configuration would encrypt the replication.
+    plain = ("ALTER SYSTEM SET ssl = off", "SELECT pg_reload_conf(), pg_sleep(1)")
+    again = "SELECT pg_terminate_backend(pid), pg_sleep(5) FROM pg_stat_replication"
+    sh(system.lab, primary, f"{user} psql " + " ".join(f"-c '{each}'" for each in (*plain, again)))
+    sh(system.lab, system.settle(), f"{user} pgbench -qi -s 4")
+    runs = (sh(system.lab, system.settle(), f"{user} pgbench -c 4 -T {seconds}") for _ in range(PGBENCH_RUNS))
+    return statistics.median(float(re.findall(r"tps = ([\d.]+)", said)[0]) for said in runs)
+
+
 def print_steps(lab: LabCluster, writes: list[recording.Write], old: str, began: float) -> None:
     """Print the logs of the servers, with the seconds since the last acknowledgement of the old primary."""
     last = max((each.ended for each in writes if each.by == old), default=began)
@@ -192,6 +210,7 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--patroni", type=Path, help="Patroni's program; without it, only Vigil is measured")
     parser.add_argument("--rounds", type=int, default=10)
+    parser.add_argument("--pgbench", type=int, default=20, metavar="SECONDS", help="the time of each run")
     parser.add_argument("--steps", action="store_true", help="show where the time goes")
     options = parser.parse_args()
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
@@ -199,13 +218,15 @@ def main() -> int:
     systems = {f"Vigil, {VIGIL_TIMERS}, fencing-action=off": vigil()}
     if options.patroni:
         systems[f"Patroni, {PATRONI_TIMERS}"] = patroni(options.patroni.absolute())
-    medians = []
+    medians, rates = [], []
     for title, made in systems.items():
         print(title, flush=True)
         gaps: Gaps = defaultdict(list)
         with made as system:
             for event in [*LIMITS] * options.rounds:
                 one(system, event, gaps, options.steps)
+            rates.append(throughput(system, options.pgbench))
+        print(f"pgbench: {rates[-1]:.0f} transactions per second")
         medians.append({name: statistics.median(values) for name, values in gaps.items()})
         for name, values in gaps.items():
             print(f"median of {name}: {medians[-1][name]:.2f} s ({min(values):.2f} to {max(values):.2f})")
@@ -216,6 +237,9 @@ def main() -> int:
         ratio = ours / medians[1][event]
         missed |= ratio > LIMITS[event]
         print(f"{name}: {ratio:.2f} of Patroni's gap (limit {LIMITS[event]})")
+    if options.patroni:
+        missed |= rates[0] < LEAST_THROUGHPUT * rates[1]
+        print(f"pgbench: {rates[0] / rates[1]:.2f} of Patroni's transactions (limit {LEAST_THROUGHPUT})")
     return int(missed)
 
 

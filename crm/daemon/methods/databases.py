@@ -12,6 +12,7 @@ import json
 import secrets
 import sys
 from contextlib import AsyncExitStack
+from pathlib import Path
 from typing import Any, Final
 
 from agents.environment import base_environment
@@ -21,6 +22,7 @@ from agents.process import run_process
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.api.server import Call
+from crm.cib.settings import Reader
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.node import Node
 from crm.daemon.tasks import Tasks
@@ -88,13 +90,18 @@ class DatabaseMethods(NodeMethods):
         servers = list(dict.fromkeys(map(self.known_node, call.need_text("servers").split())))
         if len(servers) < 2:
             raise ApiError(errors.BAD_REQUEST, "a replicated database needs at least two servers")
-        self._need_unmanaged(service)
+        self._need_unmanaged(service, call.text("folder") or "")
         return {"service": service, "servers": servers, "ip": ip, "folder": call.text("folder") or ""}
 
-    def _need_unmanaged(self, service: str) -> None:
+    def _need_unmanaged(self, service: str, folder: str) -> None:
         """Raise ApiError if a step could stop a server of the cluster."""
         for each in self.node.cib.document.iterfind("configuration/resources//*[@class]"):
-            if each.get("type", "").removesuffix(".service").partition("@")[0] in AGENTS[service]:
+            if (service, each.get("provider"), each.get("type")) == ("postgresql", "vigil", "PostgreSQL"):
+                used = Reader.agreed(self.node.cib.document).parameter(each, "pgdata").given
+                if not folder or not used or Path(folder).resolve() == Path(used).resolve():
+                    text = f"the cluster already has postgresql as {each.get('id')}; expected folder= with other data"
+                    raise ApiError(errors.EXISTS, text)
+            elif each.get("type", "").removesuffix(".service").partition("@")[0] in AGENTS[service]:
                 text = f"the cluster already has {service} as {each.get('id')}; the wizard only sets up the first one"
                 raise ApiError(errors.EXISTS, text)
 
@@ -104,7 +111,7 @@ class DatabaseMethods(NodeMethods):
     async def here(self, params: dict[str, Any]) -> dict[str, Any]:
         job = {**params, "node": self.node.settings.node_name}
         service, step = job.pop("service"), job.pop("step")
-        self._need_unmanaged(service)
+        self._need_unmanaged(service, job.get("folder", ""))
         command = (sys.executable, "-P", "-m", "agents.preparation", service, step)
         environment = base_environment(AgentPaths.from_environment())
         try:

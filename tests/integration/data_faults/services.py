@@ -56,17 +56,18 @@ def mariadb(lab: LabCluster) -> None:
     sh(lab, wizard(lab, "mariadb"), MARIADB_TABLE)
 
 
-def postgresql(lab: LabCluster, replication: str = "sync") -> None:
+def postgresql(lab: LabCluster, replication: str = "sync", settings: str = administrator.ARCHIVE) -> None:
     rule = f"host all {stores.USER} samenet scram-sha-256"
     for node in lab.lab.nodes:
         sh(lab, node, f"echo {rule} | tee -a /etc/postgresql/*/main/pg_hba.conf")
-        sh(lab, node, f"echo {shlex.quote(administrator.ARCHIVE)} > /etc/postgresql/15/main/conf.d/archive.conf")
+        sh(lab, node, f"echo {shlex.quote(settings)} > /etc/postgresql/15/main/conf.d/lab.conf")
     sh(lab, wizard(lab, "postgresql", f"replication={replication}"), POSTGRESQL_TABLE)
 
 
 _POSTGRESQL = (stores.Postgresql, "postgres", "/var/log/postgresql/vigil-*.log")
 SERVICES = {
     "postgresql": Service(postgresql, *_POSTGRESQL, synchronous=True, administered=True),
+    "postgresql-strict": Service(partial(postgresql, replication="strict"), *_POSTGRESQL, True, administered=True),
     "postgresql-async": Service(partial(postgresql, replication="async"), *_POSTGRESQL),
     "redis": Service(redis, stores.Redis, "redis-server", "/var/log/redis/*.log"),
     "mariadb": Service(mariadb, stores.Mariadb, "mariadbd", "/var/log/mysql/*.log", rewinds=False),
