@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from lxml import etree
 
+from crm.cib import xml
 from crm.editing.review import plan
 from crm.verbs import data_loss, replication
 from crm.verbs.documents import DocumentTarget
@@ -57,7 +58,7 @@ def cib(agent: str, primary: dict[str, str], other: dict[str, str], **parameters
         STATE.format(id=number, provider=provider, type=kind, rc=rc, attributes=pairs(values, f"a{number}"))
         for number, rc, values in ((1, 8, primary), (2, 0, other))
     )
-    return etree.fromstring(CIB.format(provider=provider, type=kind, states=states, parameters=pairs(parameters, "p")))
+    return xml.parse(CIB.format(provider=provider, type=kind, states=states, parameters=pairs(parameters, "p")))
 
 
 def progress(document: etree._Element) -> Progress:
