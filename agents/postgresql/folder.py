@@ -74,8 +74,9 @@ class Folder:
         return control.recovered if consistent and control.recovered.timeline else None
 
     def traces(self) -> Traces:
-        files = ((self.path / name).exists() for name in ("standby.signal", "recovery.signal", "backup_label"))
-        return Traces(self.control(), self.had_foreign_start(), *files)
+        standby, recovery, label = (self.path / name for name in ("standby.signal", "recovery.signal", "backup_label"))
+        asked = recovery.exists() and recovery.stat().st_mtime_ns >= self.started()
+        return Traces(self.control(), self.had_foreign_start(), standby.exists(), asked, label.exists())
 
     def had_foreign_start(self) -> bool:
         """Return whether a person has made the last start. Only the agent names the data in an option."""

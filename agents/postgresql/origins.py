@@ -18,7 +18,11 @@ TARGETS: Final = tuple(f"recovery_target{kind}" for kind in ("", "_lsn", "_name"
 
 
 class Traces(NamedTuple):
-    """What a folder shows. `foreign`: the agent has not made the last start. The others say which files exist."""
+    """What a folder shows.
+
+    `foreign`: the agent has not made the last start. The others say which files exist. A `recovery_signal` counts only
+    if it was made after the last start, because PostgreSQL can leave it behind.
+    """
 
     control: Control
     foreign: bool = False
@@ -49,7 +53,11 @@ def examined(past: Past, traces: Traces) -> Past:
             past = past._replace(end=control.checkpoint)
     else:
         outside = traces.foreign and 0 < past.timeline < control.timeline
-    return past._replace(outside=past.outside or outside, doubtful=past.doubtful or outside or traces.foreign)
+    return past._replace(
+        outside=past.outside or outside,
+        doubtful=past.doubtful or outside or traces.foreign,
+        restoring=past.restoring or traces.recovery_signal,
+    )
 
 
 def running(past: Past, position: Position, *, writable: bool, foreign: bool) -> Past:
@@ -81,7 +89,7 @@ def never_writable(past: Past, control: Control, *, began_timeline: bool, watche
 
 def is_restore(past: Past, traces: Traces) -> bool:
     """Return whether the data are a backup whose recovery has not ended."""
-    return past.restoring or traces.backup_label or (traces.recovery_signal and not traces.standby_signal)
+    return past.restoring or traces.backup_label or traces.recovery_signal
 
 
 def has_crashed(traces: Traces) -> bool:

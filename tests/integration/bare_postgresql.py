@@ -1,7 +1,7 @@
 """Real servers and real keepers of ocf:vigil:PostgreSQL on loopback addresses, without a lab.
 
 The test plays the cluster: it asks for promotions, and runs the keepers' rounds. The record and the node attributes are
-in memory.
+in memory. `VIGIL_TEST_POSTGRESQL` names the programs of another version.
 """
 
 from __future__ import annotations

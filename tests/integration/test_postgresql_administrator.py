@@ -222,6 +222,21 @@ def test_a_recovery_target_counts_for_the_restore_only(pair, file):
     pair.whole()
 
 
+def test_a_copy_of_the_stopped_files_is_restored_to_its_target(pair):
+    n1, _ = pair
+    pair.stop()
+    n1.shell("cp -a data backup")
+    pair.start(n1)
+    pair.whole()
+    n1.sql("SELECT pg_create_restore_point('good')", "DELETE FROM t")
+    pair.stop()
+    n1.shell("mv data/pg_wal wal; rm -r data; mv backup data; touch data/recovery.signal")
+    n1.configure(f"restore_command = 'cp {n1.home}/wal/%f %p'", "recovery_target_name = good")
+    n1.attributes["db-take-over"] = "restore"
+    pair.start(n1)
+    pair.whole()
+
+
 def test_a_restore_that_misses_its_target_waits_and_can_be_taken_back(pair):
     n1, n2 = pair
     n1.shell("pg_basebackup -N -c fast -D backup")
