@@ -271,7 +271,9 @@ def keep_digest(history: _Element, spec: OperationSpec) -> None:
 def rest(cib: _Element, now: int, nodes: Names) -> Stage:
     """Return the state of the cluster when it is idle, if all fencing succeeds. Changes the given CIB."""
     played = list(forecast.rounds(cib, now, masked=False))
-    stage = Stage(cib, nodes, placement_of(played[-1].transition.state), restless=not played[-1].at_rest)
+    stage = Stage(
+        cib, nodes, placement_of(played[-1].transition.state), restless=not played[-1].at_rest, doubts=_doubts(played)
+    )
     return timed(stage, [waiting(each) for each in played], Times(), 0)
 
 
@@ -298,8 +300,12 @@ def settle(stage: Stage, now: int, votes: Votes) -> tuple[Stage, list[forecast.R
     unfenced = frozenset(node.name for node in state.nodes if node.unclean) & unfenceable
     serving = {name: places if stage.nodes else () for name, places in placement_of(state, failed=False).items()}
     serving |= {data.name: () for data in copies.read(state) if data.is_starved}
-    unknown = tuple(each for each in doubts.of((one.transition, one.executed) for one in played) if not each.again)
+    unknown = _doubts(played)
     return replace(stage, placement=serving, unfenced=unfenced, restless=not played[-1].at_rest, doubts=unknown), played
+
+
+def _doubts(played: Sequence[forecast.Round]) -> tuple[Doubt, ...]:
+    return tuple(each for each in doubts.of((one.transition, one.executed) for one in played) if not each.again)
 
 
 def waiting(played: forecast.Round) -> list[Waiting]:

@@ -40,7 +40,7 @@ from crm.why.candidates import Kind, Proposal
 from crm.why.connected import MANY, connected
 from crm.why.later import next_time
 from crm.why.origin import origins
-from crm.why.proposals import Way, by_hand, changed, runs_at, ways_out
+from crm.why.proposals import Way, assumptions, by_hand, changed, runs_at, ways_out
 from crm.why.repairs import broken, repairs
 
 if TYPE_CHECKING:
@@ -241,6 +241,8 @@ def _with_commands(
     if ways and waits:
         # The resource was active on a lost node: no command brings it back before that one is known to be off.
         ways = (replace(ways[0], proposals=(*ways[0].proposals, *_to_end(waits))),)
+    if ways:
+        facts += assumptions(question.part, question.now, question.resource, ways[0])
     if ways is None and (undone := by_hand(question.part, question.now, question.resource)):
         # A person's setting may hide an obstacle that no command can remove.
         found = question.after(undone)

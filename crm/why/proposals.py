@@ -21,6 +21,7 @@ from crm.commands.cluster import EndMaintenance
 from crm.commands.nodes import Online, Ready
 from crm.commands.resources import Cleanup, SetMeta
 from crm.commands.values import SetOption
+from crm.policy.forecast import agent_decides
 from crm.policy.model import Bundle, Clone, ClusterState, Primitive, Resource
 from crm.policy.reasons.facts import find_resource
 from crm.policy.replicas import copies
@@ -29,6 +30,7 @@ from crm.rehearsal.play import Place, Placement, rest
 from crm.verbs import data_loss
 from crm.verbs.documents import DocumentTarget
 from crm.why.candidates import Kind, Proposal, candidates
+from crm.why.needed import needed as needed_by
 
 MAX_CANDIDATES: Final = 60
 """Maximum number of candidates that are tried, the first kinds first.
@@ -201,6 +203,18 @@ def after(cib: _Element, now: int, chosen: Sequence[Proposal], *, internal: bool
     }
     inside = {name: tuple(Place(node.name) for node in each.active_nodes) for name, each in parts.items()}
     return {**inside, **stage.placement, **failed}
+
+
+def assumptions(cib: _Element, now: int, resource: str, way: Way) -> list[str]:
+    """Return sentences about the values of agents on which it depends whether some commands help a resource."""
+    stage = rest(changed(cib, way.proposals), now, frozenset())
+    if not stage.doubts and not stage.left_to_agents:
+        return []
+    state = unpack(stage.cib, now, masked=False)
+    needs = needed_by(stage.cib, state, find_resource(state, resource))
+    tops, parts = {each.outermost.id for each in needs}, {leaf.config_id for each in needs for leaf in each.leaves()}
+    measured = dict.fromkeys(str(each) for each in stage.doubts if not tops.isdisjoint(each.dependents))
+    return [*(agent_decides(name) for name in stage.left_to_agents if name in parts), *measured]
 
 
 def _failed_unmanaged(cib: _Element, now: int) -> Placement:

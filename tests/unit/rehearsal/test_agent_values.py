@@ -154,6 +154,11 @@ def test_a_value_that_a_stopped_agent_lacks_is_no_reason_against_its_start(
     assert steps(Review(cib, undone))[0].startswith("Start")
 
 
+def test_a_proposal_names_what_it_assumes() -> None:
+    lines = answer(settled(measured(), STANDBY), NOW, "vip").lines()
+    assert "vip depends on the attribute pingd. It is not known what sensor will measure." in lines
+
+
 def test_the_agent_is_found_in_a_part_of_a_large_cluster() -> None:
     assert proposed(settled(measured("uplink", "", MANY), STANDBY))[0].startswith("crm node online")
 
