@@ -10,7 +10,7 @@ from typing import Final
 
 from agents.postgresql import origins, rules
 from agents.postgresql.archive import Backlog
-from agents.postgresql.facts import LIMITS, Copy, Hold, Past, Position, Stage
+from agents.postgresql.facts import Copy, Hold, Past, Position, Stage
 from agents.postgresql.folder import entries
 from agents.postgresql.origins import Start
 from agents.postgresql.primary import keep_slots
@@ -301,7 +301,7 @@ class Instance:
         copy, reason = self.copy, ""
         if self.has_stray_target:
             reason = "a recovery target is in force"
-        elif copy.hold is Hold.PAUSE and origins.raised(self._folder.control(), self._limits_in_force()):
+        elif copy.hold is Hold.PAUSE and origins.raised(self._folder.control(), self._server.limits_in_force()):
             reason = "its primary has higher limits"
         elif self._server.connection is None and self._is_misled():
             reason, self._shuns_archive = "the archive has a timeline that this copy cannot follow", True
@@ -318,10 +318,6 @@ class Instance:
             return False
         control, newest = folder.control(), folder.newest_history()
         return newest > control.timeline and not origins.leads_through(folder.forks(newest), control)
-
-    def _limits_in_force(self) -> dict[str, int]:
-        [values] = self._server.query("SELECT " + ", ".join(f"current_setting('{name}')" for name in LIMITS))
-        return dict(zip(LIMITS, map(int, values), strict=True))
 
     def _stream(self, record: Record, address: str) -> None:
         server, folder = self._server, self._folder

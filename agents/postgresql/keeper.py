@@ -226,7 +226,9 @@ class Keeper:
         copy, upkeep, lags = self._instance.copy, self._upkeep, self._primary.lags if self._primary else {}
         timeline, lsn = copy.position or (0, 0)
         problem = self._instance.failure or self._problem(known)
-        return Sight(timeline, lsn, copy.streaming, problem, lags, upkeep.settings, upkeep.pending, upkeep.lowers)
+        return Sight(
+            timeline, lsn, copy.streaming, problem, lags, upkeep.settings, upkeep.pending, upkeep.lowers, upkeep.applied
+        )
 
     def _show(self, known: Knowledge | None = None, condition: Condition = Condition.FAILED) -> None:
         """Tell the load balancers what this server is good for. Without arguments: for nothing."""

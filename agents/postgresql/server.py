@@ -148,6 +148,10 @@ class Server:
         except ValueError as error:
             raise AgentFailure(f"the configuration cannot be read: {error}") from None
 
+    def limits_in_force(self) -> dict[str, int]:
+        [values] = self.query("SELECT " + ", ".join(f"current_setting('{name}')" for name in LIMITS))
+        return dict(zip(LIMITS, map(int, values), strict=True))
+
     def start(self, overrides: Mapping[str, str]) -> None:
         given = self.given
         self._hangs = False

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import zlib
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
@@ -14,7 +15,8 @@ class Sight(NamedTuple):
 
     `lags`: by standby, the bytes that it has yet to receive and to replay; only a primary knows them. `settings`: those
     from the server's files, with a checksum in the place of each free text. `pending`: those that need a restart.
-    `lowers`: one of them lowers a limit that standbys compare.
+    `lowers`: the files lower a limit that standbys compare. `applied`: the `checksum` of the parameter `settings` that
+    the other fields have taken into account.
     """
 
     timeline: int = 0
@@ -25,9 +27,15 @@ class Sight(NamedTuple):
     settings: Mapping[str, str] = {}
     pending: tuple[str, ...] = ()
     lowers: bool = False
+    applied: str = ""
 
     def text(self) -> str:
         return json.dumps(self._asdict(), separators=(",", ":"))
+
+
+def checksum(text: str) -> str:
+    """Return what is shown in the place of a free text, which can have a password."""
+    return f"#{zlib.crc32(text.encode()):08x}"
 
 
 def parse(text: str) -> Sight | None:
@@ -43,6 +51,7 @@ def parse(text: str) -> Sight | None:
             {name: str(value) for name, value in each["settings"].items()},
             tuple(map(str, each["pending"])),
             bool(each["lowers"]),
+            str(each["applied"]),
         )
     except (AttributeError, KeyError, TypeError, ValueError):
         return None

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 import time
-import zlib
 from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
-from agents.postgresql import origins, shared
-from agents.postgresql.facts import LIMITS
+from agents.postgresql import shared
 from agents.postgresql.server import Server
 from agents.postgresql.settings import is_settled
+from agents.postgresql.sight import checksum
 
 INSPECT_S: Final = 2.0
 """Time between two looks at the server's settings."""
@@ -28,6 +27,7 @@ class Upkeep:
         self.settings: dict[str, str] = {}
         self.pending: tuple[str, ...] = ()
         self.lowers = False
+        self.applied = ""
         self.unsynced = ""
         self.slots = ""
         self._server = server
@@ -47,21 +47,18 @@ class Upkeep:
             self._inspected_s = time.monotonic()
             if server.share_settings():
                 server.reload()
-            self._inspect(is_new=is_new)
+            self._inspect()
 
-    def _inspect(self, *, is_new: bool) -> None:
+    def _inspect(self) -> None:
         server = self._server
         rows = [row for row in server.query(_SETTINGS) if not shared.OWN.fullmatch(row[0].lower())]
-        # A free text, such as a command, can have a password.
         self.settings = {
-            name: f"#{zlib.crc32(value.encode()):08x}" if kind == "string" else value
-            for name, kind, value, _, given in rows
-            if given == "t"
+            name: checksum(value) if kind == "string" else value for name, kind, value, _, given in rows if given == "t"
         }
-        pending = tuple(row[0] for row in rows if row[3] == "t")
-        if is_new or pending != self.pending:
-            self.lowers = bool(LIMITS.keys() & pending and origins.raised(server.folder.control(), server.limits()))
-        self.pending = pending
+        self.pending = tuple(row[0] for row in rows if row[3] == "t")
+        in_force = server.limits_in_force()
+        self.lowers = any(value < in_force[name] for name, value in server.limits().items())
+        self.applied = checksum(server.given.settings)
         [[fsync, pages]] = server.query("SELECT current_setting('fsync'), current_setting('full_page_writes')")
         values = {"fsync": fsync, "full_page_writes": pages}
         self.unsynced = ", ".join(f"{name}=off" for name, value in values.items() if value == "off")

@@ -112,6 +112,21 @@ def changed_settings(data: Copies, words: Iterable[str], removed: Iterable[str] 
     return shared.text_of(values)
 
 
+def lowers_limit(target: Target, resource: str, limit_s: float, tell: Tell | None = None) -> bool:
+    """Return whether the primary has to restart first. Wait until it has seen the last change of the settings."""
+    seen: list[Sight] = []
+
+    def unseen() -> str:
+        data = one(state_of(target), resource)
+        told, wanted = sights(target, data), sight.checksum(data.parameters.get(SETTINGS, ""))
+        seen[:] = [told[node.name] for node in data.primaries if node.name in told]
+        return "" if all(each.applied == wanted for each in seen) else "the primary has not yet got the settings."
+
+    if left := catching_up.wait(unseen, limit_s, tell):
+        raise VerbError(errors.TIMEOUT, f"after {limit_s:g} s: {left} Nothing was restarted")
+    return any(each.lowers for each in seen)
+
+
 # --- a new copy -------------------------------------------------------------------------------------------------------
 
 

@@ -173,14 +173,14 @@ def restart(context: typer.Context, resource: Database, timeout_s: Timeout = LIM
     target, data = shell.session.target, _database(shell, resource)
     if not data.primaries:
         raise ShellError(f"{data.name} has no primary. To see why:  crm why {data.clone.id}")
-    clone, primary = data.clone.id, databases.sights(target, data).get(data.primaries[0].name)
+    clone, lowers = data.clone.id, databases.lowers_limit(target, data.name, timeout_s, shell.warn)
     successors = [each for each in data.standbys if not postgresql.is_never_promoted(data.name, each)]
-    at_once = not successors or (primary is not None and primary.lowers)
+    at_once = not successors or lowers
     if at_once:
         carry_out(shell, resources.Restart(clone, limit_s=timeout_s), wait=True)
         shell.say(f"restarted {data.name} on all nodes")
     # A standby keeps the former limits until it has replayed the primary's new ones.
-    for node in _database(shell, resource).standbys if not at_once or (primary and primary.lowers) else ():
+    for node in _database(shell, resource).standbys if not at_once or lowers else ():
         databases.await_standby(target, data.name, node.name, timeout_s, shell.warn)
         carry_out(shell, resources.Restart(clone, node.name, limit_s=timeout_s), wait=True)
         databases.await_standby(target, data.name, node.name, timeout_s, shell.warn)

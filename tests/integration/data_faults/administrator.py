@@ -33,11 +33,11 @@ class Administrator:
 
     def change_limits(self) -> None:
         """Lower max_connections, or raise it again."""
-        other = f"$({_SQL} -c \"SELECT 160 - current_setting('max_connections')::int\")"
-        pending = "crm database status db | grep -q 'needs a restart'"
+        shown = f"{_SQL} -c 'SHOW max_connections'"
         self._on(
             self._primary,
-            f"{_SET} max_connections={other}; until {pending}; do sleep 1; done; crm --force database restart db",
+            f"""wanted=$((160 - $({shown}))); crm --force database set db max_connections=$wanted
+            crm --force database restart db; test $({shown}) = $wanted""",
         )
 
     def query(self, node: str) -> None:

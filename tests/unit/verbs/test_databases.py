@@ -9,7 +9,7 @@ from test_replication import progress
 
 from agents.postgresql import record, rules
 from agents.postgresql.facts import Notes, Report
-from agents.postgresql.sight import Sight
+from agents.postgresql.sight import Sight, checksum
 from crm.shell.commands.database import describe
 from crm.verbs import databases
 from crm.verbs.problems import VerbError
@@ -54,6 +54,15 @@ def test_what_is_refused():
     ):
         with pytest.raises(VerbError, match=text):
             wrong()
+
+
+def test_a_restart_waits_until_the_primary_has_seen_the_settings(monkeypatch):
+    paper, seen = database(settings="max_connections=60"), {"n1": Sight(applied=checksum(""))}
+    monkeypatch.setattr(databases, "sights", lambda *_: seen)
+    with pytest.raises(VerbError, match="has not yet got the settings"):
+        databases.lowers_limit(paper, "data", 0)
+    seen["n1"] = Sight(lowers=True, applied=checksum("max_connections=60"))
+    assert databases.lowers_limit(paper, "data", 0)
 
 
 def test_settings_are_merged():
