@@ -41,8 +41,8 @@ def test_no_service_starts_in_a_container_on_a_node_in_maintenance() -> None:
     inner = dummy("web", meta={"target-role": "Stopped"})
     bundle = f'<bundle id="shop"><podman image="i" replicas="2"/><network control-port="3121"/>{inner}</bundle>'
     plan = Planned(text([bundle], [state(), state()], node_attributes={"maintenance": "false"})).next().next()
-    plan.cib.find(".//node[@id='2']//nvpair").set("value", "true")
-    plan.cib.find(".//nvpair[@name='target-role']").set("value", "Started")
+    plan.cib.findall(".//node[@id='2']//nvpair")[0].set("value", "true")
+    plan.cib.findall(".//nvpair[@name='target-role']")[0].set("value", "Started")
     assert changes(plan.next()) == ["start web shop-0"]
 
 

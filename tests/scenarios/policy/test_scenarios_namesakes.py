@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 import pytest
 from history_cib import dummy, entry, history, state, text
 from lxml import etree
@@ -22,7 +24,7 @@ def ran(name: str = "old", task: str = "start", port: str = "80", rc: int = 0) -
     return history(name, entry(task, rc, like={"op-digest": operation_digest({"port": port})}))
 
 
-def cluster(now: str, *histories: str, first: dict[str, str] | None = None, **more: object) -> str:
+def cluster(now: str, *histories: str, first: dict[str, str] | None = None, **more: Any) -> str:
     """Return a CIB whose last node is in maintenance. `first` has more attributes of n1."""
     attributes = [SCORES | (first or {}), *[SCORES] * (len(histories) - 2), MAINTENANCE]
     return text([now], [state(each, transient=own) for each, own in zip(histories, attributes, strict=True)], **more)
@@ -38,7 +40,8 @@ def at_rest(cib: str, now: int = NOW) -> list[str]:
     return sorted(
         f"{rsc.id if rsc.unique else rsc.config_id}{'*' * (node in rsc.promoted_on)} {node.name}"
         for node in plan.transition.state.nodes
-        for rsc in node.running
+        for running in node.running
+        for rsc in running.leaves()
     )
 
 
@@ -137,12 +140,12 @@ def renamed_in_bundle(inside: str, old: str, new: str, primary: str = "shop-0") 
     plan = Planned(text([f'<bundle id="shop">{inside}</bundle>'], [state()] * 3)).next()
     for node in plan.cib.iterfind("status/node_state"):
         scores = dict.fromkeys(("master-old", "master-new"), "10" if node.get("uname") == primary else "5")
-        attributes = etree.Element("transient_attributes", id=node.get("id"))
-        attributes.append(etree.fromstring(pairs("instance_attributes", node.get("id"), scores)))
+        attributes = etree.Element("transient_attributes", id=node.get("id", ""))
+        attributes.append(etree.fromstring(pairs("instance_attributes", node.get("id", ""), scores)))
         node.insert(0, attributes)
     plan = Planned(etree.tostring(plan.cib, encoding="unicode"), plan.now).next().next()
-    plan.cib.find(f"configuration//*[@id='{old}']").set("id", new)
-    plan.cib.find(".//node[@id='3']").append(etree.fromstring(pairs("instance_attributes", "n3", MAINTENANCE)))
+    plan.cib.findall(f"configuration//*[@id='{old}']")[0].set("id", new)
+    plan.cib.findall(".//node[@id='3']")[0].append(etree.fromstring(pairs("instance_attributes", "n3", MAINTENANCE)))
     return at_rest(etree.tostring(plan.cib, encoding="unicode"), plan.now)
 
 

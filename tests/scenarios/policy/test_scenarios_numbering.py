@@ -33,7 +33,9 @@ def test_an_instance_keeps_its_number_when_an_earlier_one_has_stopped(members: l
         lambda copy: nodes.standby(copy, "n2"),
     ]
     if shown == "plan":
-        lines = list(plan.of(parsed(before), parsed(before), later).lines)
+        found = plan.of(parsed(before), parsed(before), later)
+        assert found is not None
+        lines = list(found.lines)
     else:
         lines = preview.of(parsed(before), later=later)
     assert numbers(lines) == {"n1": {"0"}, "n2": {"1"}, "n3": {"2"}}
