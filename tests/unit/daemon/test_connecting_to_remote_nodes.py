@@ -80,6 +80,7 @@ def node_that_reaches(reach: Reach, document: etree._Element) -> SimpleNamespace
         cib=Cib(document),
         controller=SimpleNamespace(on_remote_up=lambda name, history, **known: [], synced=True),
         perform=lambda effects: None,
+        spares=SimpleNamespace(on_report=lambda report: False),
         broken=lambda error: pytest.fail(repr(error)),
         changed=asyncio.Condition(),
     )
