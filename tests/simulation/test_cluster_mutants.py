@@ -17,7 +17,7 @@ from crm.simulator.cluster.course import run
 LIMIT = 200
 FOUND = {
     "fence-on-request": 12,
-    "believe-failed-fencing": 21,
+    "believe-failed-fencing": 25,
     "never-fence": 24,
     "let-go-of-lost": 71,
     "presume-at-once": 42,
@@ -34,7 +34,7 @@ FOUND = {
     "ignore-abort": 1,
     "leave-orphans": 10,
     "trust-in-flight": 7,
-    "forget-absent": 75,
+    "forget-absent": 239,
     "no-goodbye": 4,
 }
 """By mutant: a seed that finds it."""
