@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 from lxml import etree
-from test_causes import MANY, POWER, settled
+from test_computed_causes import MANY, POWER, settled
 from test_fence_reach import edited, site
 from test_rehearsal import NOW, single
 

@@ -7,7 +7,7 @@ import random
 
 import pytest
 from lxml import etree
-from test_causes import POWER
+from test_computed_causes import POWER
 from test_fence_reach import edited
 from test_rehearsal import NOW, cluster
 
