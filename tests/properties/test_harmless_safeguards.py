@@ -1,6 +1,6 @@
 """The engine's own safeguards do no harm in random clusters (docs/conformance.md, "Further tests").
 
-To run more seeds than the built-in ones: `VIGIL_POLICY_SEEDS=1000-2000 pytest tests/properties/test_harmless_safeguards.py`.
+To run more seeds than the built-in ones, set `VIGIL_POLICY_SEEDS=1000-2000`.
 """
 
 from __future__ import annotations
