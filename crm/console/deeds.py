@@ -14,8 +14,8 @@ from typing import Final
 from lxml import etree
 
 from crm.cib import ownership, updates, windows
+from crm.cib.dates import parse_date
 from crm.editing.grammar import show
-from crm.policy.dates import parse_date
 from crm.policy.reasons.words import listed
 from crm.policy.values import truthy
 from crm.verbs import constraint_sentences

@@ -4,7 +4,7 @@ them.
 
 from __future__ import annotations
 
-from crm.policy.dates import parse_interval_ms
+from crm.cib.dates import parse_interval_ms
 
 
 def duration_ms(text: str | None, default: int) -> int:

@@ -49,7 +49,7 @@ DECISION_LIMIT_S: Final = 120.0
 """Time limit of a decision. The largest supported cluster takes a small part of it."""
 SHARED: Final = (
     *("crm.cib.compressed", "crm.cib.connections", "crm.cib.settings", "crm.cib.upgrades", "crm.cib.values"),
-    *("crm.daemon.graph_pieces", "crm.policy.dates", "crm.policy.model", "crm.policy.values"),
+    *("crm.daemon.graph_pieces", "crm.cib.dates", "crm.policy.model", "crm.policy.values"),
 )
 """Modules that both crm and the worker need."""
 _PR_SET_NAME: Final = 15

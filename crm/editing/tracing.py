@@ -11,8 +11,8 @@ from typing import Final
 from lxml import etree
 
 from crm.cib import nvpairs
+from crm.cib.dates import parse_interval_ms
 from crm.editing.configuration import Configuration, ConfigurationError
-from crm.policy.dates import parse_interval_ms
 from crm.verbs import lifecycle
 
 ALWAYS: Final = ("start", "stop")

@@ -11,13 +11,13 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from crm.cib.dates import parse_date
+from crm.cib.nvsets import NvSet, apply_sets, conditional, read_sets
 from crm.cib.report import Severity
+from crm.cib.rules import Context
 from crm.cib.schema import upgrade
 from crm.cib.xml import CURRENT_SCHEMA
-from crm.policy.dates import parse_date
 from crm.policy.model import ReportItem
-from crm.policy.nvpairs import NvSet, apply_sets, conditional, read_sets
-from crm.policy.rules import Context
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -12,8 +12,8 @@ from __future__ import annotations
 from bisect import insort
 from typing import TYPE_CHECKING
 
+from crm.cib.nvsets import apply_sets
 from crm.policy.model import ClusterState, Node, NodeKind
-from crm.policy.nvpairs import apply_sets
 from crm.policy.values import name_key, parse_integer, parse_score
 
 if TYPE_CHECKING:

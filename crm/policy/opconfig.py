@@ -15,10 +15,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from crm.policy.dates import interval_ms, parse_date, parse_interval_ms, timeout_ms
+from crm.cib.dates import interval_ms, parse_date, parse_interval_ms, timeout_ms
+from crm.cib.nvsets import NvSet, apply_sets, conditional, read_sets
+from crm.cib.rules import Context
 from crm.policy.model import OpConfig, Primitive, Role
-from crm.policy.nvpairs import NvSet, apply_sets, conditional, read_sets
-from crm.policy.rules import Context
 from crm.policy.values import parse_boolean, parse_role
 
 if TYPE_CHECKING:

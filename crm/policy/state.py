@@ -12,9 +12,9 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from crm.cib import settings
+from crm.cib.dates import EARLIEST, LATEST, parse_date
 from crm.cib.nvpairs import META
 from crm.policy.configuration import Configuration
-from crm.policy.dates import EARLIEST, LATEST, parse_date
 from crm.policy.digests import DigestStore
 from crm.policy.history.attempts import missing_machines, prolong_failures
 from crm.policy.history.reader import Reader

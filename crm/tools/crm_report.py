@@ -14,7 +14,7 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from crm.policy.dates import parse_date
+from crm.cib.dates import parse_date
 from crm.tools import exits, versions
 from crm.tools.cluster import connect
 from crm.tools.command import Failure, Given, run, usage

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from lxml import etree
 
 from crm.cib import xml
-from crm.policy.dates import SPEC_UNITS, add_duration, matches_spec, parse_date
+from crm.cib.dates import SPEC_UNITS, add_duration, matches_spec, parse_date
 from crm.tools import exits
 from crm.tools.cluster import connect, standard_input
 from crm.tools.command import Failure, Given, run, usage

@@ -7,7 +7,7 @@ import time
 from datetime import UTC, datetime, timedelta, timezone
 from typing import TYPE_CHECKING, Final
 
-from crm.policy.dates import offset_of, parse_date
+from crm.cib.dates import offset_of, parse_date
 from crm.tools import exits
 from crm.tools.command import Failure, Given, run, usage
 from crm.verbs.times import amounts, shifted

@@ -12,7 +12,7 @@ import sys
 import time
 
 from crm.api.node_names import spelled
-from crm.policy.dates import parse_interval_ms
+from crm.cib.dates import parse_interval_ms
 from crm.tools import asking, exits
 from crm.tools.cluster import connect
 from crm.tools.command import HTML, Failure, run, usage

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from lxml import etree
 
 from crm.cib import xml
-from crm.policy.dates import parse_date
+from crm.cib.dates import parse_date
 from crm.policy.reasons.facts import BAN, OWNER, PREFER
 
 

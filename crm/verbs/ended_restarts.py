@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 from crm.api.errors import ApiError
-from crm.policy.dates import parse_date
+from crm.cib.dates import parse_date
 from crm.policy.reasons.facts import BAN
 from crm.verbs.lifecycle import RESTART
 from crm.verbs.xmltext import quoted

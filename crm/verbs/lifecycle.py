@@ -23,8 +23,8 @@ from typing import TYPE_CHECKING, Final
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.cib import nvpairs, xml
+from crm.cib.dates import show_utc
 from crm.cib.settings import Reader
-from crm.policy.dates import show_utc
 from crm.policy.reasons.facts import BAN
 from crm.verbs import hands_off, resources, values
 from crm.verbs.nodes import spelled_in

@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING, Final
 
 from crm.api import errors
 from crm.cib import windows, xml
+from crm.cib.dates import show_utc
 from crm.cib.lenient import truthy
 from crm.cib.nvpairs import META
 from crm.cib.settings import Reader
 from crm.cib.windows import Scope
-from crm.policy.dates import show_utc
 from crm.verbs import attributes, lifecycle, nodes
 from crm.verbs.problems import NOT_SO, VerbError, bad_request
 from crm.verbs.resources import state_of

@@ -17,9 +17,9 @@ from lxml import etree
 from crm.api import errors
 from crm.api.node_names import spelled
 from crm.cib import xml
+from crm.cib.dates import parse_date, show_utc
 from crm.cib.settings import Reader
 from crm.cib.states import State, state_of
-from crm.policy.dates import parse_date, show_utc
 from crm.policy.model import Bundle, Clone, ClusterState, Group, Primitive, Resource, Role
 from crm.policy.reasons.facts import BAN, PREFER
 from crm.policy.related import related

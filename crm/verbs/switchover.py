@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Final
 
 from crm.api import errors
 from crm.api.errors import ApiError
-from crm.policy.dates import show_utc
+from crm.cib.dates import show_utc
 from crm.policy.model import Bundle, Clone, ClusterState, Resource
 from crm.policy.replicas import copies, records
 from crm.policy.replicas.records import Progress

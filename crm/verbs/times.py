@@ -58,7 +58,7 @@ def shifted(start_s: int, duration: str, offset_s: int = 0, sign: int = 1) -> in
     """
     from lxml import etree
 
-    from crm.policy.dates import add_duration
+    from crm.cib.dates import add_duration
 
     found = amounts(duration)
     if found is None:
@@ -82,7 +82,7 @@ def _span_ms(span: str) -> int | None:
 
 def after(now_s: int, span: str) -> int | None:
     """Return the end of a span such as `2h`, `1d` or `P1M` from now. None if the text is no span, or an empty one."""
-    from crm.policy.dates import LATEST, ahead_of_utc
+    from crm.cib.dates import LATEST, ahead_of_utc
 
     words = span.strip().upper()
     length_ms = _span_ms(words)
@@ -106,7 +106,7 @@ def past(text: str, now_s: float) -> float | None:
     span = words.removesuffix("ago").strip().upper()
     ago_ms = None if words.isdigit() else _span_ms(span)
     if ago_ms is not None and span.startswith("P"):
-        from crm.policy.dates import ahead_of_utc
+        from crm.cib.dates import ahead_of_utc
 
         begin_s = shifted(int(now_s), span, ahead_of_utc(int(now_s)), -1)
         return 0 if begin_s is None else begin_s

@@ -21,6 +21,7 @@ from lxml.etree import SubElement, _Element
 
 from crm.cib import xml
 from crm.cib.nvpairs import META
+from crm.cib.rules import Context, passes
 from crm.cib.settings import Reader
 from crm.commands import resources
 from crm.commands.cluster import ChangeTicket, EndMaintenance
@@ -39,7 +40,6 @@ from crm.policy.options import health_colours
 from crm.policy.reasons.facts import BAN, PREFER, attribute_setter, depends_on_circumstances, last_words, where_set
 from crm.policy.related import related
 from crm.policy.replicas import drbd_bans
-from crm.policy.rules import Context, passes
 from crm.policy.values import parse_score, truthy
 from crm.verbs import tickets
 from crm.verbs.documents import DocumentTarget

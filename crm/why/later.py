@@ -13,7 +13,7 @@ from typing import Final
 
 from lxml.etree import _Element
 
-from crm.policy.dates import DAY, ahead_of_utc, matches_spec
+from crm.cib.dates import DAY, ahead_of_utc, matches_spec
 from crm.policy.schedule import schedule
 
 MAX_TIMES: Final = 12

@@ -9,9 +9,9 @@ from typing import Final
 
 from lxml import etree
 
+from crm.cib.dates import parse_date
 from crm.cib.values import RANGE, Type
 from crm.console.forms.model import Changes, Field, FieldError, Row, Section, choice, rows, set_attributes
-from crm.policy.dates import parse_date
 from crm.verbs.constraint_sentences import COMPARED, WEEKDAYS
 
 FREE_ROWS: Final = 3

@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Final, cast
 
 from lxml.etree import XPath, _Element
 
+from crm.cib.rules import Context, passes
 from crm.policy.agent_values import setters
 from crm.policy.agent_values.setters import HEALTH
 from crm.policy.model import ClusterState, Node, Primitive
-from crm.policy.rules import Context, passes
 from crm.policy.values import parse_integer, parse_score, truthy
 
 if TYPE_CHECKING:

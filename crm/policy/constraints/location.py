@@ -13,6 +13,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
+from crm.cib.rules import Context, passes
 from crm.policy.constraints.model import Location, Locations
 from crm.policy.constraints.sets import References, read_role, read_sets
 from crm.policy.model import (
@@ -28,7 +29,6 @@ from crm.policy.model import (
     Scores,
 )
 from crm.policy.options import health_colours
-from crm.policy.rules import Context, passes
 from crm.policy.values import parse_score
 
 if TYPE_CHECKING:

@@ -14,10 +14,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from crm.cib.nvsets import apply_sets
 from crm.policy.history.fencing import container_of, request_fencing
 from crm.policy.model import INFINITY, Node, NodeKind, Role
 from crm.policy.nodes import read_utilization, set_own_attributes, set_site_name
-from crm.policy.nvpairs import apply_sets
 from crm.policy.values import parse_boolean, parse_integer, truthy
 
 if TYPE_CHECKING:

@@ -14,11 +14,11 @@ from typing import TYPE_CHECKING, Final
 
 from lxml.etree import Comment, Element
 
+from crm.cib.dates import DAY, ahead_of_utc
 from crm.cib.history import is_pending
+from crm.cib.rules import Context, passes
 from crm.policy.agent_values import setters
-from crm.policy.dates import DAY, ahead_of_utc
 from crm.policy.model import Assignment, Clone, ClusterState, Node, Primitive, Resource
-from crm.policy.rules import Context, passes
 from crm.policy.values import parse_integer, parse_score
 
 if TYPE_CHECKING:

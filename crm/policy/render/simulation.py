@@ -6,7 +6,7 @@ from __future__ import annotations
 from copy import deepcopy
 from typing import TYPE_CHECKING
 
-from crm.policy.dates import show_utc
+from crm.cib.dates import show_utc
 from crm.policy.inject import OperationSpec
 from crm.policy.model import ClusterState
 from crm.policy.render.status import header_lines, status_lines

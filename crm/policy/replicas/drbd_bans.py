@@ -10,8 +10,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
+from crm.cib.rules import Context, passes
 from crm.policy.model import INFINITY, ClusterState
-from crm.policy.rules import Context, passes
 from crm.policy.values import parse_score
 
 if TYPE_CHECKING:

@@ -12,9 +12,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from crm.policy.dates import parse_interval_ms, seconds
+from crm.cib.dates import parse_interval_ms, seconds
+from crm.cib.nvsets import NvSet, apply_sets, read_sets
 from crm.policy.model import INFINITY, Clone, MultipleActive, Needs, Primitive, Resource, Role
-from crm.policy.nvpairs import NvSet, apply_sets, read_sets
 from crm.policy.values import parse_boolean, parse_role, parse_score, truthy
 
 if TYPE_CHECKING:

@@ -11,9 +11,9 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from crm.policy.dates import interval_ms, seconds
+from crm.cib.dates import interval_ms, seconds
+from crm.cib.nvsets import apply_sets, read_sets
 from crm.policy.model import Primitive, Resource
-from crm.policy.nvpairs import apply_sets, read_sets
 from crm.policy.resources.meta import check_target_role, interpret
 from crm.policy.resources.remote import is_connection_agent
 from crm.policy.values import parse_integer, truthy

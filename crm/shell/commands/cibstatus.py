@@ -138,7 +138,7 @@ def _operation(cib: etree._Element, text: str, resource: str) -> tuple[str, int]
         return name, 0
     if given:
         return name, int(given) * 1000 if re.fullmatch(r"\d+", given) else 0
-    from crm.policy.dates import parse_interval_ms
+    from crm.cib.dates import parse_interval_ms
 
     path = f"//primitive[@id={xml_quoted(resource)}]/operations/op[@name='monitor']/@interval"
     intervals = [parse_interval_ms(str(each)) or 0 for each in cib.xpath(path)]  # type: ignore[union-attr]

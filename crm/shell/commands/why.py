@@ -118,7 +118,7 @@ def _moment(text: str) -> int:
 
     Times are in this machine's time zone.
     """
-    from crm.policy.dates import parse_date
+    from crm.cib.dates import parse_date
 
     if re.fullmatch(r"\d{1,2}:\d\d(:\d\d)?", text):
         text = f"{time.strftime('%Y-%m-%d')} {text}"

@@ -13,7 +13,7 @@ from typing import Final
 from lxml import etree
 
 from agents.types import ExecStatus
-from crm.policy.dates import parse_interval_ms
+from crm.cib.dates import parse_interval_ms
 from crm.policy.failed_actions import failed_actions
 from crm.policy.history.activity import current_node
 from crm.policy.model import (

@@ -7,8 +7,8 @@ from lxml import etree
 
 from crm.alerts.configuration import Configuration
 from crm.cib import windows
+from crm.cib.dates import show_utc
 from crm.cib.windows import Scope
-from crm.policy.dates import show_utc
 from crm.policy.state import unpack
 from crm.verbs import maintenance
 from crm.verbs.documents import DocumentTarget

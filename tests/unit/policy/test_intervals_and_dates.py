@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import pytest
 from lxml import etree
 
-from crm.policy.dates import (
+from crm.cib.dates import (
     MAX_INTERVAL_MS,
     add_duration,
     in_text_range,

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 from lxml import etree
 
-from crm.policy.dates import parse_date
-from crm.policy.rules import Context, passes
+from crm.cib.dates import parse_date
+from crm.cib.rules import Context, passes
 
 NOON = 1_106_222_400  # 2005-01-20 12:00
 

@@ -18,7 +18,7 @@ from crm.api import errors
 from crm.api.client import Client
 from crm.api.errors import ApiError
 from crm.cib import xml
-from crm.policy.dates import parse_date
+from crm.cib.dates import parse_date
 from crm.shell import changes, text_editor
 from crm.shell.cluster.init_and_join import in_use
 from crm.shell.cluster.setup import make_quorum_disk

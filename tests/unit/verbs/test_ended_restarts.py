@@ -8,7 +8,7 @@ import pytest
 
 from crm.api.errors import ApiError
 from crm.cib import xml
-from crm.policy.dates import show_utc
+from crm.cib.dates import show_utc
 from crm.verbs import ended_restarts
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.ended_restarts import GRACE_S
