@@ -23,6 +23,8 @@ from crm.verbs.target import read
 
 NOTICED_MS: Final = 3_000
 """Time within which the tie-breaker and the monitors of the agents have missed a host."""
+MOVE_MS: Final = 10_000
+"""Time within which a simulated service has stopped on one node and started on another."""
 
 
 def check(world: ClusterWorld, terminal: Terminal, rng: random.Random, kind: str) -> bool:
@@ -43,6 +45,11 @@ def check(world: ClusterWorld, terminal: Terminal, rng: random.Random, kind: str
     _cause(world, fault)
     at_rest = truth.come_to_rest(world)
     missed = _down(services, before, truth.running(world.places)) - said
+    # A cluster that stays busy may be in the middle of a move, whenever one looks.
+    end = world.now + MOVE_MS
+    while missed and not at_rest and world.now < end:
+        world.run_for(truth.STEP_MS)
+        missed &= _down(services, before, truth.running(world.places))
     invented = said - _down(services, before, truth.running(truth.in_reach(world, _leading(world))))
     decided = any(agent_decides(name) in result.depends_on for name in world.watch.newly_scored)
     # The rehearsal shows the worse result of a race. It does not show that both sides can hit each other.
