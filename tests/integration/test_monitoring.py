@@ -176,7 +176,7 @@ def test_a_cluster_falls_apart(make_lab: Callable[..., LabCluster], tmp_path: Pa
         prometheus.wait(f'min_over_time(vigil_fencing_total{{target="{dc}", action="off", result="failed"}}[1h]) == 0')
         sh(lab, survivor, f"crm --force node clearstate {dc}")
         prometheus.fires("NodeOffline", subject=dc)
-        with dropped(lab, survivor, "ip saddr 10.77.0.254"):
-            prometheus.fires("NoQuorum", node=survivor)
         lab.ask("crash", node=survivor)
         prometheus.fires("NoCluster")
+        lab.ask("power-on", node=survivor)  # After a boot, it waits for the other node.
+        prometheus.fires("NoQuorum", node=survivor)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import signal
 import socket
-from contextlib import closing
+from contextlib import closing, suppress
 from http.client import HTTPConnection
 
 import pytest
@@ -73,7 +73,8 @@ def test_a_planned_switch_of_asynchronous_copies_needs_the_last_write():
         sender = int(n1.sql("SELECT pid FROM pg_stat_replication"))
         n2.keeper = None
         n2.sql("ALTER SYSTEM SET primary_conninfo = ''", "SELECT pg_reload_conf()")
-        os.kill(sender, signal.SIGTERM)
+        with suppress(ProcessLookupError):  # It also ends when the standby has read its settings.
+            os.kill(sender, signal.SIGTERM)
         n1.keeper, keeper = None, n1.keeper
         pair.until(lambda: not n2.sql("SELECT pid FROM pg_stat_wal_receiver"))
         pair.write()
