@@ -19,6 +19,8 @@ from urllib.request import ProxyHandler, build_opener
 
 from conftest import ANSWER_LIMIT_S, LabCluster
 
+from crm.lab.layout import LabError
+
 SHIPPED = Path(__file__).resolve().parents[2] / "install/monitoring"
 RULES = (SHIPPED / "vigil.rules.yml").read_text()
 LOOK_S = 0.5
@@ -52,12 +54,15 @@ class Prometheus:
 @contextmanager
 def _relay(lab: LabCluster, node: str) -> Iterator[str]:
     """Yield an address of the host's loopback that leads to the metrics on a node's loopback."""
-    network = Path(f"/proc/{lab.pids_of(node)['vigild'][0]}/ns/net")
+
+    def network() -> Path:
+        """Return the node's network namespace. It is a new one after each boot."""
+        return Path(f"/proc/{lab.pids_of(node)['vigild'][0]}/ns/net")
 
     class Handler(socketserver.BaseRequestHandler):
         def handle(self) -> None:
-            with suppress(OSError):  # The node is off.
-                with network.open() as file:
+            with suppress(OSError, LookupError, LabError):  # The node is off.
+                with network().open() as file:
                     assert ctypes.CDLL(None).setns(file.fileno(), 0) == 0  # for this thread only
                 with socket.create_connection(("127.0.0.1", 9664), timeout=5) as inside:
                     inside.sendall(self.request.recv(8192))
