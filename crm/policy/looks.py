@@ -3,6 +3,7 @@
 Theory of operation. A look is no decision: it only tests what the decision has assumed. So it is added to the DC's
 graph alone, and plans and simulations show what follows if nobody has interfered. Looks have no inputs, so they form no
 cycle. Fencing never waits for them. Neither does a stop without quorum, because the other side does not wait either.
+A node leaves only after all looks at it.
 
 A look respects `resource-discovery`. It is left out where the graph has an ordinary probe. It is put off where an
 operation is under way, or where the node cannot be reached. The node's attribute `#unwatched` then keeps the resource.
@@ -66,7 +67,7 @@ def with_looks(transition: Transition, *, whole: bool = True) -> tuple[Transitio
                 look.set_meta(OCCASION, occasion.name)
                 if occasion.name == SOURCE_CHECK:  # The plan holds only if the resource has gone.
                     look.set_meta("op_target_rc", str(NOT_RUNNING))
-            if (name, node) in made:
+            if (name, node) in made and occasion.wait is not Wait.DEPARTURE:
                 wait = occasion.wait if acts else Wait.START
                 top = None if wait is Wait.TOGETHER else situation.instances[name][0].outermost
                 awaited.setdefault((wait, top), {})[made[name, node]] = None
@@ -74,6 +75,9 @@ def with_looks(transition: Transition, *, whole: bool = True) -> tuple[Transitio
     if not made:
         return transition, marks
     _insert(transition, made.values(), awaited)
+    for (_, node), look in made.items():
+        if (departure := situation.departures.get(node)) is not None:
+            transition.inputs[departure.synapse].append(look)
     return Transition(transition.constraints, transition.assignment, plan, transition.writer, transition.summary), marks
 
 
@@ -103,7 +107,7 @@ class Sight:
         self._reachable: dict[Node, bool] = {}
 
     def reaches(self, node: Node) -> bool:
-        """Return whether a node takes orders during the whole transition."""
+        """Return whether a node takes orders during the whole transition, or until it leaves."""
         if node not in self._reachable:
             plan = self._plan
             carriers = [each for each in (node.connection, plan.container_of(node)) if each is not None]
@@ -113,7 +117,9 @@ class Sight:
 
     def _stays(self, carrier: Resource) -> bool:
         plan = self._plan
-        changes = any(each.synapse >= 0 and each.task in _CUTTING for each in plan.by_rsc[carrier.index])
+        waiting = self._situation.departures.values()
+        planned = (each for each in plan.by_rsc[carrier.index] if each.synapse >= 0 and each not in waiting)
+        changes = any(each.task in _CUTTING for each in planned)
         return not changes and len(carrier.active_nodes) == 1 and plan.clean(carrier.active_nodes[0])
 
     def is_free(self, name: str, node: Node) -> bool:

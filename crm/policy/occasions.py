@@ -40,6 +40,8 @@ class Wait(Enum):
     """All actions of the service, and those that are ordered before them."""
     TOGETHER = auto()
     """As `SERVICE`, but for the looks at all services of this kind, because one result can change the place of all."""
+    DEPARTURE = auto()
+    """Only the shutdown of the node, or the stop of its connection. That waits for every look at the node."""
 
 
 class Situation:
@@ -82,6 +84,20 @@ class Situation:
     def stopping(self) -> frozenset[Resource | None]:
         return frozenset(each.rsc for each in self.actions if each.task == "stop")
 
+    @cached_property
+    def departures(self) -> dict[Node, Action]:
+        """The nodes that leave the cluster while their machines may run on, each with the action that lets it go."""
+        found: dict[Node, Action] = {}
+        started = {each.rsc for each in self.actions if each.task == "start"}
+        for each in self.actions:
+            if each.task == "do_shutdown" and each.node is not None:
+                found[each.node] = each
+            elif each.task == "stop" and isinstance(rsc := each.rsc, Primitive) and not each.pseudo:
+                remote = rsc.remote_node
+                if remote is not None and not (remote.is_guest or rsc.failed or rsc in started):
+                    found[remote] = each
+        return found
+
     def left_alone_on(self, node: Node) -> frozenset[str]:
         """Return the words of `#unwatched` that hold for a node now."""
         words = frozenset((EVERYTHING,)) if self.manages_nothing else self.unmanaged
@@ -121,10 +137,28 @@ def _managed_again(situation: Situation) -> Iterator[tuple[str, Node]]:
     for node in situation.state.nodes:
         marked = looks.unwatched(node.attributes)
         ended = marked - situation.left_alone_on(node) if marked and not situation.manages_nothing else frozenset()
-        whole = not ended.isdisjoint((EVERYTHING, THIS_NODE))
-        for name, alike in situation.instances.items() if ended else ():
-            if (whole or alike[0].config_id in ended) and any(each.managed for each in alike):
+        for name, alike in _named_by(situation, ended):
+            if any(each.managed for each in alike):
                 yield name, node
+
+
+def _leaving(situation: Situation) -> Iterator[tuple[str, Node]]:
+    """Yield what a person may have started on a node that leaves. Nobody can look there when the maintenance ends.
+
+    What counts as active there stays so, because the person may have stopped it only for a moment.
+    """
+    for node in situation.departures:
+        for name, alike in _named_by(situation, looks.unwatched(node.attributes) | situation.left_alone_on(node)):
+            if not any(node in each.active_nodes for each in alike):
+                yield name, node
+
+
+def _named_by(situation: Situation, words: frozenset[str]) -> Iterator[tuple[str, list[Primitive]]]:
+    """Yield the resources that words of `#unwatched` stand for, each with its instances."""
+    whole = not words.isdisjoint((EVERYTHING, THIS_NODE))
+    for name, alike in situation.instances.items() if words else ():
+        if whole or alike[0].config_id in words:
+            yield name, alike
 
 
 def _vanished(situation: Situation) -> Iterator[Primitive]:
@@ -250,5 +284,6 @@ OCCASIONS: Final = (
     Occasion(looks.SOURCE_CHECK, _source_may_run, Wait.SERVICE),
     Occasion("migration-failed", _migration_failed, Wait.START),
     Occasion("host-lost", _host_lost, Wait.START),
+    Occasion("leaving", _leaving, Wait.DEPARTURE),
 )
 """If several rows name the same resource and node, the first one counts."""

@@ -30,7 +30,8 @@ class Loss:
 
 def of_edit(base: etree._Element, root: etree._Element) -> tuple[Loss, ...]:
     """Return what the cluster loses when the configuration `root` replaces `base`."""
-    found = [Loss(text, now=True, data=True) for text in redefinitions.risks(base, root)]
+    risks = (*redefinitions.risks(base, root), *protection.second_copies(base, root))
+    found = [Loss(text, now=True, data=True) for text in risks]
     removed = safeguards.removed(base, root)
     if removed != safeguards.Removed():
         found.append(Loss(str(removed), now=bool(removed.now), data=bool(removed.now)))

@@ -54,6 +54,11 @@ def check(target: Target) -> list[Checked]:
     return [_checked(state, primitive, local_node(target)) for primitive in _left_alone(state, local_node(target))]
 
 
+def absent(target: Target) -> list[str]:
+    """Return the machines on which nobody can check, because they are not in the cluster now."""
+    return [node.name for node in state_of(target).nodes if not (node.online or node.is_guest)]
+
+
 def pass_on(target: Target, changes: Iterable[tuple[str, str]]) -> None:
     """Have these resources probed on these nodes, if the DC will not look by itself when their maintenance ends.
 

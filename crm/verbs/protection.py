@@ -1,17 +1,20 @@
-"""Say which services the cluster would stop protecting after an edit, because of maintenance or is-managed=false."""
+"""Say what an edit costs that begins or ends a maintenance or is-managed=false."""
 
 from __future__ import annotations
 
 import time
 from collections import Counter
+from collections.abc import Iterator
 from copy import deepcopy
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
 
 from lxml import etree
 
+from crm.cib.states import state_of
 from crm.policy import inject
-from crm.policy.model import Primitive
+from crm.policy.model import Clone, Primitive
+from crm.policy.occasions import name_of
 from crm.policy.reasons.words import listed
 from crm.policy.schedule import schedule
 from crm.policy.simulate import execute
@@ -66,6 +69,33 @@ def lost(base: etree._Element, root: etree._Element) -> Unprotected:
     left = tuple(name for name in running if name not in down)
     moving = _failing_over(root, now_s) if left else set()
     return Unprotected(left, tuple(down), tuple(name for name in left if name in moving))
+
+
+def second_copies(base: etree._Element, root: etree._Element) -> Iterator[str]:
+    """Yield a sentence for each node that has left with services that `root` manages again, and starts elsewhere.
+
+    With fencing, such a node is fenced first. Without it, the policy engine ignores its history.
+    """
+    gone = base.findall("status/node_state[@expected='down'][lrm]")
+    if not gone or _settings(base) == _settings(root):
+        return
+    before, after = (unpack(cib, int(time.time())) for cib in (base, root))
+    resumed = set() if after.options.fencing_enabled else _managed(after) - _managed(before)
+    for state in gone:
+        histories = (each for each in state.iter("lrm_resource") if each.get("id") in resumed)
+        if names := [each.get("id", "") for each in histories if state_of(each).may_be_active]:
+            node = state.get("uname")
+            yield (
+                f"{node} has left and may still run {listed(names, _MAX_NAMED)}. Without fencing, a second copy "
+                f"would start. Start the cluster on {node} first, or make sure that {node} is off."
+            )
+
+
+def _managed(state: ClusterState) -> set[str]:
+    """Return the ids of the managed services that must not run, or be promoted, on a further node."""
+    leaves = (each for each in state.all_resources if isinstance(each, Primitive) and each.standard != "stonith")
+    single = (each for each in leaves if each.unique or (isinstance(each.top, Clone) and each.top.promotable))
+    return {name_of(each) for each in single if each.managed and not each.is_connection}
 
 
 def _failing_over(cib: etree._Element, now_s: int) -> set[str]:

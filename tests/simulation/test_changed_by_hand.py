@@ -157,6 +157,53 @@ def test_the_cluster_does_not_wait_for_a_node_that_is_off() -> None:
     passes(story, cluster())
 
 
+@pytest.mark.parametrize("scope", ["cluster", "node", "resource", "defaults"])
+@pytest.mark.parametrize("moved", [True, False])
+def test_a_spare_that_leaves_in_maintenance_is_fenced_only_if_it_has_the_service(scope: str, moved: bool) -> None:
+    def leave(run: Course) -> None:
+        move(run, "n1", "n2") if moved else run.world.boxes[1].stop_by_hand("p0")
+        run.world.restart_unit(run.world.boxes[2], away_ms=60_000)
+
+    def story(run: Course) -> None:
+        run.world.run_for(1_000)
+        during(run, scope, leave)
+        assert (places(run), run.world.power.cuts) == (["n1"], int(moved))
+
+    configuration = with_neighbour(cluster())
+    configuration.constraints.append('<rsc_location id="neighbour" rsc="p1" node="n3" score="100"/>')
+    passes(story, configuration)
+
+
+def test_a_remote_node_is_looked_at_before_its_connection_stops() -> None:
+    def leave(run: Course) -> None:
+        move(run, "n1", "r1")
+        set_meta(run, "primitive", "r1", "target-role", "Stopped")
+
+    def story(run: Course) -> None:
+        prefer(run, "n1", 1000)
+        run.world.run_for(5_000)
+        during(run, "resource", leave)
+        assert len(places(run)) == 1
+
+    passes(story, cluster_with("machine"), remotes=1)
+
+
+def test_a_spare_leaves_although_its_agent_hangs() -> None:
+    def leave(run: Course) -> None:
+        spare = run.world.boxes[2]
+        spare.missing.answers.add("p0")
+        run.world.restart_unit(spare, away_ms=60_000)
+        run.world.run_for(30_000)
+        assert spare.left
+        spare.missing.answers.clear()
+
+    def story(run: Course) -> None:
+        during(run, "cluster", leave)
+        assert (places(run), run.world.power.cuts) == (["n1"], 0)
+
+    passes(story, cluster())
+
+
 def test_a_maintenance_that_ends_with_a_date() -> None:
     def story(run: Course) -> None:
         end = time.strftime("%Y-%m-%d %H:%M:%SZ", time.gmtime(run.world.wall_s() + 8))

@@ -97,6 +97,11 @@ def tell_changes(shell: Shell, what: str | None) -> list[tuple[str, str]]:
             shell.warn(f"{each['text']}. The cluster will repair that.")
     if found["missing"]:
         shell.warn(f"warning: not checked on {', '.join(found['missing'])}")
+    if absent := maintenance_check.absent(shell.live):
+        shell.warn(
+            f"warning: not in the cluster, so not checked: {', '.join(absent)}. "
+            f"A service that was started there by hand in the meantime would run twice."
+        )
     return [(each["resource"], each["node"]) for each in found["changes"]]
 
 
