@@ -8,7 +8,7 @@ set. So ids stay the same, and new ones have names that users of the shell know:
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Final
 
 from lxml import etree
@@ -38,11 +38,18 @@ def pairs(owner: etree._Element, set_tag: str, name: str) -> list[etree._Element
     return [pair for pair in owner.iterfind(f"{set_tag}/nvpair") if pair.get("name") == name]
 
 
-def put(document: etree._Element, owner: etree._Element, set_tag: str, name: str, value: str) -> None:
-    """Set a value of an element of the document."""
+def put(
+    document: etree._Element,
+    owner: etree._Element,
+    set_tag: str,
+    name: str,
+    value: str,
+    kept: Collection[etree._Element] = (),
+) -> None:
+    """Set a value of an element of the document. `kept`: pairs that stay as they are."""
     if set_tag == META and name == windows.SWITCHES[META]:
         windows.close_window(owner)
-    known = pairs(owner, set_tag, name)
+    known = [pair for pair in pairs(owner, set_tag, name) if pair not in kept]
     for pair in known:
         pair.set("value", value)
     if not any(map(is_plain, known)):

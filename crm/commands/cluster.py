@@ -45,6 +45,8 @@ class BeginMaintenance(Command[str]):
 
     def run(self, target: Target, author: Author) -> str:
         until = moves.end_of(self.lifetime) if self.lifetime else ""
+        if self.name is not None and maintenance.kind_of(read(target), self.name) == "node":
+            nodes.unset_contrary(target, nodes.name_of(target, self.name), "maintenance")
         at_once(target, author, lambda copy: maintenance.on(copy, self.name, until))
         return until
 

@@ -28,12 +28,16 @@ class OnNodes(Command[None]):
     def with_nodes(self, spell: Callable[[str], str]) -> Self:
         return replace(self, names=tuple(map(spell, self.names)))
 
-    def _set(self, target: Target, author: Author, verb: Callable[[Target, str, str], str], lifetime: str) -> None:
+    def _set(
+        self, target: Target, author: Author, verb: Callable[[Target, str, str], str], attribute: str, lifetime: str
+    ) -> None:
         """Set an attribute: in the status section if it ends with the node's restart, else in the configuration."""
         if lifetime == "reboot":
             for name in self.names:
                 verb(target, name, lifetime)
         else:
+            for name in self.names:
+                nodes.unset_contrary(target, nodes.name_of(target, name), attribute)
             at_once(target, author, lambda copy: [verb(copy, name, lifetime) for name in self.names])
 
     def _end(self, target: Target, author: Author, verb: Callable[[Target, str], str], attribute: str) -> None:
@@ -58,7 +62,7 @@ class Standby(OnNodes):
         return Departure.STANDBY
 
     def run(self, target: Target, author: Author) -> None:
-        self._set(target, author, nodes.standby, self.lifetime)
+        self._set(target, author, nodes.standby, "standby", self.lifetime)
 
 
 @dataclass(frozen=True)
@@ -83,7 +87,7 @@ class Maintain(OnNodes):
     lifetime: str = "forever"
 
     def run(self, target: Target, author: Author) -> None:
-        self._set(target, author, nodes.maintain, self.lifetime)
+        self._set(target, author, nodes.maintain, "maintenance", self.lifetime)
 
 
 @dataclass(frozen=True)

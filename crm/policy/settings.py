@@ -154,6 +154,11 @@ class Settings:
         return next(found, None)
 
 
+def is_planned(pair: _Element) -> bool:
+    """Return whether a pair is under a rule about the time that does not hold now, but later."""
+    return Settings(pair.getroottree().getroot()).validity(pair.find("../rule")) is Validity.LATER
+
+
 def _same(one: str, other: str) -> bool:
     return one == other or (parse_boolean(one) is not None and parse_boolean(one) == parse_boolean(other))
 

@@ -168,12 +168,13 @@ def put(target: Target, place: Place, value: str) -> None:
         command = f"crm --force configure property {place.name}={value}"
         refuse_harm(target, lambda copy: put(copy, place, value), command)
     place = _found(target, place)
-    if found := place.selection().to_change(target, place.name):
-        text = element("nvpair", {**found[0], "value": counted(value)})
+    found = place.selection().to_change(target, place.name)
+    if not place.selection().lasting(target, found):
+        _create(target, place, counted(value))
+    for pair in found:
+        text = element("nvpair", {**pair, "value": counted(value)})
         scope = "status" if place.scope == "tickets" else place.scope
         target.call("cib.apply", operation="modify", xml=text, scope=scope, client=CLIENT)
-    else:
-        _create(target, place, counted(value))
 
 
 def _create(target: Target, place: Place, value: str) -> None:
@@ -200,8 +201,8 @@ def _create(target: Target, place: Place, value: str) -> None:
     target.call("cib.apply", operation="modify", xml=text, scope=scope, allow_create=True, client=CLIENT)
 
 
-def delete(target: Target, place: Place) -> list[dict[str, str]]:
-    """Delete the values at a place.
+def delete(target: Target, place: Place, *, keep_planned: bool = False) -> list[dict[str, str]]:
+    """Delete the values at a place. `keep_planned`: not those of a maintenance or standby that a rule begins later.
 
     Return them with their `name`, and with their `id` if they were in the configuration.
 
@@ -212,7 +213,8 @@ def delete(target: Target, place: Place) -> list[dict[str, str]]:
         target.call("attribute.update", node=place.node, name=place.name, lifetime="reboot")
         return [{"name": name} for name, _ in there]
     place = _found(target, place)
-    found = place.selection().stored(target)
+    kept = place.selection().planned(target) if keep_planned else []
+    found = [pair for pair in place.selection().stored(target) if pair not in kept]
     for pair in found:
         try:
             path = f"{place.holder()}/{place.set_tag}/nvpair[@id={quoted(pair.get('id', ''))}]"

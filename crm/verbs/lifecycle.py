@@ -26,6 +26,7 @@ from crm.cib import nvpairs, xml
 from crm.cib.dates import show_utc
 from crm.cib.settings import Reader
 from crm.policy.reasons.facts import BAN
+from crm.policy.settings import is_planned
 from crm.verbs import hands_off, resources, values
 from crm.verbs.nodes import spelled_in
 from crm.verbs.problems import NOT_SO, UNSAFE, VerbError, bad_request, no_resource
@@ -174,7 +175,12 @@ def is_promotable(found: _Element) -> bool:
 
 
 def _pairs(owner: _Element, name: str) -> list[_Element]:
-    return nvpairs.pairs(owner, nvpairs.META, name)
+    """Return the pairs of a meta-attribute that a command for now may change."""
+    return [pair for pair in nvpairs.pairs(owner, nvpairs.META, name) if pair not in _planned(owner, name)]
+
+
+def _planned(owner: _Element, name: str) -> list[_Element]:
+    return list(filter(is_planned, nvpairs.pairs(owner, nvpairs.META, name))) if name in _CONTRARY else []
 
 
 def _of_template(cib: _Element, member: _Element, name: str) -> list[_Element]:
@@ -187,7 +193,7 @@ def _put(cib: _Element, owner: _Element, name: str, value: str | None) -> None:
     if value is None:
         nvpairs.take(_pairs(owner, name))
     else:
-        nvpairs.put(cib, owner, nvpairs.META, name, value)
+        nvpairs.put(cib, owner, nvpairs.META, name, value, _planned(owner, name))
 
 
 # --- failures, waiting ------------------------------------------------------------------------------------------------

@@ -12,6 +12,7 @@ from crm.cib.lenient import truthy
 from crm.cib.nvpairs import META
 from crm.cib.settings import Reader
 from crm.cib.windows import Scope
+from crm.policy.settings import is_planned
 from crm.verbs import attributes, lifecycle, nodes
 from crm.verbs.problems import NOT_SO, VerbError, bad_request
 from crm.verbs.resources import state_of
@@ -41,20 +42,36 @@ def kind_of(cib: _Element, name: str) -> str:
 def on(target: Target, name: str | None = None, until: str = "") -> None:
     """Start maintenance: nothing is started, stopped or monitored. Running resources continue.
 
-    `until`: when maintenance ends by itself, a date as `moves.end_of` returns it.
+    `until`: when maintenance ends by itself, a date as `moves.end_of` returns it. Raise VerbError (not-so) if
+    another value overrides the maintenance.
     """
     if until:
         if until <= (now := show_utc(int(time.time()))):
             raise bad_request(f"maintenance would end at once: {until} is past, it is {now}")
         edit(target, lambda cib: _open(cib, name, until))
-        return
-    # The new value ends a window in the same step, so the cluster does not act in between.
-    if name is None:
+    elif name is None:
+        # The new value ends a window in the same step, so the cluster does not act in between.
         attributes.put(target, attributes.option(OPTION), "true")
     elif kind_of(read(target), name) == "node":
         nodes.maintain(target, name)
     else:
         edit(target, lambda cib: lifecycle.set_one(cib, name, "maintenance", "true"))
+    _check_in_effect(read(target), name)
+
+
+def _check_in_effect(cib: _Element, name: str | None) -> None:
+    """Raise VerbError (not-so) if another value overrides a maintenance. A person would work on a managed service."""
+    reader, (owner, scope) = Reader(cib), _owner(cib, name)
+    if scope is Scope.CLUSTER:
+        found = [reader.option(OPTION)]
+    elif scope is Scope.NODE:
+        found = [reader.attribute(owner.get("uname", ""), "maintenance")]
+    else:
+        found = [reader.meta(each, "maintenance") for each in (owner, *owner.iter("primitive"))]
+    for setting in found:
+        if not setting.is_true and (pair := setting.pair) is not None:
+            text = f"{name or 'the cluster'} would not be in maintenance: the value {pair.get('id')} takes precedence"
+            raise VerbError(NOT_SO, f"{text}. Change or delete that value", subject="maintenance")
 
 
 def off(target: Target, name: str | None = None) -> None:
@@ -70,7 +87,7 @@ def off(target: Target, name: str | None = None) -> None:
         also = " of its own: the whole cluster is, so end that first" if whole else ""
         raise VerbError(NOT_SO, f"{name or 'the cluster'} is not in maintenance{also}", subject="maintenance")
     if name is None:
-        attributes.delete(target, attributes.option(OPTION))
+        attributes.delete(target, attributes.option(OPTION), keep_planned=True)
     elif kind_of(read(target), name) == "node":
         nodes.unset(target, name, "maintenance")
     else:
@@ -97,7 +114,7 @@ def _open(cib: _Element, name: str | None, until: str) -> None:
         lifecycle.set_one(cib, name, "maintenance", "true")
         lifecycle.set_one(cib, name, "maintenance", None)
     said = OPTION if scope is Scope.CLUSTER else "maintenance"
-    for pair in [pair for pair in owner.iterfind("*/nvpair") if pair.get("name") == said]:
+    for pair in [pair for pair in owner.iterfind("*/nvpair") if pair.get("name") == said and not is_planned(pair)]:
         holder = pair.getparent()
         if holder is not None:
             holder.remove(pair)

@@ -94,7 +94,9 @@ def maintain(target: Target, node: str | None = None, lifetime: str = "forever")
 def ready(target: Target, node: str | None = None) -> str:
     """End the maintenance of a node. Return its name. The attribute stays with the value off, as with crmsh."""
     known = unset(target, node, "maintenance")
-    attributes.put(target, attributes.permanent(known, "maintenance"), "off")
+    place = attributes.permanent(known, "maintenance")
+    if not place.selection().planned(target):  # The value could override a planned maintenance.
+        attributes.put(target, place, "off")
     return known
 
 
@@ -103,16 +105,22 @@ def _set(target: Target, node: str | None, name: str, value: str, lifetime: str)
         raise bad_request(f"{lifetime!r} is no lifetime of an attribute; expected {' or '.join(LIFETIMES)}")
     known = name_of(target, node)
     place = attributes.permanent if lifetime == "forever" else attributes.transient
-    if lifetime == "forever" and not truthy(attributes.get(target, attributes.transient(known, name)) or value):
-        attributes.delete(target, attributes.transient(known, name))  # It would take precedence.
+    if lifetime == "forever":
+        unset_contrary(target, known, name)
     attributes.put(target, place(known, name), value)
     return known
+
+
+def unset_contrary(target: Target, node: str, name: str) -> None:
+    """Remove a false attribute that ends with the node's restart. It takes precedence over a permanent one."""
+    if not truthy(attributes.get(target, attributes.transient(node, name)) or "true"):
+        attributes.delete(target, attributes.transient(node, name))
 
 
 def unset(target: Target, node: str | None, name: str) -> str:
     """Remove a permanent attribute of a node, and the one that ends with its restart. Return the node's name."""
     known = name_of(target, node)
-    attributes.delete(target, attributes.permanent(known, name))
+    attributes.delete(target, attributes.permanent(known, name), keep_planned=True)
     unset_until_restart(target, known, name)
     return known
 

@@ -3,6 +3,9 @@
 Theory of operation. A value whose rule has ended no longer counts. Of several values, the one in effect comes first. A
 new value never goes into a maintenance window. Agents call this in monitors, so lxml is loaded only if there is a rule,
 or a setting has several values.
+
+People rely on the `SWITCHES` before they touch a service. Such a value under a rule that holds later is planned work. A
+command for now neither reads nor changes it, and its own value does not end with a rule.
 """
 
 from __future__ import annotations
@@ -13,7 +16,11 @@ from crm.verbs.xmltext import elements, quoted
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from typing import Final
+
     from crm.verbs.target import Target
+
+SWITCHES: Final = frozenset(("maintenance-mode", "maintenance", "is-managed", "standby"))
 
 
 def names_of(name: str, set_tag: str) -> tuple[str, ...]:
@@ -31,6 +38,7 @@ class Pairs:
     def __init__(self, owner: str, set_tag: str, name: str = "", set_id: str = "", pair_id: str = "") -> None:
         self._name, self._tag = name, set_tag
         self._chosen = bool(set_id or pair_id)
+        self._is_switch = name in SWITCHES and not self._chosen
         self._sets = f"{owner}/{set_tag}" + (f"[@id={quoted(set_id)}]" if set_id else "")
         names = " or ".join(f"@name={quoted(each)}" for each in names_of(name, set_tag))
         self._pairs = "nvpair" + (f"[{names}]" if name else "") + (f"[@id={quoted(pair_id)}]" if pair_id else "")
@@ -40,19 +48,39 @@ class Pairs:
         """Return the attributes of all pairs, whether they count or not."""
         return elements(query(target, xpath=self.path), "nvpair")
 
+    def planned(self, target: Target) -> list[dict[str, str]]:
+        """Return the pairs of a switch whose rule holds later."""
+        ruled = {pair.get("id"): pair for pair in self._ruled(target)} if self._is_switch else {}
+        if not ruled:
+            return []
+        from crm.policy.settings import is_planned
+        from crm.verbs.target import read
+
+        pairs = (pair for pair in read(target).iter("nvpair") if pair.get("id") in ruled)
+        return [ruled[pair.get("id")] for pair in pairs if is_planned(pair)]
+
+    def _ruled(self, target: Target) -> list[dict[str, str]]:
+        return elements(query(target, xpath=f"{self._sets}[rule]/{self._pairs}"), "nvpair")
+
+    def lasting(self, target: Target, found: list[dict[str, str]]) -> list[dict[str, str]]:
+        """Return those of the pairs that can hold a command's value for good."""
+        ruled = self._ruled(target) if found and self._is_switch else []
+        return [pair for pair in found if pair not in ruled]
+
     def current(self, target: Target, *, windows: bool = True) -> list[dict[str, str]]:
         """Return the pairs that count, the one in effect first. A pair that was chosen by an id always counts."""
         found = self.stored(target)
         if not found or self._chosen:
             return found
         settings = {names_of(pair.get("name", ""), self._tag) for pair in found}
-        if len(settings) == len(found) and query(target, xpath=f"{self._sets}[rule]/{self._pairs}") is None:
+        if len(settings) == len(found) and not self._ruled(target):
             return found
         from crm.cib.windows import is_window
         from crm.policy.settings import Settings
         from crm.verbs.target import read
 
-        cib, by_id = read(target), {pair.get("id"): pair for pair in found}
+        planned = self.planned(target)
+        cib, by_id = read(target), {pair.get("id"): pair for pair in found if pair not in planned}
         pairs = (pair for pair in cib.iter("nvpair") if pair.get("id") in by_id)
         wanted = (pair for pair in pairs if windows or not any(map(is_window, pair.iterancestors())))
         return [by_id[pair.get("id")] for pair in Settings(cib).ranked(wanted)]
@@ -66,13 +94,13 @@ class Pairs:
         return list(found.values())
 
     def to_change(self, target: Target, what: str, *, everywhere: bool = False) -> list[dict[str, str]]:
-        """Return the pairs that get a new value; none if a pair must be created.
+        """Return the pairs that get a new value; a pair must be created unless one is `lasting`.
 
         Raise VerbError (several) if there are several, unless `everywhere`. `what`: the setting, for that message.
         """
         found = self.current(target, windows=False)
         found = [pair for pair in found if pair.get("name") == self._name] or found
-        if len(found) > 1 and not everywhere:
+        if len(found) > 1 and not everywhere and len(self.lasting(target, found)) > 1:
             ids = ", ".join(sorted(pair.get("id", "") for pair in found))
             text = f"{what} is set {len(found)} times ({ids}): choose one by its id or its set's"
             raise VerbError(SEVERAL, text, subject="attribute")

@@ -138,12 +138,12 @@ def put_all(
     """
     own, name = find(target, wanted.owner), wanted.name
     sharing, members = _concerned(target, own, name, in_members) if kind == "meta" and not exactly else ([own], [])
+    chosen = {owner: Pairs(owner.path(), SETS[kind], name, wanted.set_id, wanted.id) for owner in (*members, *sharing)}
     found = {
-        owner: Pairs(owner.path(), SETS[kind], name, wanted.set_id, wanted.id).to_change(
-            target, f"{name} of {owner.id}", everywhere=everywhere
-        )
-        for owner in (*members, *sharing)
+        owner: pairs.to_change(target, f"{name} of {owner.id}", everywhere=everywhere)
+        for owner, pairs in chosen.items()
     }
+    lasting = {owner: chosen[owner].lasting(target, pairs) for owner, pairs in found.items()}
     texts = [
         element("nvpair", {"id": pair.get("id", ""), "value": counted(wanted.value)})
         for pairs in found.values()
@@ -157,11 +157,11 @@ def put_all(
             **(steps[0] if len(steps) == 1 else {"operation": "transaction", "steps": steps}),
         )
     done = []
-    for owner, pairs in found.items():
+    for owner, pairs in lasting.items():
         made = wanted._replace(owner=owner.id, instead_of="" if owner.id == own.id else own.id)
         if pairs:
             done.append(made._replace(id=pairs[0].get("id", ""), set_id=""))
-        elif owner is sharing[-1] and (not any(found[each] for each in sharing) or _is_for_clones(name)):
+        elif owner is sharing[-1] and (not any(lasting[each] for each in sharing) or _is_for_clones(name)):
             done.append(_create(target, owner, made, SETS[kind]))
     return done
 
