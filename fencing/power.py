@@ -22,7 +22,7 @@ _CONTROLLERS: Final = (
 )
 _POWER_STRIPS: Final = (
     *("apc", "apc_snmp", "cdu", "cyberpower_ssh", "eaton_snmp", "eaton_ssh", "emerson", "eps", "epsr2", "ipdu"),
-    *("lindypdu", "netio", "powerman", "raritan", "raritan_px3", "tripplite_snmp", "wti"),
+    *("lindypdu", "netio", "powerman", "raritan", "raritan_px3", "tripplite_snmp", "vigil_plug", "wti"),
 )
 _HOSTS: Final = (
     *("aliyun", "aws", "azure_arm", "docker", "ecloud", "gce", "ibm_powervs", "ibm_vpc", "ibmz", "kubevirt", "ldom"),

@@ -96,17 +96,8 @@ class Daemon:
         self._network.on_outlived = self._on_outlived
         self._disk = DiskThread("state", realtime=True)
         self._keys = KeyKeeper(config, self._network, self._disk)
-        me = config.node(config.node_id)
-        welcome = {
-            "node_id": me.node_id,
-            "name": me.name,
-            "cluster": config.cluster,
-            "vouch_interval_ms": config.timers.vouch_ms,
-            "weighs": config.quorum.tie_breaker.prefer == Prefer.RESOURCES,
-            "has_watchdog": bool(config.watchdog.device),
-            "looks": config.quorum.tie_breaker.kind is not TieBreakerType.PING,
-        }
-        self._local = LocalServer(config.socket_path, welcome, self._handle, self._answer, log.warning)
+        self._welcome = _welcome(config)
+        self._local = LocalServer(config.socket_path, self._welcome, self._handle, self._answer, log.warning)
         self._tie_breaker = kinds.make(config, self._node.me, self._node.surroundings, self._on_evicted)
         pings = config.quorum.tie_breaker.kind is TieBreakerType.PING  # then its targets are the witnesses
         self._probe = None if pings else WitnessProbe(config, lambda word: self._handle(LookedAround(word)))
@@ -391,6 +382,8 @@ class Daemon:
                 return self._keys.rotate()
             case "settings.step":
                 return self._timing.take_step(self._config, str(parameters.get("step", "")))
+            case "equipment.step":
+                return self._equip(str(parameters.get("step", "")))
             case "nodes.check":
                 reload.read_nodes(self._config, reload.NEXT)
                 return {}
@@ -464,6 +457,47 @@ class Daemon:
         self._handle(Relisted(config))
         self._greetings.use(config)
 
+    def _equip(self, step: str) -> dict[str, Any]:
+        """Take one step towards another tie-breaker or watchdog. Raise ValueError if this is not possible."""
+        if self._node.view is None or len(self._node.view.group) < len(self._config.nodes):
+            raise ValueError("all nodes must be online for this change")
+        try:
+            wanted = reload.read_equipment(self._config)
+            if step == "announce":
+                self._timing.patience_ms = presumed_ms(wanted)
+            elif step == "use":
+                self._use_equipment(wanted)
+        except SetupError as error:
+            raise ValueError(str(error)) from None
+        return self._welcome
+
+    def _use_equipment(self, config: MessagingConfig) -> None:
+        """Use another tie-breaker or watchdog. All that can fail comes before the first change."""
+        other_rule = config.quorum.tie_breaker != self._config.quorum.tie_breaker
+        fresh = kinds.make(config, self._node.me, self._node.surroundings, self._on_evicted) if other_rule else None
+        if self._watchdog is not None:
+            self._watchdog.use(config)
+        elif config.watchdog.device:
+            watchdog = Watchdog(config, self._health, self._node.announce_watchdog)
+            watchdog.open()
+            self._watchdog = watchdog
+        if other_rule:
+            if self._tie_breaker is not None:
+                self._tie_breaker.close()
+            self._tie_breaker = fresh
+        self._config, self._timing.patience_ms = config, 0
+        self._welcome |= _welcome(config)
+        self._handle(Relisted(config))
+        self._greetings.use(config)
+        if fresh is not None:
+            fresh.start(self._on_evidence)
+        if other_rule and self._probe is None:
+            self._probe = WitnessProbe(config, lambda word: self._handle(LookedAround(word)))
+            self._probe.start()
+        if self._feeding is not None:
+            self._feeding.cancel()
+        self._feed()
+
     def _change_quorum(self, parameters: dict[str, Any]) -> dict[str, Any]:
         """Handle an operator's request to change the quorum. Later, `query("quorum")` shows whether the members agree.
 
@@ -488,3 +522,16 @@ class Daemon:
             case other:
                 raise ValueError(f"unknown change of quorum {other!r}")
         return {}
+
+
+def _welcome(config: MessagingConfig) -> dict[str, Any]:
+    """Return what a client learns when it connects."""
+    return {
+        "node_id": config.node_id,
+        "name": config.node(config.node_id).name,
+        "cluster": config.cluster,
+        "vouch_interval_ms": config.timers.vouch_ms,
+        "weighs": config.quorum.tie_breaker.prefer == Prefer.RESOURCES,
+        "has_watchdog": bool(config.watchdog.device),
+        "looks": config.quorum.tie_breaker.kind is not TieBreakerType.PING,
+    }

@@ -480,12 +480,18 @@ class Node:
         if config.timers != self._timers:
             self._retime(config, now_ms)
         before = self.names
+        other_rule = config.quorum.tie_breaker.kind is not self.config.quorum.tie_breaker.kind
         self.config = config
         self.peers.relist(config)
         self.matrix.relist(config.votes)
         self.membership.relist(config)
         self.evidence.relist(config)
         self._network.relist(config)
+        if other_rule:
+            self.evidence.take(False, None)  # The evidence of a ping node would never end.
+            self.network_state.retime(config.timers.deadtime_ms, _look_limit_ms(config))
+            if self.view is not None:
+                self._watchdogs.installed(self.view, self.names)
         if self.names != before:
             listed = ", ".join(self.names.values())
             self._out.report(Level.WARNING, f"the nodes of the cluster are now {listed}")

@@ -84,3 +84,11 @@ class TimingChange:
         if step in ("undo", "end"):
             self._before, self.patience_ms = None, 0
         return {}
+
+
+def read_equipment(present: MessagingConfig) -> MessagingConfig:
+    """Return the prepared configuration with another tie-breaker or watchdog. Raise ValueError or SetupError."""
+    wanted = load_resolved(present.run_dir / NEXT)
+    wanted = replace(settings_change.final(present, wanted), watchdog=wanted.watchdog)
+    settings_change.check_equipment(present, wanted)
+    return wanted

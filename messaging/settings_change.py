@@ -17,6 +17,7 @@ from messaging.config import (
     WatchdogConfig,
     transitional,
 )
+from messaging.watchdog_core import presumed_ms
 
 _SECTIONS = {
     **dict.fromkeys(("state_dir", "run_dir", "log_file", "log_level"), "[paths]"),
@@ -47,6 +48,34 @@ def check(present: MessagingConfig, wanted: MessagingConfig) -> None:
             f"because they decide which side may go on. "
             "Stop all nodes, change the file on each, and start them: crm cluster stop --all"
         )
+
+
+def check_equipment(present: MessagingConfig, wanted: MessagingConfig) -> None:
+    """Raise ValueError unless a running node can change to this tie-breaker and this watchdog.
+
+    The members change one after the other. That is safe if the old rule lets both halves of a split go on, because
+    nobody relies on the watchdog of such a node. It is also safe if the old rule lets neither go on. But two rules that
+    each choose one half may choose different ones.
+    """
+    before, after = present.quorum, wanted.quorum
+    quorum = replace(
+        after, tie_breaker=before.tie_breaker, two_node=before.two_node, automatic_two_node=before.automatic_two_node
+    )
+    same = before.tie_breaker == after.tie_breaker
+    if changed := changed_sections(
+        present, replace(wanted, quorum=after if same else quorum, watchdog=present.watchdog)
+    ):
+        raise ValueError(
+            f"{' and '.join(changed)} of vigil.toml is not in force yet: restart this node's daemons first"
+        )
+    if not same and before.tie_breaker.kind in _EXCLUSIVE:
+        raise ValueError("an arbiter or a quorum disk cannot be replaced while the cluster runs")
+    if not same and after.tie_breaker.kind is TieBreakerType.PING:
+        raise ValueError("ping nodes cannot be set while the cluster runs: restart this node's daemons first")
+    if present.watchdog.device not in ("", wanted.watchdog.device):
+        raise ValueError(f"the watchdog {present.watchdog.device} cannot be replaced while the node runs")
+    if presumed_ms(present) and not presumed_ms(wanted):
+        raise ValueError("the other nodes could no longer rely on this node's watchdog")
 
 
 def changed_sections(present: MessagingConfig, wanted: MessagingConfig) -> list[str]:

@@ -109,6 +109,14 @@ class Device:
                 raise SetupError(f"watchdog {path} only raises an alarm and resets no machine: use another device")
             self.outlives_us = bool(options & MAGIC_CLOSE) or not self.stops
 
+    def retime(self, timeout_ms: int) -> None:
+        """Change the timeout while the device counts. If the driver refuses, close it and raise SetupError."""
+        if self._pipe:
+            self.timeout_ms = timeout_ms
+        else:
+            self._set_timeout(timeout_ms)
+            self._take_off_pretimeout()
+
     def _set_timeout(self, wanted_ms: int) -> None:
         """Set the timeout, in whole seconds. The device's real one must not be longer than the other nodes rely on."""
         seconds = array.array("i", [max(1, wanted_ms // 1000)])
@@ -213,6 +221,19 @@ class Watchdog:
         else:
             self._take_device()
 
+    def use(self, config: MessagingConfig) -> None:
+        """Use other settings for the same device. Raise SetupError, and keep the old ones, if that is impossible."""
+        if self._device is None or self._core.hungry or self._core.ordered:  # A new timeout would feed it.
+            raise SetupError("the watchdog of this node is not fed just now")
+        try:
+            self._device.retime(config.watchdog.timeout_ms)
+        except SetupError:
+            self._device = None
+            self._take_device()
+            raise
+        self._config, self._core = config, WatchdogCore(config.watchdog, self._core.committed)
+        self._adapt_to(self._device)
+
     @property
     def _settings(self) -> str:
         return f"{self._config.watchdog.device} {self._config.watchdog.timeout_ms}"
@@ -227,6 +248,10 @@ class Watchdog:
         self._counting.unlink(missing_ok=True)  # A device that is refused is also stopped.
         device = self._device = Device(self._config.watchdog.device, self._config.watchdog.timeout_ms)
         self._inherited = False
+        self._adapt_to(device)
+        return device
+
+    def _adapt_to(self, device: Device) -> None:
         self._core.fit(device.timeout_ms)
         log.info("watchdog %s: %d ms", device.path, device.timeout_ms)
         if device.outlives_us:
@@ -237,7 +262,6 @@ class Watchdog:
                 device.path,
                 NOWAYOUT,
             )
-        return device
 
     def look(self, now_ms: int) -> None:
         """Feed the device if this node may continue. Call this every `interval_ms`."""
@@ -304,11 +328,16 @@ class Watchdog:
 
 def _never_stops(path: str) -> bool:
     """Return whether the driver was loaded with `nowayout`. If the kernel does not say, assume that it was not."""
+    return attribute(path, "nowayout") == "1"
+
+
+def attribute(path: str, which: str) -> str:
+    """Return what sysfs says about a device, without opening it. Empty if the kernel does not say."""
     name = Path(path).resolve().name
     try:
-        return (CLASS / ("watchdog0" if name == "watchdog" else name) / "nowayout").read_text().strip() == "1"
+        return (CLASS / ("watchdog0" if name == "watchdog" else name) / which).read_text().strip()
     except OSError:
-        return False
+        return ""
 
 
 def _text(path: Path) -> str:

@@ -50,6 +50,7 @@ _REMARKED: Final = frozenset(
             "keys.rotate",
             "node.confirm_fenced",
             *("fencing.release", "fencing.forget", "fencing.register", "fencing.deregister"),
+            *("fencing.equip", "fencing.trial"),
             *("secret.put", "secret.sync"),
         ),
     )

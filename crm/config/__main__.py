@@ -4,8 +4,9 @@
     python -m crm.config resolve FILE --output OUT
     python -m crm.config edit FILE --output OUT CHANGE...
     python -m crm.config adopt FILE --output OUT GIVEN
+    python -m crm.config table FILE --output OUT TABLE JSON
 
-`edit` and `adopt` keep everything else in the file as it is written.
+`edit`, `adopt` and `table` keep everything else in the file as it is written.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from crm.config import Config, ConfigError, load, loads
 from crm.config.adopt import adopt
 from crm.config.edit import edit, parse_change
 from crm.config.hosts import look_up
+from crm.config.tables import TIE_BREAKER, WATCHDOG, with_table
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -35,12 +37,15 @@ def main(arguments: Sequence[str] | None = None) -> int:
     resolve = commands.add_parser("resolve", help="write the resolved form that the daemons read")
     change = commands.add_parser("edit", help="add, remove or rename a node, keeping everything else as it is written")
     take = commands.add_parser("adopt", help="take the timers, links and addresses of another node's file")
-    for command in (check, resolve, change, take):
+    table = commands.add_parser("table", help="set the watchdog or the tie-breaker")
+    for command in (check, resolve, change, take, table):
         command.add_argument("file", type=Path)
-    for command in (resolve, change, take):
+    for command in (resolve, change, take, table):
         command.add_argument("--output", type=Path, required=True)
     change.add_argument("change", nargs="+", help="add NAME ID VOTES ADDRESS..., remove NAME, or rename OLD NEW")
     take.add_argument("given", type=Path, help="the other node's file")
+    table.add_argument("table", choices=(WATCHDOG, TIE_BREAKER))
+    table.add_argument("values", type=json.loads, help="its keys, as a JSON object")
     given = parser.parse_args(arguments)
     try:
         if given.command == "edit":
@@ -48,6 +53,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
         if given.command == "adopt":
             return _adopt(given.file, given.output, given.given)
         config = load(given.file)
+        if given.command == "table":
+            text = given.file.read_text(encoding="utf-8-sig")
+            _write(given.file, given.output, with_table(text, given.table, given.values, str(given.file)))
         if given.command == "resolve":
             given.output.parent.mkdir(parents=True, exist_ok=True)
             fresh = given.output.with_name(f".{given.output.name}.new")

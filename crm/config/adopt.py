@@ -30,10 +30,10 @@ def adopt(text: str, given: str, where: str = "vigil.toml") -> str:
         raise ConfigError(where, [Problem(0, "nodes", text)])
     if before.timers == wanted.timers and before.links == wanted.links and before.nodes == wanted.nodes:
         return text
-    own, lines = _blocks(text), text.splitlines()
+    own, lines = blocks(text), text.splitlines()
     first = min((start for start, _ in own), default=len(lines))
     others = given.splitlines()
-    copied = "\n\n".join("\n".join(others[start:end]).rstrip() for start, end in _blocks(given)).splitlines()
+    copied = "\n\n".join("\n".join(others[start:end]).rstrip() for start, end in blocks(given)).splitlines()
     kept = [line for number, line in enumerate(lines) if number >= first and not _inside(number, own)]
     while kept and not kept[0].strip():
         kept.pop(0)
@@ -46,8 +46,8 @@ def adopt(text: str, given: str, where: str = "vigil.toml") -> str:
     return changed
 
 
-def _blocks(text: str) -> list[tuple[int, int]]:
-    """Return the first line of each copied table, and the line after its last one. Lines count from 0.
+def blocks(text: str, tables: tuple[str, ...] = TABLES) -> list[tuple[int, int]]:
+    """Return the first line of each of the tables, and the line after its last one. Lines count from 0.
 
     Empty lines after a table belong to it. Comments above the next table belong to that one.
     """
@@ -55,7 +55,7 @@ def _blocks(text: str) -> list[tuple[int, int]]:
     starts = table_lines(text)
     found = []
     for place, (name, start) in enumerate(starts):
-        if name not in TABLES:
+        if name not in tables:
             continue
         end = starts[place + 1][1] if place + 1 < len(starts) else len(lines)
         while place + 1 < len(starts) and lines[end - 1].lstrip().startswith("#"):
@@ -64,8 +64,8 @@ def _blocks(text: str) -> list[tuple[int, int]]:
     return found
 
 
-def _inside(number: int, blocks: list[tuple[int, int]]) -> bool:
-    return any(start <= number < end for start, end in blocks)
+def _inside(number: int, spans: list[tuple[int, int]]) -> bool:
+    return any(start <= number < end for start, end in spans)
 
 
 def _compare(before: Config, wanted: Config, after: Config, where: str) -> None:

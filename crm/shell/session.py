@@ -49,7 +49,7 @@ READING: Final = frozenset(
         *("events.recent", "events.query", "metrics", "wait", "messaging.query", "maintenance.check", "secret.get"),
         "availability.record",
         "database.inspect",
-        *("fencing.devices", "fencing.monitor", "fencing.ask"),
+        *("fencing.devices", "fencing.monitor", "fencing.ask", "fencing.inspect", "fencing.probe"),
     }
 )
 """API methods that change nothing."""
@@ -118,7 +118,7 @@ class LiveSession:
     def call(self, method: str, /, **parameters: Any) -> Any:
         if self.read_only and method not in READING:
             raise only_reading()
-        if method in ("wait", "node.fence", "database.prepare"):
+        if method in ("wait", "node.fence", "fencing.equip", "fencing.trial", "database.prepare"):
             return self.call_patiently(method, **parameters)
         try:
             return self._client.call(method, **parameters)

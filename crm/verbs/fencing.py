@@ -95,7 +95,7 @@ def check(target: Target, *, trust_monitors: bool = False) -> Review:
     )
     if live:
         running = where_running(document)
-        duel, returns = _duel(target)
+        duel, returns = may_duel(target)
         facts = replace(
             facts,
             running={device.id: running.get(device.id, "") for device in configured_here.devices},
@@ -137,7 +137,7 @@ def duels(target: Target, document: _Element) -> list[str]:
         return []
     # Some devices have to be asked whom they fence, so any delay counts for both nodes.
     delayed = any(device.delay_max_ms or any(device.delay_base_ms.values()) for device in configuration.devices)
-    duel, returns = _duel(target)
+    duel, returns = may_duel(target)
     found = review(configuration, replace(configured(document), duel=duel, returns=returns)).findings
     return [each.text for each in found if each.code == "fences-back" or (each.code == "duel" and not delayed)]
 
@@ -194,7 +194,7 @@ def is_virtual_machine(processors: str = "/proc/cpuinfo") -> bool:
     return any(line.startswith("flags") and "hypervisor" in line.split() for line in lines)
 
 
-def _duel(target: Target) -> tuple[bool, bool]:
+def may_duel(target: Target) -> tuple[bool, bool]:
     """Return whether both halves of an even split may fence each other, and whether a node that starts alone
     may fence.
     """

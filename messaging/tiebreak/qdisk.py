@@ -282,6 +282,7 @@ class QuorumDisk:
         self._on_change = on_change
         if self._task is not None:
             return
+        self._thread = self._thread or DiskThread("quorum-disk", realtime=True)
         self._heuristics.start()
         self._task = asyncio.get_running_loop().create_task(self._run())
         self._task.add_done_callback(lambda task: None if task.cancelled() else task.result())

@@ -68,7 +68,12 @@ ALLOWED: dict[str, set[str]] = {
             "crm.verbs",
         ),
     },
+    "crm.fence_setup": {
+        *(*CLIENT, "crm.api", "crm.config", "crm.editing", "crm.verbs"),
+        *("agents", "fencing", "fencing.cluster", "fencing.poison", "messaging"),
+    },
     "crm.console": {
+        "crm.fence_setup",
         "messaging.log_limit",
         "crm.wizards",
         *CLIENT,
@@ -169,6 +174,7 @@ ALLOWED: dict[str, set[str]] = {
         *("agents", "agents.durations"),
     },
     "crm.shell": {
+        "crm.fence_setup",
         "crm.availability",
         "crm.wizards",
         *CLIENT,

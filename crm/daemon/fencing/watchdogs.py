@@ -76,6 +76,11 @@ class SelfFencing:
             self._relied_on = relied_on
             self._stored.on_view(self._host.view, relied_on=relied_on)
 
+    def on_equipped(self) -> None:
+        """Look at the watchdogs again, because the members have got new settings while they run."""
+        self._needless = False
+        self._stored.on_view(self._host.view, relied_on=bool(self._relied_on))
+
     async def ask(self, target: str, reason: str) -> tuple[int, str]:
         """Return the time until the target has reset itself, or 0 and the reason why the cluster cannot rely
         on that.

@@ -17,6 +17,8 @@ from crm.daemon.methods.cib import CibMethods
 from crm.daemon.methods.cluster import ClusterMethods
 from crm.daemon.methods.console import ConsoleMethods
 from crm.daemon.methods.databases import STEP, DatabaseMethods
+from crm.daemon.methods.equipping import EquippingMethods
+from crm.daemon.methods.fence_trials import TrialMethods
 from crm.daemon.methods.fencing import FencingMethods
 from crm.daemon.methods.gateway import GatewayMethods
 from crm.daemon.methods.measuring import MEASURE, MeasuringMethods
@@ -41,6 +43,7 @@ def register(node: Node) -> None:
     )
     fencing, secrets, console = FencingMethods(node), SecretMethods(node), ConsoleMethods(node)
     report, turn = ReportMethods(node), Turn()
+    equipping, trials = EquippingMethods(node, turn), TrialMethods(node)
     measuring = MeasuringMethods(node)
     databases = DatabaseMethods(node)
     table: dict[str, Callable[[Call], Any]] = {
@@ -67,6 +70,11 @@ def register(node: Node) -> None:
         "fencing.register": fencing.register,
         "fencing.deregister": fencing.deregister,
         "fencing.release": fencing.release,
+        "fencing.inspect": equipping.inspect,
+        "fencing.prepare": equipping.prepare,
+        "fencing.equip": equipping.equip,
+        "fencing.probe": trials.probe,
+        "fencing.trial": trials.trial,
         "resource.cleanup": resources.cleanup,
         "resource.refresh": resources.refresh,
         "resource.fail": resources.fail,

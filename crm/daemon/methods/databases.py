@@ -8,22 +8,17 @@ from __future__ import annotations
 
 import asyncio
 import ipaddress
-import json
 import secrets
-import sys
 from contextlib import AsyncExitStack
 from pathlib import Path
 from typing import Any, Final
 
-from agents.environment import base_environment
-from agents.paths import AgentPaths
 from agents.preparation.job import AGENTS
-from agents.process import run_process
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.api.server import Call
 from crm.cib.settings import Reader
-from crm.daemon.methods.base import NodeMethods
+from crm.daemon.methods.base import NodeMethods, run_step
 from crm.daemon.node import Node
 from crm.daemon.tasks import Tasks
 
@@ -112,13 +107,4 @@ class DatabaseMethods(NodeMethods):
         job = {**params, "node": self.node.settings.node_name}
         service, step = job.pop("service"), job.pop("step")
         self._need_unmanaged(service, job.get("folder", ""))
-        command = (sys.executable, "-P", "-m", "agents.preparation", service, step)
-        environment = base_environment(AgentPaths.from_environment())
-        try:
-            ended = await run_process(command, environment, LIMITS_S[step] * 1000, stdin=json.dumps(job).encode())
-        except OSError as error:
-            raise ApiError(errors.FAILED, f"cannot start the step {step}: {error.strerror}") from None
-        if ended.code != 0:
-            said = ended.stderr.decode(errors="replace").strip().rpartition("\n")[2]
-            raise ApiError(errors.FAILED, said or f"the step {step} did not end")
-        return dict(json.loads(ended.stdout))
+        return await run_step(("agents.preparation", service, step), job, LIMITS_S[step])

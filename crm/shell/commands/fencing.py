@@ -1,4 +1,4 @@
-"""Implement `crm fencing`: check and test fencing, and show what was fenced."""
+"""Implement `crm fencing`: set up, check and test fencing, and show what was fenced."""
 
 from __future__ import annotations
 
@@ -23,9 +23,53 @@ if TYPE_CHECKING:
     from crm.verbs.fencing import NodeReview, Review
     from crm.verbs.target import Target
 
-app = make_level("fencing", "Check and test fencing, and show its history.")
+app = make_level("fencing", "Set up, check and test fencing, and show its history.")
 
 COLOURS: Final = {"error": "bold red", "warning": "yellow", "ok": "green"}
+
+
+@app.command()
+def setup(
+    context: typer.Context,
+    way: Annotated[
+        str, typer.Argument(metavar="[WAY]", help="plug, watchdog, ipmi, redfish, libvirt, proxmox, vmware or disk.")
+    ] = "",
+    places: Annotated[
+        list[str] | None,
+        typer.Argument(metavar="[NODE=DEVICE]...", help="ADDRESS[:PORT][/OUTLET], HOST/GUEST, or a watchdog's path."),
+    ] = None,
+    user: Annotated[str, typer.Option("--user", help="The user on the devices.")] = "",
+    password: Annotated[str, typer.Option("--password", help="Its password. Other users can see it in ps.")] = "",
+    password_file: Annotated[str, typer.Option("--password-file", help="A file with the password.")] = "",
+    option: Annotated[list[str] | None, typer.Option("--option", help="NAME=VALUE: a parameter of the agent.")] = None,
+    arbiter: Annotated[str, typer.Option("--arbiter", help="HOST[:PORT] of the arbiter, as the third vote.")] = "",
+    certificate: Annotated[str, typer.Option("--certificate", help="The file that vigil-arbiter add made.")] = "",
+    disk: Annotated[str, typer.Option("--disk", help="An empty shared disk, for the third vote or for pills.")] = "",
+    timeout_s: Annotated[int, typer.Option("--timeout", help="Seconds after which a watchdog resets its node.")] = 0,
+    test: Annotated[
+        bool | None, typer.Option("--test/--no-test", help="Switch each other node off once. Default: ask.")
+    ] = None,
+) -> None:
+    """Find a way to fence these machines, configure it on all nodes, and test it.
+
+    Without WAY, it shows what can work here, and asks. For example:  crm fencing setup plug n1=10.0.0.11 n2=10.0.0.12
+    """
+    from crm.fence_setup import ways
+    from crm.shell import fencing_setup as dialog
+
+    shell = shell_of(context)
+    request = ways.Request(
+        way=ways.named(way) if way else dialog.choose(shell),
+        places=ways.pairs(places or (), "NODE=DEVICE"),
+        user=user,
+        password=password or dialog.text_of(password_file).rstrip("\n"),
+        options=ways.pairs(option or (), "NAME=VALUE"),
+        arbiter=arbiter,
+        certificate=dialog.text_of(certificate),
+        disk=disk,
+        timeout_s=timeout_s,
+    )
+    dialog.run(shell, dialog.completed(shell, request), test)
 
 
 @app.command()

@@ -1,0 +1,167 @@
+"""Plans the ways in which each node has a device of its own: a plug, a controller, or its place on a hypervisor."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Collection, Iterator, Mapping
+from typing import TYPE_CHECKING, Any, Final
+
+from crm.fence_setup.plan import HEAD_START_S, Plan, Statement, Trial, device
+from crm.fence_setup.survey import NOT_YET, Site
+from crm.fence_setup.ways import CONTROLLERS, PLUG, NotPossible, Request, Way
+from crm.verbs import secrets
+from fencing.cluster.configuration import FenceConfiguration
+from fencing.cluster.review import out_of_reach
+from fencing.core import STATUS_OFF
+from fencing.devices import Device
+from fencing.plug.agent import POWER_WAIT_S
+
+if TYPE_CHECKING:
+    from crm.verbs.target import Target
+
+WITNESSES: Final = 2
+"""Number of other nodes that ask each device."""
+OWN_PARAMETERS: Final = ("ip", "ipport", "plug", "port", "outlet", "mac", "action", "pcmk_host_list", "pcmk_host_map")
+"""Parameters that differ by node, so no option may set them."""
+Parameters = Mapping[str, str]
+
+
+def plan(
+    target: Target, site: Site, request: Request, present: FenceConfiguration, taken: Collection[str], *, retry: bool
+) -> Plan:
+    """Ask each device from the nodes that would use it.
+
+    `taken`: the ids of the configuration. `retry`: a device that has failed its last test gets another one.
+    """
+    way, problems = request.way, list(_of_request(site, request, present))
+    wanted: dict[str, dict[str, str]] = {}
+    for node, place in request.places.items():
+        try:
+            wanted[node] = _parameters(target, site, request, node, way.parameters(place), _own(present, way, node))
+        except ValueError as error:
+            problems.append(f"{node}: {error}")
+    warnings: list[str] = []
+    for node, parameters in () if problems else wanted.items():
+        try:
+            about = _ask(target, site, way, node, parameters)
+        except ValueError as error:
+            problems.append(f"{node}: {error}")
+            continue
+        parameters.update({"mac": about["mac"]} if about else {})
+        warnings += (f"the plug of {node} {doubt}" for doubt in about.get("doubts", ()))
+        if about.get("watts") == 0:
+            warnings.append(f"the plug of {node} measures 0 W, so {node} probably gets its power elsewhere")
+        if failed := _probe(target, way, node, parameters, "last-trial")["text"]:
+            advice = "" if retry else ". Correct the addresses or the cables. To test the same again, add --test"
+            (warnings if retry else problems).append(f"in the last test, {failed}{advice}")
+    others = {node: own.parameters for node in site.machines if (own := _own(present, way, node))}
+    if problems := [*problems, *_shared({**others, **wanted})]:
+        raise NotPossible(NOT_YET, problems)
+    statements = []
+    for node, parameters in wanted.items():
+        own = _own(present, way, node)
+        identity = own.id if own else _new_id(way, node, taken)
+        if own is None or _revealed(target, own) != parameters:
+            text = f"{'Change' if own else 'Add'} the device {identity}: {request.places[node]} switches {node} off."
+            statements.append(Statement(text, device(identity, way.agent, _keeping_secrets(target, own, parameters))))
+    if statements and (way is PLUG or way in CONTROLLERS):
+        warnings.append(
+            "a device that loses power together with its node cannot confirm the fencing. "
+            "The services then wait until you type:  crm node clearstate NODE"
+        )
+    trials = tuple(Trial(node, way.agent, parameters) for node, parameters in wanted.items())
+    usual = way is PLUG and all("power_wait" not in each for each in wanted.values())
+    return Plan((), trials, tuple(statements), tuple(warnings), POWER_WAIT_S if usual else None)
+
+
+def _of_request(site: Site, request: Request, present: FenceConfiguration) -> Iterator[str]:
+    lacking = out_of_reach(present) if request.places else site.machines
+    for node in site.machines:
+        if node in lacking and node not in request.places:
+            yield f"{node} has no device; expected {node}={request.way.place}"
+    for name in request.options:
+        if name in OWN_PARAMETERS or not re.fullmatch(r"[a-z][a-z0-9_]*", name):
+            yield (
+                f"{name!r} is no option; "
+                f"expected a parameter that all nodes share:  crm ra info stonith:{request.way.agent}"
+            )
+
+
+def _own(present: FenceConfiguration, way: Way, node: str) -> Device | None:
+    """Return the device of this kind that is for this node alone."""
+    return next(
+        (each for each in present.devices if each.agent.type == way.agent and each.hosts == {node.lower()}), None
+    )
+
+
+def _new_id(way: Way, node: str, taken: Collection[str]) -> str:
+    for identity in (f"fence-{node}", f"fence-{node}-{way.name}"):
+        if identity not in taken:
+            return identity
+    raise NotPossible(NOT_YET, [f"{identity} exists, and is no active device for {node}; rename or delete it"])
+
+
+def _parameters(
+    target: Target, site: Site, request: Request, node: str, place: Parameters, own: Device | None
+) -> dict[str, str]:
+    """Return all parameters of a node's device. Those of an earlier set-up, or of a person, stay unless given anew."""
+    kept = {
+        name: value for name, value in (_revealed(target, own) if own else {}).items() if name not in OWN_PARAMETERS
+    }
+    login = {name: value for name, value in (("username", request.user), ("password", request.password)) if value}
+    first = site.duel and own is None and node == next(iter(site.machines))
+    delay = {"pcmk_delay_base": f"{HEAD_START_S}s"} if first else {}
+    return {**place, **kept, **login, **delay, **request.options, "pcmk_host_list": node}
+
+
+def _revealed(target: Target, own: Device) -> dict[str, str]:
+    pairs = own.parameters.items()
+    return {name: secrets.value_of(target, own.id, name) if value == secrets.MARK else value for name, value in pairs}
+
+
+def _keeping_secrets(target: Target, own: Device | None, parameters: Parameters) -> Parameters:
+    """Return the parameters for the CIB. A value that a person keeps outside of it stays there."""
+    if own is None:
+        return parameters
+    hidden = [name for name, value in own.parameters.items() if value == secrets.MARK and name in parameters]
+    for name in hidden:
+        if secrets.value_of(target, own.id, name) != parameters[name]:
+            raise NotPossible(
+                NOT_YET, [f"{name} is a secret; change it first:  crm resource secret {own.id} set {name} VALUE"]
+            )
+    return {**parameters, **dict.fromkeys(hidden, secrets.MARK)}
+
+
+def _probe(target: Target, way: Way, on: str, parameters: Parameters, action: str) -> dict[str, Any]:
+    return dict(target.call("fencing.probe", node=on, agent=way.agent, parameters=parameters, action=action))
+
+
+def _ask(target: Target, site: Site, way: Way, node: str, parameters: Parameters) -> dict[str, Any]:
+    """Return what a plug says about itself; nothing for other devices. Raise ValueError if it cannot fence the node."""
+    witnesses = sorted(site.machines.keys() - {node}, key=lambda name: (name != site.here, name))[:WITNESSES]
+    for on in witnesses:
+        answer = _probe(target, way, on, parameters, "describe" if way is PLUG else "monitor")
+        if not answer["ok"]:
+            hint = ". To accept any certificate, add the option ssl_insecure=1" if "SSL" in answer["text"] else ""
+            raise ValueError(f"asked from {on}, {answer['text']}{hint}")
+    state = _probe(target, way, witnesses[0], parameters, "status")
+    if state["rc"] == STATUS_OFF:
+        raise ValueError(f"its device is off although {node} runs, so it belongs to another machine")
+    if not state["ok"]:
+        raise ValueError(f"{parameters['ip']} does not know the state of {parameters.get('plug', 'its machine')}")
+    return json.loads(answer["output"]) if way is PLUG else {}
+
+
+def _shared(devices: Mapping[str, Parameters]) -> Iterator[str]:
+    """Yield a problem for nodes that have the same device. A plug is recognised also under two names."""
+    nodes: dict[tuple[object, ...], list[str]] = {}
+    for node, each in devices.items():
+        box = each.get("mac") or (each.get("ip", node), each.get("ipport"))
+        nodes.setdefault((box, each.get("plug"), each.get("outlet", "1")), []).append(node)
+    for names in nodes.values():
+        if len(names) > 1:
+            yield (
+                f"{' and '.join(names)} have the same device, which cannot switch one of them alone; "
+                "expected one for each node"
+            )

@@ -1,0 +1,126 @@
+"""Ask and print for `crm fencing setup`. `crm.fence_setup` decides."""
+
+from __future__ import annotations
+
+import getpass
+import sys
+from dataclasses import replace
+from pathlib import Path
+from typing import Final
+
+from crm.commands.costs import Cost, Kind, sentences
+from crm.fence_setup import planning, survey, watchdogs, ways, work
+from crm.fence_setup.plan import Plan
+from crm.fence_setup.survey import Site
+from crm.fence_setup.ways import Request, Way
+from crm.shell.session import ShellError
+from crm.shell.shell import Shell
+
+COLOURS: Final = {"warning": "yellow", "ok": "green"}
+UNCHANGED: Final = "nothing was changed"
+
+
+def can_ask(shell: Shell) -> bool:
+    return sys.stdin.isatty() and not shell.force
+
+
+def choose(shell: Shell) -> Way:
+    """Print the ways, and return the one that a person chooses. Raise ShellError if nobody can be asked."""
+    site = survey.look(shell.live)
+    offers = site.offers()
+    usable = [each.way for each in offers if not each.obstacles]
+    shell.say(f"Ways to fence {', '.join(site.machines)}:")
+    for number, offer in enumerate(offers, 1):
+        shell.say(f"  {'-' if offer.obstacles else number}  {offer.way.name:<9} {offer.way.title}")
+        lines = [f"not possible on {each}" for each in offer.obstacles]
+        for line in lines or [offer.remark, *(() if can_ask(shell) else (_usage(site, offer.way),))]:
+            shell.say(f"{'':15}{line}")
+    if not can_ask(shell):
+        raise ShellError(f"{UNCHANGED}: name one of these ways, or run the command at a terminal")
+    known = {word: way for number, way in enumerate(usable, 1) for word in (str(number), way.name)}
+    while (answer := _typed("Which way?").lower()) not in known:
+        shell.warn(f"expected a number from 1 to {len(usable)}, or the name beside it")
+    return known[answer]
+
+
+def _usage(site: Site, way: Way) -> str:
+    words = [f"{name}={way.place}" for name in site.machines if way.has_devices]
+    if way is ways.DISK:
+        words.append("--disk DEVICE")
+    elif way is ways.WATCHDOG:
+        words += [] if site.has_third_vote else ["--arbiter HOST --certificate FILE   (or --disk DEVICE)"]
+    elif way is not ways.PLUG:
+        words.append("--user USER --password-file FILE")
+    return " ".join(("crm fencing setup", way.name, *words))
+
+
+def completed(shell: Shell, request: Request) -> Request:
+    """Return the request with a person's answers for what it lacks."""
+    way = request.way
+    if not can_ask(shell) or (request.places if way.has_devices else request.arbiter or request.disk):
+        return request
+    site = survey.look(shell.live, request.places)
+    if site.obstacles(way) or (way is ways.WATCHDOG and site.has_third_vote):
+        return request
+    if way.has_devices:
+        places = {name: _typed(f"The device that switches {name} ({way.place}):") for name in site.machines}
+        user = request.user or ("" if way is ways.PLUG else _typed("User:"))
+        password = request.password or _typed("Password (Enter for none):", secret=True)
+        return replace(request, places={name: at for name, at in places.items() if at}, user=user, password=password)
+    if way is ways.DISK:
+        return replace(request, disk=_typed("The shared disk (/dev/disk/by-id/...):"))
+    vote = _typed("The third vote: the address of a third machine, or the path of an empty shared disk:")
+    if vote.startswith("/") or not vote:
+        return replace(request, disk=vote)
+    shell.say("\n    ".join((f"On {vote}, install Vigil and type:", *watchdogs.arbiter_commands(site.cluster, vote))))
+    certificate = request.certificate or text_of(_typed("Copy the file that it names to this machine. Its path here:"))
+    return replace(request, arbiter=vote, certificate=certificate)
+
+
+def _typed(question: str, *, secret: bool = False) -> str:
+    try:
+        return getpass.getpass(f"{question} ") if secret else input(f"{question} ").strip()
+    except EOFError:
+        raise ShellError(UNCHANGED) from None
+
+
+def text_of(path: str) -> str:
+    """Return the text of a file; "" without a path."""
+    try:
+        return Path(path).expanduser().read_text(encoding="utf-8-sig", errors="replace") if path else ""
+    except OSError as error:
+        raise ShellError(f"cannot read {path}: {error.strerror}") from None
+
+
+def run(shell: Shell, request: Request, test: bool | None) -> None:
+    """Show the plan, ask, and carry it out. `test`: None if the command line does not say."""
+
+    def tell(line: str) -> None:
+        shell.say(line, COLOURS)
+        sys.stdout.flush()  # The next step may switch this machine off.
+
+    plan = planning.plan(shell.live, request, retry=bool(test))
+    tell("\n  ".join(("The set-up will:", *plan.changes)) if plan.changes else "unchanged: fencing is set up like this")
+    for text in plan.warnings:
+        tell(f"warning: {text}")
+    testing = bool(plan.trials and (plan.changes if test is None else test))
+    costs = work.costs(shell.live, plan) if testing else ()
+    if testing:
+        tell(f"{work.warning(shell.live, plan)} {sentences(costs)}".strip())
+    if shell.preview:
+        return
+    if testing and (test is None or costs):
+        testing = _agrees_to_test(shell, plan, costs)
+    work.carry_out(shell.live, plan, tell, test=testing, accepted=costs)
+
+
+def _agrees_to_test(shell: Shell, plan: Plan, costs: tuple[Cost, ...]) -> bool:
+    if any(each.kind is Kind.DATA for each in costs):
+        raise ShellError(f"{UNCHANGED}: the test could lose data. Run the command on the primary, or add --no-test")
+    if not shell.force and not can_ask(shell):
+        raise ShellError(f"{UNCHANGED}: add {'--force' if costs else '--test'} to allow the test, or --no-test")
+    if shell.confirm("Set it up, and run the test?"):
+        return True
+    if plan.changes and shell.confirm("Set it up without the test?"):
+        return False
+    raise ShellError(UNCHANGED)

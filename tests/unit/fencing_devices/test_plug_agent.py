@@ -1,0 +1,66 @@
+"""The agent for switched plugs, against imitations of each firmware."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Iterator
+
+import pytest
+from fence_parts.plug import FIRMWARES, Imitation, serving
+
+from fencing.plug.agent import IS_OFF, OK, act
+from fencing.plug.web import PlugError
+
+
+@pytest.fixture(params=FIRMWARES)
+def plug(request: pytest.FixtureRequest) -> Iterator[Imitation]:
+    with serving(Imitation(request.param, password='sé&same "1')) as found:
+        yield found
+
+
+def run(plug: Imitation, action: str, sleep: Callable[[float], object] = lambda _: None, **more: str) -> int:
+    given = {"ip": "127.0.0.1", "ipport": str(plug.port), "password": plug.password, "mac": plug.mac.lower()}
+    return act({**given, "action": action, **more}, sleep)
+
+
+def test_it_switches_and_reads_the_state_back(plug: Imitation) -> None:
+    changes: list[str] = []
+    plug.wired = changes.append
+    codes = [run(plug, action) for action in ("monitor", "off", "status", "on", "status", "reboot")]
+    assert codes == [OK, OK, IS_OFF, OK, OK, OK]
+    assert changes == ["off", "on", "off", "on"]
+
+
+def test_a_plug_that_stays_on_or_comes_on_again_has_not_fenced(plug: Imitation) -> None:
+    with pytest.raises(PlugError, match="switched it on again"):
+        run(plug, "off", lambda _: plug.switch("on"))
+    plug.stuck = True
+    with pytest.raises(PlugError, match="is not off"):
+        run(plug, "off")
+
+
+def test_the_monitor_names_a_timer_and_a_schedule(plug: Imitation) -> None:
+    plug.timer_s, plug.scheduled = 5, True
+    with pytest.raises(PlugError, match=r"a timer switches it.*a schedule switches it"):
+        run(plug, "monitor")
+
+
+def test_nothing_is_switched_with_a_wrong_plug_outlet_or_password(plug: Imitation) -> None:
+    for name, text in (("mac", "another plug"), ("outlet", "no state for outlet 2"), ("password", "refuses the user")):
+        with pytest.raises(PlugError, match=text):
+            run(plug, "off", **{name: "2"})
+    assert plug.on
+
+
+def test_no_garbled_answer_counts_as_off(plug: Imitation) -> None:
+    dice = random.Random(7)
+
+    def garble(value: object) -> object:
+        if dice.random() < 0.15:
+            return dice.choice([None, 0, "", "x", [], {}, [1]])
+        return {name: garble(each) for name, each in value.items()} if isinstance(value, dict) else value
+
+    plug.stuck, plug.garble, plug.password = True, garble, ""
+    for _ in range(30):
+        with pytest.raises(PlugError):
+            run(plug, "off")
