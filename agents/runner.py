@@ -70,21 +70,25 @@ class Runner:
     `remains` ends the processes that a crashed service has left.
     """
 
+    supervises = False
+    """Whether this runner belongs to a daemon on a real machine, whose units and processes can be watched."""
+
     def __init__(
         self, paths: AgentPaths | None = None, ledger: Ledger | None = None, remains: Remains | None = None
     ) -> None:
         self.paths = paths or AgentPaths.from_environment()
         self.private = PrivateParameters(self.paths, self._describe)
+        self.supervises = ledger is not None
         self._ledger = ledger
         self._remains = remains
         # A daemon has a ledger. Other callers run agents by hand, and use the daemon's environment.
         known = published.environment(self.paths.run_dir or DEFAULT_RUN_DIR) if ledger is None else None
         base = base_environment(self.paths, known)
-        systemd = SystemdConvention(self.paths, base)
+        self._systemd = SystemdConvention(self.paths, base)
         self._conventions: dict[str, Convention] = {
             Standard.OCF: OcfConvention(self.paths, base),
             Standard.LSB: LsbConvention(self.paths, base),
-            Standard.SYSTEMD: systemd,
+            Standard.SYSTEMD: self._systemd,
             Standard.STONITH: StonithConvention(self.paths, base),
             Standard.HEARTBEAT: HeartbeatConvention(self.paths, base),
         }
@@ -115,8 +119,9 @@ class Runner:
         if convention is None:
             reason = f"agents of class {operation.agent.standard!r} are not supported"
             return OperationResult(OcfCode.NOT_INSTALLED, ExecStatus.NOT_INSTALLED, reason)
+        step = self._systemd.first_step(operation) if convention is self._systemd else operation
         try:
-            prepared = convention.prepare(operation)
+            prepared = convention.prepare(step)
         except OSError as error:
             reason = f"{operation.agent} cannot be read: {error.strerror or error}"
             return OperationResult(OcfCode.NOT_INSTALLED, ExecStatus.NOT_INSTALLED, reason)
@@ -126,7 +131,7 @@ class Runner:
             return await self._until_settled(convention, operation, prepared)
         # A dead disk can block all monitors at once. The stops that follow must not wait for them.
         async with self._slots[operation.interval_ms > 0]:
-            run = partial(self._until_settled, convention, operation, prepared)
+            run = partial(self._until_settled, convention, operation, prepared, step)
             return await (run() if self._remains is None else self._remains.around(operation, run))
 
     async def _is_known(self, operation: Operation) -> bool:
@@ -143,10 +148,12 @@ class Runner:
         """End the agents that a killed daemon left running. Call this before the first `run`."""
         return [] if self._ledger is None else await self._ledger.end_orphans()
 
-    async def _until_settled(self, convention: Convention, operation: Operation, prepared: Command) -> OperationResult:
+    async def _until_settled(
+        self, convention: Convention, operation: Operation, prepared: Command, step: Operation | None = None
+    ) -> OperationResult:
         began = time.monotonic()
         left = operation.timeout_ms
-        asked = operation
+        asked = step or operation
         stops_again = operation.action == "stop"
         while True:
             try:

@@ -13,6 +13,10 @@ stopped. A unit between two states (`activating`, `deactivating`) is asked again
 operation's time is up. An inactive unit with a job counts as `activating`: its start waits for another unit, or for its
 turn. systemd ends a stop job as soon as the unit is inactive.
 
+A `systemctl restart`, as in the upgrade of a package, is no failure, and may take longer than a monitor's timeout. So a
+recurring monitor succeeds while systemd has a job for the unit, for `JOB_LIMIT_S` at most. If the unit is inactive
+after the job, `agents.exits` has it monitored again.
+
 An upgrade of systemd replaces process 1 (`systemctl daemon-reexec`), which cuts all connections of systemctl. That says
 nothing about the unit, so the command is repeated until the operation's time is up.
 
@@ -27,6 +31,9 @@ reboot the machine when the unit fails (`FailureAction=`), because other resourc
 ensures all four. It is removed before the unit is stopped: otherwise the stop would wait for the end of vigild, which
 waits for the stop.
 
+Each change of the drop-in needs a `daemon-reload`, which takes longer than the rest of a recovery. So the stop of a
+service that a monitor has found dead only confirms that, and leaves the drop-in for `RECOVERY_S`.
+
 Other units can start a stopped one again. The unit would then run here and on another node. So the stop includes the
 timers, sockets, paths and automounts that trigger the unit (`agents.unit_triggers`). `Upholds=` or a start job that
 cancels the stop (systemd.unit(5)) can start it nevertheless. So a unit that runs or starts after its stop is stopped
@@ -37,6 +44,7 @@ irreversible (systemctl(1), `--job-mode=`).
 
 from __future__ import annotations
 
+import asyncio
 import re
 import shutil
 import time
@@ -51,7 +59,7 @@ from agents.command import Command, finished
 from agents.environment import plain_environment
 from agents.lsb import unsupported
 from agents.paths import AgentPaths
-from agents.process import Ended
+from agents.process import Ended, run_process
 from agents.types import ExecStatus, OcfCode, Operation, OperationResult
 from agents.unit_triggers import DISARM, STOP_MEMBERS, WANTS
 
@@ -66,9 +74,13 @@ RefuseManualStop=no
 ConditionPathExists=!/run/systemd/system
 """  # noqa: E501
 _RELOAD_FIRST: Final = '"$0" daemon-reload; "$0" "$@"; exit $?'
+_STOPPED_WITH_IT: Final = ("TriggeredBy", "RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf", "PropagatesStopTo")
+"""Properties with the other units that a stop ends, even if the unit itself is dead."""
+RECOVERY_S: Final = 10
+_RELOAD_LIMIT_MS: Final = 60_000
 PROPERTIES: Final = (
     "LoadState,ActiveState,SubState,Result,Type,RemainAfterExit,ActiveEnterTimestampMonotonic,"
-    "Job,KillMode,ControlGroup,TriggeredBy,Triggers,Wants,Requires"
+    f"Job,KillMode,ControlGroup,Triggers,Wants,Requires,StateChangeTimestampMonotonic,{','.join(_STOPPED_WITH_IT)}"
 )
 STATES: Final[Mapping[str, OcfCode | None]] = {
     "active": OcfCode.OK,
@@ -91,6 +103,7 @@ VERBS: Final[Mapping[str, str]] = {
     "status": "show",
     "after-start": "show",
     "after-stop": "show",
+    "after-crash": "show",
     "disarm": "disarm",
     "after-disarm": "show",
     "stop-triggered": "stop",
@@ -109,6 +122,8 @@ _OTHERS: Final = "units"
 """Parameter of an action with the units that trigger the resource's unit, or are triggered by it."""
 _SETTLED_S: Final = 0.5
 """Age at which a running program counts as started. Programs with a wrong configuration end sooner."""
+JOB_LIMIT_S: Final = 300
+"""Time for each step of a restart that the cluster has not ordered. Some units have no limit of their own."""
 _ACTIVE_TOO_EARLY: Final = frozenset(("simple", "exec", "idle"))
 """`Type=` of units that are active before their program is ready."""
 _KILLS_ALL: Final = frozenset(("control-group", "mixed"))
@@ -161,6 +176,30 @@ class SystemdConvention:
     def __init__(self, paths: AgentPaths, base: Mapping[str, str]) -> None:
         self._paths = paths
         self._base = base
+        self._dead: set[str] = set()
+        """Units that a recurring monitor has found dead since their last start or stop."""
+        self._recovering: dict[str, asyncio.Task[None]] = {}
+
+    def first_step(self, operation: Operation) -> Operation:
+        """Return the step with which an operation begins. For most, that is the operation itself."""
+        unit = unit_name(operation.agent.type)
+        if operation.action not in ("start", "stop"):
+            return operation
+        if (waiting := self._recovering.pop(unit, None)) is not None:
+            waiting.cancel()
+        was_dead = unit in self._dead
+        self._dead.discard(unit)
+        return replace(operation, action="after-crash") if was_dead and operation.action == "stop" else operation
+
+    async def _unguard_later(self, unit: str) -> None:
+        """Remove the drop-in of a dead unit, unless the cluster starts it again soon."""
+        try:
+            await asyncio.sleep(RECOVERY_S)
+        finally:  # The file also goes if the daemon ends first.
+            removed = self._recovering.get(unit) is asyncio.current_task() and self._guard(unit, "stop")
+        if removed:
+            with suppress(OSError):
+                await run_process((self._paths.systemctl, "daemon-reload"), self._base, _RELOAD_LIMIT_MS)
 
     def prepare(self, operation: Operation) -> Command | OperationResult:
         verb = VERBS.get(operation.action)
@@ -240,12 +279,20 @@ class SystemdConvention:
         if ended.code != 0:
             return finished(ended, OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, _last_line(ended))
         properties = parse_properties(ended.stdout.decode("utf-8", "replace"))
-        if _will_start(unit_name(operation.agent.type), properties):
+        unit = unit_name(operation.agent.type)
+        if _will_start(unit, properties):
             properties["ActiveState"] = "activating"
         code = state_of(properties)
+        if operation.action == "after-crash":
+            if code is not OcfCode.NOT_RUNNING or any(map(properties.get, _STOPPED_WITH_IT)) or _survivors(properties):
+                return replace(operation, action="stop")
+            self._recovering[unit] = asyncio.create_task(self._unguard_later(unit))
+            return finished(ended, OcfCode.OK)
+        if operation.interval_ms and code is OcfCode.NOT_RUNNING and unit.endswith(".service") and self._is_real():
+            self._dead.add(unit)
         if operation.action == "after-stop" and self._is_real():
             members = ""
-            if unit_name(operation.agent.type).endswith(".target"):
+            if unit.endswith(".target"):
                 members = f"{properties.get('Wants', '')} {properties.get('Requires', '')}"
             for units, following in (
                 (properties.get("TriggeredBy", ""), "disarm"),
@@ -258,7 +305,8 @@ class SystemdConvention:
         if once and (code is OcfCode.OK or properties.get("ActiveState") == "activating"):
             return replace(operation, action="stop-for-good")
         if code is None:
-            return None
+            has_job = properties.get("Job") and _age_s(properties, "StateChangeTimestampMonotonic") < JOB_LIMIT_S
+            return finished(ended, OcfCode.OK) if operation.interval_ms and has_job else None
         if operation.action == "after-start":
             return _after_start(properties, code, ended)
         if once or operation.action == "after-stop-for-good":
@@ -282,12 +330,17 @@ def _not_managed(units: str) -> str:
     return " ".join(unit for unit in units.split() if not (BOOTED / f"{unit}.d" / DROP_IN).exists())
 
 
+def _age_s(properties: Mapping[str, str], timestamp: str) -> float:
+    """Return the seconds since a timestamp of a unit. Without it, they are infinite."""
+    since = properties.get(timestamp, "")
+    return time.monotonic() - int(since) / 1e6 if since.isdecimal() else float("inf")
+
+
 def _after_start(properties: Mapping[str, str], code: OcfCode, ended: Ended) -> OperationResult | None:
     """Return the result for a unit whose start job has succeeded. None if it is too early to judge."""
     kind = properties.get("Type", "")
     if code is OcfCode.OK:
-        since = properties.get("ActiveEnterTimestampMonotonic", "")
-        age_s = time.monotonic() - int(since) / 1e6 if since.isdecimal() else _SETTLED_S
+        age_s = _age_s(properties, "ActiveEnterTimestampMonotonic")
         return None if kind in _ACTIVE_TOO_EARLY and 0 <= age_s < _SETTLED_S else finished(ended, OcfCode.OK)
     done = (
         kind == "oneshot" and properties.get("RemainAfterExit") == "no" and properties.get("ActiveState") == "inactive"

@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any, Final, Protocol
 
 from agents.command import clean_reason, too_slow
+from agents.exits import Exits
 from agents.metadata import Descriptions, advised_ms
 from agents.runner import Runner
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
@@ -81,6 +82,7 @@ class Executing:
         self._descriptions = Descriptions(self.runner)
         self._learning = Learning(self._descriptions, self.core.on_traits, host.broken)
         self._timers: dict[str, asyncio.TimerHandle] = {}
+        self._exits = Exits(runner.paths.rsctmp, self._on_exit)
         self._running = Tasks(host.broken)
         self._configured: frozenset[str] = frozenset()
 
@@ -139,6 +141,7 @@ class Executing:
         for timer in self._timers.values():
             timer.cancel()
         self._timers.clear()
+        self._exits.close()
         await self._running.cancel()
         await self._learning.close()
 
@@ -176,7 +179,14 @@ class Executing:
         self._timers.pop(name, None)
         self._perform(self.core.on_timer(name, now_ms(), epoch_s()))
 
+    def _on_exit(self, resource: str) -> None:
+        self._perform(self.core.on_exit(resource, now_ms(), epoch_s()))
+
     async def _run(self, call_id: int, operation: Operation) -> None:
+        if operation.interval_ms and self.runner.supervises:
+            self._exits.watch(operation.resource, self.runner.resolve(operation.agent))
+        elif operation.action == "stop":
+            self._exits.forget(operation.resource)
         if operation.action == "start":
             self._learning.ask(operation.agent)
         try:

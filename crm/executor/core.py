@@ -7,7 +7,7 @@ A recurring operation runs at once, and again one interval after each end. After
 only if its result changes. An operation with a later start (`start-delay`, `interval-origin`) is reported as accepted,
 and recorded as pending until it first runs. So no transition waits for it, although it may start hours later. An action
 that changes a resource's state first ends its recurring operations, because their results will soon be wrong. The
-policy engine orders new ones.
+policy engine orders new ones. A monitor also runs as soon as its service has ended (`on_exit`).
 
 The history of a resource consists of the reported results. A node that joins sends all of it. It also goes to
 `Persist`, together with running and recurring operations, so that a restarted daemon continues (`restore`). Recurring
@@ -233,6 +233,29 @@ class Executor:
             effects += [] if waits else self.on_timer(_timer(repeat.order), now_ms, epoch_s)
         return effects
 
+    def on_exit(self, resource_id: str, now_ms: int, epoch_s: int) -> list[Effect]:
+        """Run the most frequent monitor of a resource now, because its unit or process has ended.
+
+        One monitor is enough, and several would count the crash several times. A postponed one stays postponed. Without
+        a monitor, as in maintenance, nothing happens.
+        """
+        resource = self._resources.get(resource_id)
+        if resource is None:
+            return []
+        running = resource.running
+        monitors = (
+            each.order
+            for each in resource.repeats.values()
+            if each.order.action == "monitor" and (not each.postponed or (running and running.order is each.order))
+        )
+        order = min(monitors, key=lambda each: each.interval_ms, default=None)
+        if order is None or any(job.order is order for job in resource.queue):
+            return []
+        if running is not None and running.order is order:
+            running.outdated = True
+            return []
+        return [CancelTimer(_timer(order)), *self.on_timer(_timer(order), now_ms, epoch_s)]
+
     def forget(self, resource_id: str) -> list[Effect]:
         """Forget the history of a resource (clean-up), so that it is probed. Running and waiting operations continue.
 
@@ -450,7 +473,7 @@ class Executor:
             resource.health = resource.health.seen(now_ms, history.failed(order, result.rc, result.status))
             if resource.health.failures > failures and result.rc == OcfCode.NOT_RUNNING:
                 result = replace(result, exit_reason=result.exit_reason or resource.health.short_life)
-            effects.append(SetTimer(_timer(order), now_ms + order.interval_ms))
+            effects.append(SetTimer(_timer(order), now_ms + (0 if job.outdated else order.interval_ms)))
             if repeat.last == (result.rc, result.status):
                 return effects
             if repeat.last is not None and not history.is_newest(call_id, epoch_s, resource.entries.values()):

@@ -33,6 +33,8 @@ class Job:
     sent_ms: int = 0
     over: bool = False
     check: bool = False
+    outdated: bool = False
+    """Whether the service has ended while this monitor ran. It runs again at once."""
     first_answer: OperationResult | None = None
     """The result of a monitor with a changed definition, while it runs again with the former one."""
     found_as_started: bool = False
