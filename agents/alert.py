@@ -12,6 +12,7 @@ from __future__ import annotations
 import http.client
 import json
 import os
+import re
 import smtplib
 import socket
 import ssl
@@ -32,6 +33,8 @@ MAX_RETRIES: Final = 10
 TEMPORARY: Final = frozenset((408, 429))
 """HTTP status codes from 400 to 499 after which another attempt can succeed: timeout, too many requests."""
 LOOPBACK: Final = frozenset(("localhost", "127.0.0.1", "::1"))
+MAX_CHAT_BYTES: Final = 1900
+"""Discord takes 2000 characters, and ntfy 4096 bytes."""
 PREFIX: Final = "CRM_alert_"
 _NUMBERS: Final = frozenset(
     ("rc", "target_rc", "status", "interval", "exec_time", "node_sequence", "timestamp_epoch", "timestamp_usec")
@@ -49,6 +52,8 @@ def subject(alert: Mapping[str, str]) -> str:
         case "node":
             return f"node {node} is now {desc}"
         case "fencing":
+            return _fencing(alert)
+        case "health":
             return desc
         case "resource":
             text = f"{alert.get('task')} of {alert.get('rsc')} on {node}: {desc}"
@@ -60,6 +65,30 @@ def subject(alert: Mapping[str, str]) -> str:
             return f"{kind}: {desc}"
 
 
+def _fencing(alert: Mapping[str, str]) -> str:
+    """Return the result of a fencing in plain words. `desc` has the form that Pacemaker's agents expect."""
+    found = re.fullmatch(
+        r"Operation (\S+) of (\S+) by (\S+) for \S+: (OK|failed)(.*)", alert.get("desc", ""), re.DOTALL
+    )
+    if found is None:
+        return alert.get("desc", "")
+    action, target, by, result, reason = found.groups()
+    verb = "unfence" if action == "on" else "fence"
+    return (
+        f"{by} has {verb}d {target} ({action})"
+        if result == "OK"
+        else f"{by} could not {verb} {target} ({action}){reason}"
+    )
+
+
+def details(alert: Mapping[str, str]) -> list[str]:
+    """Return the lines after the subject of a message about the health: the remedy, the cluster and the time."""
+    if alert.get("kind") != "health":
+        return []
+    when = time.strftime("%Y-%m-%d %H:%M:%S %Z", time.localtime(float(alert.get("timestamp_epoch") or time.time())))
+    return [*alert.get("remedy", "").splitlines(), f"Cluster {alert.get('cluster', '')}, {when}"]
+
+
 def message(alert: Mapping[str, str], sender: str, recipients: list[str]) -> EmailMessage:
     mail = EmailMessage()
     mail["Subject"] = " ".join(f"[cluster] {subject(alert)}".split())
@@ -69,7 +98,8 @@ def message(alert: Mapping[str, str], sender: str, recipients: list[str]) -> Ema
     # No function here asks the DNS for our own name, because the DNS may be down.
     mail["Message-ID"] = make_msgid(domain=socket.gethostname())
     mail["Auto-Submitted"] = "auto-generated"
-    lines = [subject(alert), "", *(f"{name}: {value}" for name, value in sorted(alert.items()) if value)]
+    variables = [f"{name}: {value}" for name, value in sorted(alert.items()) if value]
+    lines = [subject(alert), "", *(details(alert) or variables)]
     if alert.get("cause"):
         lines += ["", f"Causes and consequences: crm events --cause {alert['cause']}"]
     mail.set_content("\n".join(lines) + "\n")
@@ -116,10 +146,20 @@ def post(alert: Mapping[str, str], parameters: Mapping[str, str]) -> None:
         raise Wrong(f"retries is {retries!r}; expected a number, 0 to {MAX_RETRIES}")
     tries = 1 + int(retries)
     headers = {"Content-Type": "application/json", "User-Agent": "vigil-alert"}
+    form = parameters.get("format", "json")
+    if form not in FORMATS:
+        raise Wrong(f"format is {form!r}; expected one of {', '.join(FORMATS)}")
+    if form == "ntfy":
+        tag, priority = {"problem": ("warning", "high"), "resolved": ("white_check_mark", "default")}.get(
+            alert.get("state", ""), ("information_source", "default")
+        )
+        headers |= {"Content-Type": "text/plain; charset=utf-8", "Tags": tag, "Priority": priority}
+    elif form == "discord" and "wait=" not in url:  # Otherwise Discord also accepts a message that it does not save.
+        url += "&wait=true" if "?" in url else "?wait=true"
     if parameters.get("token_file"):
         headers["Authorization"] = f"Bearer {_secret(parameters, 'token_file')}"
     opener = urllib.request.build_opener(_NoRedirect(), urllib.request.HTTPSHandler(context=_trust(parameters)))
-    request = urllib.request.Request(url, body(alert), headers, method="POST")
+    request = urllib.request.Request(url, FORMATS[form](alert), headers, method="POST")
     for attempt in range(tries):
         try:
             with opener.open(request, timeout=STEP_LIMIT_S):
@@ -150,10 +190,64 @@ def body(alert: Mapping[str, str]) -> bytes:
     It has all variables, without `CRM_alert_` in their names. In addition, `text` is a sentence that describes the
     event.
     """
-    values: dict[str, str | int] = {"text": subject(alert)}
+    values: dict[str, str | int] = {"text": " ".join((subject(alert), *alert.get("remedy", "").splitlines()))}
     for name, value in sorted(alert.items()):
         values[name] = int(value) if name in _NUMBERS and value.lstrip("-").isdigit() else value
     return json.dumps(values, ensure_ascii=False).encode()
+
+
+def _text(alert: Mapping[str, str]) -> str:
+    return "\n".join((subject(alert), *details(alert)))
+
+
+def _cut(text: str) -> str:
+    data = text.encode(errors="replace")
+    return data[:MAX_CHAT_BYTES].decode(errors="ignore") + ("…" if len(data) > MAX_CHAT_BYTES else "")
+
+
+def _without_markdown(text: str) -> str:
+    return re.sub(r"[\\`*_~|\[\]<>#]", r"\\\g<0>", text)
+
+
+def _slack(alert: Mapping[str, str]) -> bytes:
+    """Source: Slack, "Formatting text for app surfaces". Only these three characters may be escaped."""
+    text = _cut(_text(alert)).replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;")
+    return json.dumps({"text": text, "mrkdwn": False}).encode()
+
+
+def _mattermost(alert: Mapping[str, str]) -> bytes:
+    """Source: Mattermost, "Slack compatibility". It always reads Markdown and mentions."""
+    text = re.sub(r"(?<!\w)@", "@\N{ZERO WIDTH SPACE}", _without_markdown(_text(alert)))
+    return json.dumps({"text": _cut(text)}).encode()
+
+
+def _discord(alert: Mapping[str, str]) -> bytes:
+    """Source: Discord, "Execute Webhook"."""
+    return json.dumps({"content": _cut(_without_markdown(_text(alert))), "allowed_mentions": {"parse": []}}).encode()
+
+
+def _teams(alert: Mapping[str, str]) -> bytes:
+    """Source: Microsoft, "Create and send messages". Workflows take only Adaptive Cards. A TextRun has no Markdown."""
+    lines = _cut(_text(alert)).splitlines()
+    blocks = [{"type": "RichTextBlock", "inlines": [{"type": "TextRun", "text": line}]} for line in lines]
+    card = {"type": "AdaptiveCard", "version": "1.2", "body": blocks}
+    attachment = {"contentType": "application/vnd.microsoft.card.adaptive", "contentUrl": None, "content": card}
+    return json.dumps({"type": "message", "attachments": [attachment]}).encode()
+
+
+def _ntfy(alert: Mapping[str, str]) -> bytes:
+    """Source: ntfy, "Publishing". The body is the message."""
+    return _cut(_text(alert)).encode()
+
+
+FORMATS: Final = {
+    "slack": _slack,
+    "mattermost": _mattermost,
+    "discord": _discord,
+    "teams": _teams,
+    "ntfy": _ntfy,
+    "json": body,
+}
 
 
 def _endpoint(text: str, port: int) -> tuple[str, int]:

@@ -28,6 +28,7 @@ EXTENDED: tuple[str, ...] = (
     "storage/",
     "debian_13/",
     "simulation/test_cluster_named_seeds.py",
+    "integration/test_lab_health_alerts.py::test_long_day",
     *_labs("console_daily console_forms console_database"),
     *_labs("database_wizards replicated_databases paf"),
     *_labs("ansible installed pacemakers_place beside_keepalived"),

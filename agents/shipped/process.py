@@ -18,8 +18,8 @@ _PATH = re.compile(r"/[\w./+-]+")
 class Process(Agent):
     """Runs any command that stays in the foreground, and watches it.
 
-    The command is given to the shell, so it may have quotes and variables. When it ends, the cluster notices at the
-    next monitor and starts it again, here or elsewhere. With `check`, a second command says whether it really works.
+    The command is given to the shell, so it may have quotes and variables. When it ends, the monitor runs at once,
+    and the cluster starts it again, here or elsewhere. With `check`, a second command says whether it really works.
     """
 
     command: str = parameter("The command, as one would type it. It must not put itself into the background")

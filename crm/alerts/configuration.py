@@ -33,9 +33,11 @@ class Kind(StrEnum):
     FENCING = "fencing"
     RESOURCE = "resource"
     ATTRIBUTE = "attribute"
+    HEALTH = "health"
 
 
 BY_DEFAULT: Final = frozenset((Kind.NODE, Kind.FENCING, Kind.RESOURCE))
+_FOR_PEOPLE: Final = frozenset(("webhook", "mail"))
 _SELECTIONS: Final = {
     "select_nodes": Kind.NODE,
     "select_fencing": Kind.FENCING,
@@ -64,6 +66,10 @@ class Call:
     probes: bool = False
     """Whether the alert also gets probes that found the expected state."""
 
+    @property
+    def name(self) -> str:
+        return "/".join(self.key)
+
     def wants(self, kind: Kind, attribute: str = "", *, probe: bool = False) -> bool:
         if kind not in self.kinds or (probe and not self.probes):
             return False
@@ -80,6 +86,10 @@ class Configuration:
         self._conditional = next(self._section.iter("rule"), None) is not None
         self._calls: list[Call] | None = None
         self._windows = windows(document)
+
+    def may_tell_health(self, epoch_s: int) -> bool:
+        """Return whether a recipient gets messages about the health, or a rule can bring that about."""
+        return self._conditional or any(call.wants(Kind.HEALTH) for call in self.calls(epoch_s))
 
     def mutes(self, node: str, resource: str, epoch_s: int) -> bool:
         """Return whether alerts about this node or resource are off because of its maintenance window."""
@@ -112,7 +122,7 @@ class Configuration:
                     alert=identity,
                     path=alert.get("path", ""),
                     recipient="" if recipient is None else recipient.get("value", ""),
-                    kinds=kinds,
+                    kinds=_kinds(alert, kinds, _meta(theirs, "messages").word),
                     attributes=names,
                     timeout_ms=_meta(theirs, "timeout").ms or DEFAULT_TIMEOUT_MS,
                     timestamp_format=theirs.get("timestamp-format") or DEFAULT_TIMESTAMP,
@@ -128,6 +138,14 @@ class Configuration:
 
 def _meta(given: dict[str, str], name: str) -> Setting:
     return Setting(name, given.get(name), ALERT_META[name])
+
+
+def _kinds(alert: etree._Element, selected: frozenset[Kind], messages: str) -> frozenset[Kind]:
+    """Return what a recipient gets. Agents for Pacemaker do not know the kind `health`, so they have to ask for it."""
+    if messages == "health":
+        return frozenset((Kind.HEALTH,))
+    by_default = messages != "events" and alert.get("path") in _FOR_PEOPLE and alert.find("select") is None
+    return selected | {Kind.HEALTH} if messages == "all" or by_default else selected
 
 
 def _selection(alert: etree._Element) -> tuple[frozenset[Kind], frozenset[str]]:

@@ -28,6 +28,8 @@ MAX_WAITING: Final = 500
 """Maximum number of alerts that wait for one recipient."""
 MAX_HELD: Final = 100
 """Maximum number of events about nodes that are held back until this node has joined."""
+FAILURES: Final = "#alert-failures"
+"""Private node attribute with the result of `Alerts.failures`, as JSON."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +50,15 @@ class Tell:
     cause: str = ""
 
 
-Effect = Run | Tell
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """Effect: the agent for an event of `Alerts.send` has ended. `error` is empty after a success."""
+
+    event: AlertEvent
+    error: str
+
+
+Effect = Run | Tell | Answer
 
 
 @dataclass(slots=True)
@@ -73,7 +83,7 @@ class Alerts:
         self._configuration: Configuration | None = None
         self._queues: dict[tuple[str, str], _Queue] = {}
         self._running: dict[int, tuple[Call, AlertEvent]] = {}
-        self._failing: dict[tuple[str, str], str] = {}
+        self._failing: dict[tuple[str, str], tuple[Call, str]] = {}
         """Reason why a recipient's last alert failed. The same reason is reported once until an alert succeeds."""
         self._held: list[tuple[AlertEvent, int]] | None = []
         self._states: dict[str, str] = {}
@@ -114,17 +124,28 @@ class Alerts:
                 effects += self._tell(event, at_us)
         return effects
 
+    def send(self, call: Call, event: AlertEvent, at_us: int) -> list[Effect]:
+        """Send a message about the health to one recipient. It is never dropped, and an `Answer` follows."""
+        self._sequence += 1
+        self._queues.setdefault(call.key, _Queue()).waiting.append((call, event, at_us, self._sequence))
+        return self._next()
+
+    def failures(self, epoch_s: int) -> dict[str, str]:
+        """Return the reason for each alert whose last run has failed, unless it was changed or deleted since."""
+        calls = self._configuration.calls(epoch_s) if self._configuration and self._failing else ()
+        return {call.alert: text for _, (call, text) in sorted(self._failing.items()) if call in calls}
+
     def on_ended(self, token: int, ok: bool, text: str) -> list[Effect]:
         """Handle the end of an agent, or a failed attempt to run it. `text` is the reason of a failure."""
         call, event = self._running.pop(token)
         queue = self._queues[call.key]
         queue.running = None
         self.sent[ok] += 1
-        effects: list[Effect] = []
+        effects: list[Effect] = [Answer(event, "" if ok else text)] if event.kind is Kind.HEALTH else []
         before = self._failing.pop(call.key, None)
         if not ok:
-            self._failing[call.key] = text
-        if not ok and text != before:
+            self._failing[call.key] = call, text
+        if not ok and (call, text) != before:
             # The recipient's id, not its value: a URL may be a secret.
             failed = {"alert": call.alert, "path": call.path, "recipient": call.key[1], "text": text}
             effects.append(Tell("alert_failed", failed, event.cause))

@@ -7,7 +7,7 @@ been down since that heartbeat.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import Final, NamedTuple
 
 from crm.availability.record import NO_REASON, Evidence, Piece
@@ -33,10 +33,15 @@ class Sighting(NamedTuple):
     loss: Loss | None = None
 
 
+Listener = Callable[[str, Sighting], None]
+"""Callback for each new sighting of a service."""
+
+
 class Witness:
     """Collects the pieces of one member. `tick` tells it the time, before each group of other calls."""
 
-    def __init__(self, now_ms: int) -> None:
+    def __init__(self, now_ms: int, seen: Listener | None = None) -> None:
+        self._seen = seen
         self._now_ms = now_ms
         self._open: dict[str, tuple[int, Sighting]] = {}
         self._losses: dict[str, Loss] = {}
@@ -52,6 +57,8 @@ class Witness:
         """Take note of a sighting. Return whether it is news."""
         if service in self._open and self._open[service][1] == sighting:
             return False
+        if self._seen is not None:
+            self._seen(service, sighting)
         self._close(service)
         self._open[service] = self._now_ms, sighting
         evidence, why, loss = sighting

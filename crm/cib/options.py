@@ -401,6 +401,13 @@ ALERT_META: Final = _table(
     Option("enabled", BOOLEAN, "true", "Whether the alert is used, or its recipient told."),
     Option("timeout", INTERVAL, "30s", "How long the agent may take; then it is ended."),
     Option(
+        "messages",
+        one_of("auto", "health", "events", "all"),
+        "auto",
+        "`health`: outages and other findings, once for the cluster; `events`: operations, nodes and fencing, as in "
+        "Pacemaker; `auto`: `all` for `webhook` and `mail` without `select`, otherwise `events`.",
+    ),
+    Option(
         "probes",
         BOOLEAN,
         "false",

@@ -14,7 +14,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import logging
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, Final
 
@@ -22,8 +22,9 @@ from agents import secrecy
 from agents.environment import base_environment
 from agents.paths import SHIPPED_ALERTS
 from agents.process import Ended, run_process
-from crm.alerts.configuration import Configuration
-from crm.alerts.core import Alerts, Effect, Run, Tell
+from crm.alerts.alert_events import AlertEvent
+from crm.alerts.configuration import Call, Configuration, Kind
+from crm.alerts.core import Alerts, Answer, Effect, Run, Tell
 from crm.api.errors import ApiError
 from crm.api.name_services import look_up_users
 from crm.cib import xml
@@ -47,7 +48,12 @@ class Alerting:
 
     def __init__(self, node: Node, version: str) -> None:
         self.core = Alerts(version)
+        self.tells_health = False
+        self.listeners: list[Callable[[], None]] = []
+        """Callbacks for the end of each agent."""
         self._node = node
+        self._configuration: Configuration | None = None
+        self._answers: dict[int, asyncio.Future[str]] = {}
         self._tasks = Tasks(lambda error: _log.error("internal error in alerts: %r", error, exc_info=error))
         self._environment: dict[str, str] | None = None
         self._user: AlertUser | None = None
@@ -58,13 +64,30 @@ class Alerting:
         name = record["event"]
         effects: list[Effect] = []
         if name in _CONFIGURED_BY:
-            self.core.configure(Configuration(self._node.cib.document))
+            self._configuration = Configuration(self._node.cib.document)
+            self.core.configure(self._configuration)
+            self.tells_health = self._configuration.may_tell_health(clock.epoch_s())
         if name == "dc":
             effects += self.core.joined(_now_us())
         elif name in ("fenced", "fence_failed"):
             self._tasks.start(self._tell_others(dict(record)))
         effects += self.core.on_record(record, self._node_ids() if name == "view" else {}, _now_us())
         self._perform(effects)
+
+    def calls(self) -> list[Call]:
+        return self._configuration.calls(clock.epoch_s()) if self._configuration else []
+
+    def is_muted(self, subject: str) -> bool:
+        """Return whether a node or resource is in a maintenance window."""
+        return self._configuration is not None and self._configuration.mutes(subject, subject, clock.epoch_s())
+
+    async def deliver(self, call: Call, variables: Mapping[str, str], at_ms: int) -> str:
+        """Send a message about the health to one recipient. Return why that has failed; empty after a success."""
+        sender = {"node": self._node.settings.node_name, "cluster": self._node.settings.cluster}
+        event = AlertEvent(Kind.HEALTH, "", tuple({**variables, **sender}.items()))
+        answer = self._answers[id(event)] = asyncio.get_running_loop().create_future()
+        self._perform(self.core.send(call, event, at_ms * 1000))
+        return await asyncio.shield(answer)
 
     async def close(self) -> None:
         """Wait for the last alerts, and end those that take longer than `LEAVE_LIMIT_S`."""
@@ -83,6 +106,8 @@ class Alerting:
                     self._tasks.start(self._run(effect))
                 case Tell(name, fields, cause):
                     self._node.journal.record(name, fields, cause)
+                case Answer(event, error):
+                    self._answers.pop(id(event)).set_result(error)
 
     async def _run(self, run: Run) -> None:
         try:
@@ -91,6 +116,8 @@ class Alerting:
             _log.exception("internal error in the alert %s", run.call.alert)
             ok, text = False, f"internal error: {error!r}"
         self._perform(self.core.on_ended(run.token, ok, text))
+        for listener in self.listeners:
+            listener()
 
     async def _outcome(self, run: Run) -> tuple[bool, str]:
         """Return whether the agent succeeded, and the reason if it failed."""

@@ -20,7 +20,7 @@ from crm.api.server import Call
 from crm.availability import record
 from crm.availability.lookout import Lookout, Situation
 from crm.availability.record import Evidence, Piece
-from crm.availability.witness import Witness
+from crm.availability.witness import Listener, Witness
 from crm.controller.status import Update
 from crm.daemon import clock
 from crm.daemon.availability_files import AvailabilityFiles
@@ -51,10 +51,10 @@ _log = logging.getLogger("vigil.availability")
 class Recorder:
     """The availability record of one node. Create and start it before the node runs."""
 
-    def __init__(self, node: Node) -> None:
+    def __init__(self, node: Node, seen: Listener | None = None) -> None:
         self._node = node
         self._files = AvailabilityFiles(node.settings.state_dir / record.FOLDER)
-        self._witness = Witness(clock.epoch_ms())
+        self._witness = Witness(clock.epoch_ms(), seen)
         self._lookout = Lookout(node.settings.node_name, node.settings.deadtime_ms, self._witness, self._situation)
         self._disk = asyncio.Lock()
         self._stirred = asyncio.Event()

@@ -56,7 +56,18 @@ MAX_REQUEST_BYTES: Final = 8 * 1024
 CLIENT_LIMIT_S: Final = 10.0
 """Time from the connection to the end of the answer, without the collection."""
 LISTEN_AGAIN_S: Final = 30.0
-_JUDGED: Final = ("dc", "view", "quorum", "fencing", "cib", "unanswered", "silent_links", "crashing", "measurements")
+_JUDGED: Final = (
+    "dc",
+    "view",
+    "quorum",
+    "fencing",
+    "cib",
+    "unanswered",
+    "silent_links",
+    "crashing",
+    "measurements",
+    "alert_failures",
+)
 """Parts of the daemon's status that can change the description while the CIB stays the same."""
 _TICKS: Final = os.sysconf("SC_CLK_TCK")
 _PAGE: Final = os.sysconf("SC_PAGE_SIZE")

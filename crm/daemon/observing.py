@@ -18,10 +18,12 @@ from crm.api.server import Call
 from crm.daemon import clock
 from crm.daemon.access import name_of
 from crm.daemon.agentlog import AgentLog
+from crm.daemon.alert_checks import AlertChecks
 from crm.daemon.alerting import Alerting
 from crm.daemon.availability import Recorder
 from crm.daemon.drbd_watch import DrbdWatch
 from crm.daemon.eventlog import EventLog, Files, Record
+from crm.daemon.health_alerts import HealthAlerts
 from crm.daemon.metrics import Collector, Server
 from crm.daemon.node import Node
 from crm.daemon.window_checks import WindowChecks
@@ -50,7 +52,9 @@ class Observers:
         self._server = None if settings.metrics is None else Server(self.metrics.page, *settings.metrics)
         node.api.method("metrics", self.metrics_page)
         node.surroundings.before_end.append(self.log.last_words)
-        self._availability = Recorder(node)
+        self._health = HealthAlerts(node, self.alerting)
+        node.journal.listeners += [self._health.on_record, AlertChecks(node, self.alerting).on_record]
+        self._availability = Recorder(node, self._health.on_sighting)
         self._recalling: asyncio.Task[None] | None = None
         self._window_checks = WindowChecks(node)
         node.journal.listeners.append(self._window_checks.on_record)
@@ -75,6 +79,7 @@ class Observers:
             await self._server.close()
         await self._window_checks.close()
         await self._drbd.close()
+        await self._health.close()
         await self.alerting.close()
         await self.log.close()
 

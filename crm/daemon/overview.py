@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import json
+from contextlib import suppress
 from typing import Any
 
 from lxml import etree
 
 from agents import measurement
+from crm.alerts.core import FAILURES
 from crm.cib import updates, without_fencing, xml
 from crm.cib.history import is_pending
 from crm.cib.integers import parse_integer
@@ -34,8 +37,19 @@ def overview(node: Node, dc: dict[str, Any] | None, visitor: Visitor | None) -> 
         **_overview(node, dc, view, document),
         "measurements": _measurements(node),
         "update_heartbeats": _heartbeats(node),
+        "alert_failures": _alert_failures(node),
         "reasons": node.journal.given.reasons,
     }
+
+
+def _alert_failures(node: Node) -> dict[str, dict[str, str]]:
+    """Return why alerts fail, by alert and node."""
+    found: dict[str, dict[str, str]] = {}
+    for identity, name in _names(node).items():
+        with suppress(ValueError, AttributeError):  # Anybody can set an attribute.
+            for alert, text in json.loads(node.controller.attributes.unwritten(identity).get(FAILURES) or "{}").items():
+                found.setdefault(alert, {})[name] = str(text)
+    return found
 
 
 def _heartbeats(node: Node) -> dict[str, int]:

@@ -20,7 +20,7 @@ from typing import Any
 
 from crm.controller.graph import Graph
 from crm.daemon import graph_pieces
-from crm.daemon.worker import ANSWER, CHECKS, DECISION_LIMIT_S, METRICS, OK, QUESTION
+from crm.daemon.worker import ANSWER, CHECKS, DECISION_LIMIT_S, HEALTH, METRICS, OK, QUESTION
 
 Answered = Callable[[int, Graph | None, str], None]
 """Callback with the number of the question, the graph or None, and the error."""
@@ -63,6 +63,10 @@ class PolicyClient:
         """Return the metrics of this CIB; None when the worker is busy or not running."""
         text = None if self._channel is None else await self._ask_aside(METRICS, document, epoch_s)
         return None if text is None else text.decode()
+
+    async def survey(self, document: bytes, epoch_s: int) -> bytes | None:
+        """Return the health of this CIB for alerts; None when the worker is busy or has failed."""
+        return await self._ask_aside(HEALTH, document, epoch_s)
 
     async def list_checks(self, document: bytes, member: str, epoch_s: int) -> Graph | None:
         """Return a member's checks of spare nodes; None when the worker is busy or has failed."""

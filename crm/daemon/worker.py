@@ -43,6 +43,8 @@ METRICS: Final = 1 << 63
 """Bit in the number of a question that asks for metrics and not for a decision."""
 CHECKS: Final = 1 << 62
 """Bit in the number of a question that asks for a member's checks of spare nodes."""
+HEALTH: Final = 1 << 61
+"""Bit in the number of a question that asks for the picture of the health that alerts need."""
 OK: Final = 0
 FAILED: Final = 1
 DECISION_LIMIT_S: Final = 120.0
@@ -102,6 +104,8 @@ def run(channel: socket.socket) -> NoReturn:
                 break
             if number & METRICS:
                 verdict, text = describe(document, epoch_s, documents)
+            elif number & HEALTH:
+                verdict, text = survey(document, epoch_s, documents)
             elif number & CHECKS:
                 verdict, text = in_pieces(*list_checks(document, epoch_s))
             else:
@@ -191,6 +195,17 @@ def describe(document: bytes, epoch_s: int, documents: Documents) -> tuple[int, 
         cib, _, overview = document.partition(b"\0")  # The daemon's status may follow, as JSON.
         families = health.with_cluster(documents.read(cib), json.loads(overview) if overview else None, epoch_s)
         return OK, exposition.render(families).encode()
+    except Exception as error:
+        return _failed(error)
+
+
+def survey(question: bytes, epoch_s: int, documents: Documents) -> tuple[int, bytes]:
+    """Return a `crm.alerts.picture.Picture`. The question has the CIB, a zero byte and the daemon's status."""
+    try:
+        from crm.alerts.survey import picture_of
+
+        cib, _, overview = question.partition(b"\0")
+        return OK, picture_of(documents.read(cib), json.loads(overview), epoch_s).encode()
     except Exception as error:
         return _failed(error)
 

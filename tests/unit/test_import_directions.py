@@ -85,7 +85,7 @@ ALLOWED: dict[str, set[str]] = {
     "crm.events": set(),
     "crm.availability": {"crm.cib", "crm.controller", "crm.events", "crm.policy"},
     "crm.warm": {"agents.dataclass_cache", "agents.output"},
-    "crm.alerts": {"agents.exit_codes", "crm.cib", "crm.policy"},
+    "crm.alerts": {"agents.exit_codes", "crm.availability", "crm.cib", "crm.events", "crm.policy", "crm.verbs.status"},
     "crm.metrics": {"crm.cib", "crm.policy", "crm.verbs", "crm.verbs.status"},
     "crm.policy": {"crm.cib", "agents.postgresql.record", "agents.durations", "agents.exit_codes"},
     "crm.interlock": set(),

@@ -36,7 +36,7 @@ EXAMPLES: Final[dict[str, dict[str, dict[str, str]]]] = {
 GROUPS: Final[dict[str, dict[str, str]]] = {
     "": {
         "Every day": "status why resource node database maintenance configure cluster console",
-        "Checks": "verify rehearse fencing cib cibstatus",
+        "Checks": "verify rehearse fencing alert cib cibstatus",
         "The past": "events history availability report",
         "New services": "script template ra options assist",
         "Other cluster managers": "import takeover export",

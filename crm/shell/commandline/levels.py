@@ -12,6 +12,7 @@ LEVELS: Final[dict[str, str]] = {
     "database": "crm.shell.commands.database",
     "fencing": "crm.shell.commands.fencing",
     "maintenance": "crm.shell.commands.maintenance",
+    "alert": "crm.shell.commands.alert",
     "cluster": "crm.shell.commands.cluster",
     "why": "crm.shell.commands.why",
     "events": "crm.shell.commands.events",

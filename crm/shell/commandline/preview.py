@@ -28,6 +28,7 @@ ALLOWED: Final[Mapping[str, str]] = {
     "node": "list show server delete",
     "database": "status set reset",
     "fencing": "check history setup",
+    "alert": "add",
     "maintenance": "check",
     "cluster": "check wait wait_for_startup status health metrics links quorum",
     "history": "latest transitions transition resource node log info events peinputs show diff wdiff",

@@ -101,6 +101,7 @@ class Code(StrEnum):
     CIB_LOST = "cib-lost"
     CIB_ON_DISK = "cib-on-disk"
     CIB_KEPT_ASIDE = "cib-kept-aside"
+    ALERT_FAILED = "alert-failed"
     LOCAL_FILES = "local-files"
     LAST_CHANGE = "last-change"
     RESTRICTED = "restricted"

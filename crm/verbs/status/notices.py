@@ -55,6 +55,7 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     found.extend(_waiting(each) for each in waits if each.kind != QUORUM)
     found.extend(_risks(about))
     found.extend(_silence(about))
+    found.extend(_failed_alert(*each) for each in (about.get("alert_failures") or {}).items())
     found.extend(map(_crashing, about.get("crashing") or ()))
     found.extend(map(_dlm_waits, about.get("dlm_awaits") or ()))
     found.extend(_never_joined(state, about))
@@ -254,6 +255,12 @@ def _silence(about: Mapping[str, Any]) -> list[Notice]:
         Notice(Level.WARNING, f"This status may be out of date: {who} does not answer.", code=Code.NO_ANSWER)
         for who in about.get("unanswered") or ()
     ]
+
+
+def _failed_alert(alert: str, reasons: Mapping[str, str]) -> Notice:
+    text = f"The alert {alert} fails on {listed(list(reasons))}: {next(iter(reasons.values())).rstrip('.')}."
+    hint = Step("", f"crm alert test {alert}", condition="Once it is repaired")
+    return Notice(Level.WARNING, text, hint, about=(alert,), code=Code.ALERT_FAILED)
 
 
 def _crashing(node: str) -> Notice:

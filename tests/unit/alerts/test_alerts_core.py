@@ -340,7 +340,7 @@ def test_queued_alerts_keep_their_old_configuration() -> None:
 
 
 def test_the_kinds_have_pacemakers_names() -> None:
-    assert {str(kind) for kind in Kind} == {"node", "fencing", "resource", "attribute"}
+    assert {str(kind) for kind in Kind if kind is not Kind.HEALTH} == {"node", "fencing", "resource", "attribute"}
     call = Call(("a", ""), "a", "/x", "", frozenset((Kind.ATTRIBUTE,)), frozenset(("pingd",)), 1, "%s", ())
     assert call.wants(Kind.ATTRIBUTE, "pingd") and not call.wants(Kind.ATTRIBUTE, "site") and not call.wants(Kind.NODE)
 

@@ -1,0 +1,208 @@
+"""Decides when an incident begins and ends, and words its two messages.
+
+Theory of operation. The DC compares each picture of the health with the current incidents. An outage is told when the
+cluster has done what it can, so the message has the final reason. Other findings have to last for a while. An incident
+ends when its cause has stayed away, so a service that keeps crashing is one incident. What planned work explains is
+told only if it lasts for `PLANNED_MS`. A part of the cluster without quorum tells only that.
+
+This class reads no clock. Its times are milliseconds since the epoch.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from typing import Final
+
+from crm.alerts.gaps import Gap, Gaps
+from crm.alerts.incidents import Incident, Incidents, Key
+from crm.alerts.picture import (
+    ALERT_FAILED,
+    NO_QUORUM,
+    NODE_OFFLINE,
+    OPERATION_FAILED,
+    SERVICE_DOWN,
+    Picture,
+    Problem,
+    Service,
+)
+
+BUSY_MS: Final = 10_000
+"""Time after which an outage or the loss of a node is told, although the cluster still works on it."""
+LASTING_MS: Final = 30_000
+PLANNED_MS: Final = 900_000
+STEADY_MS: Final = 5000
+"""Time for which a problem has to stay away."""
+STEADY_AGAIN_MS: Final = 90_000
+"""The same for a service that keeps failing. The executor may delay its check for a minute."""
+BOOT_MS: Final = 300_000
+"""Time for which quorum may be missing although no node was lost, as while the nodes boot."""
+
+
+class Narrator:
+    """Writes the incidents of the node `me`. `lost`: the nodes that have vanished without a goodbye, and when."""
+
+    def __init__(self, me: str, incidents: Incidents, gaps: Gaps) -> None:
+        self.lost: dict[str, int] = {}
+        self.due_ms: int | None = None
+        """When the next picture is needed, even if nothing happens."""
+        self._me = me
+        self._incidents = incidents
+        self._gaps = gaps
+        self._now_ms = 0
+        self._before: dict[tuple[Key, bool], int] = {}
+        self._since: dict[tuple[Key, bool], int] = {}
+
+    def pause(self) -> None:
+        """Forget how long problems have lasted, because this node does not look at them for now."""
+        self._since, self.due_ms = {}, None
+
+    def on_picture(
+        self, picture: Picture, recipients: Sequence[str], is_muted: Callable[[str], bool], now_ms: int
+    ) -> None:
+        """Open and close incidents. A recipient is `ALERT/RECIPIENT`, by their ids."""
+        self._now_ms, self._before, self._since, self.due_ms = now_ms, self._since, {}, None
+        current = self._incidents.current()
+        said: set[str] = set()
+        for each in self._beginnings(picture, current):
+            if is_muted(each.subject):
+                continue
+            # A finding about several subjects has one text. A recipient that fails would hear of that too late.
+            failing = each.subject if each.code == ALERT_FAILED else ""
+            told = tuple(sorted(name for name in recipients if name.partition("/")[0] != failing))
+            told = () if each.opening and each.opening in said else told
+            said.add(each.opening)
+            self._incidents.merge([replace(each, to_open=told if each.opening else (), to_close=told)])
+        if picture.quorate:
+            self.take(list(self._endings(picture)))
+
+    def take(self, incidents: Sequence[Incident]) -> None:
+        """Add news from this member or another one. The gaps of an incident that has ended are told."""
+        for each in self._incidents.merge(incidents):
+            self._gaps.forget(each.parts.split())
+
+    # --- beginnings --------------------------------------------------------------------------------------------------
+
+    def _beginnings(self, picture: Picture, current: dict[Key, Incident]) -> Iterator[Incident]:
+        lacked_quorum = any(code == NO_QUORUM for code, _ in current)
+        for service in picture.services:
+            if (SERVICE_DOWN, service.id) not in current and (found := self._outage(service, picture.idle)):
+                # The message about the quorum has said that it is down.
+                yield replace(found, opening="") if lacked_quorum and service.state == "up" else found
+        for key, problem in {(each.code, each.subject): each for each in picture.problems}.items():
+            if key in current or (problem.code == NO_QUORUM and lacked_quorum) or self._is_told(problem, picture):
+                continue
+            since_ms = self._first_seen(key, present=True)
+            if problem.code == NODE_OFFLINE:
+                since_ms = self.lost.get(problem.subject, since_ms)
+            if self._has_lasted(since_ms, self._patience_ms(problem, picture.idle)):
+                found = self._new(key, problem.severity, problem.cause, problem.remedy, since_ms)
+                yield replace(found, by=self._me) if problem.local else found
+
+    def _outage(self, service: Service, idle: bool) -> Incident | None:
+        key, gaps = (SERVICE_DOWN, service.id), self._gaps_of(service)
+        fault = next((each for each in gaps if each.fault and (each.certain or service.state == "down")), None)
+        if fault is not None and (fault.end_ms or service.state != "up"):
+            since_ms, patience_ms = fault.begin_ms, 0 if idle else BUSY_MS
+        elif service.state == "down":
+            since_ms = self._first_seen(key, present=True)
+            failed = bool(service.failure) and (not gaps or service.failed_s >= gaps[0].begin_ms // 1000)
+            planned = not idle or not gaps or any(each.planned for each in gaps)
+            patience_ms = 0 if failed and idle else PLANNED_MS if planned else BUSY_MS
+        else:
+            return None
+        if not self._has_lasted(since_ms, patience_ms):
+            return None
+        reason = service.reason
+        if fault is not None and not (reason and idle):
+            is_new = fault.crashed and service.failed_s * 1000 > fault.begin_ms - LASTING_MS
+            reason = service.failure if is_new else fault.fault
+        text = f"{service.id} is down, because {reason.rstrip('.')}." if reason else f"{service.id} is down."
+        return replace(self._new(key, "error", text, service.remedy, since_ms), parts=service.parts)
+
+    def _gaps_of(self, service: Service) -> list[Gap]:
+        """Return the gaps of a service, without those that the verdict contradicts, such as an ignored failure."""
+        for part in service.parts.split():
+            lasting = [each for each in self._gaps.of([part], self._now_ms) if not each.end_ms]
+            if service.state == "off" or (
+                service.state == "up"
+                and lasting
+                and self._has_lasted(self._first_seen(("gap", part), present=False), STEADY_MS)
+            ):
+                self._gaps.forget([part])
+        return self._gaps.of(service.parts.split(), self._now_ms)
+
+    def _is_told(self, problem: Problem, picture: Picture) -> bool:
+        """Return whether a failed operation belongs to an outage, or to work on its service."""
+        if problem.code != OPERATION_FAILED:
+            return False
+        for service in picture.services:
+            if problem.subject in service.parts.split():
+                last = self._incidents.last((SERVICE_DOWN, service.id))
+                covered = last is not None and (not last.end_ms or service.failed_s * 1000 <= last.end_ms + STEADY_MS)
+                return covered or service.state == "off"
+        return False
+
+    def _patience_ms(self, problem: Problem, idle: bool) -> int:
+        if problem.code == NO_QUORUM:
+            return BUSY_MS if self.lost else BOOT_MS
+        if problem.code == NODE_OFFLINE and problem.subject in self.lost:
+            return 0 if idle else LASTING_MS
+        return PLANNED_MS if problem.expected else LASTING_MS
+
+    def _new(self, key: Key, severity: str, text: str, remedy: str, since_ms: int) -> Incident:
+        last = self._incidents.last(key)
+        number, earliest_ms = (last.number + 1, last.end_ms) if last else (1, 0)
+        return Incident(*key, number, severity, text, remedy, "", "", max(since_ms, earliest_ms))
+
+    # --- endings -----------------------------------------------------------------------------------------------------
+
+    def _endings(self, picture: Picture) -> Iterator[Incident]:
+        services = {each.id: each for each in picture.services}
+        lasting = {(each.code, each.subject) for each in picture.problems}
+        for key, incident in self._incidents.current().items():
+            if incident.code == SERVICE_DOWN:
+                yield from self._recovery(incident, services.get(incident.subject))
+            elif incident.by not in ("", self._me):  # This node cannot see whether it is over.
+                yield replace(_ended(incident, self._now_ms, ""), to_close=())
+            elif key not in lasting and self._has_lasted(end_ms := self._first_seen(key, present=False), STEADY_MS):
+                took = span(end_ms - incident.begin_ms)
+                text = {
+                    NODE_OFFLINE: f"{incident.subject} is no longer missing, after {took}.",
+                    NO_QUORUM: f"The cluster has quorum again after {took}.",
+                }.get(incident.code, f"Resolved after {took}: {incident.opening}")
+                yield _ended(incident, end_ms, text)
+
+    def _recovery(self, incident: Incident, service: Service | None) -> Iterator[Incident]:
+        if service is None:
+            yield _ended(incident, self._now_ms, f"{incident.subject} is no longer a service of the cluster.")
+        elif service.state == "up" and all(each.end_ms for each in self._gaps_of(service)):
+            seen_ms = self._first_seen(incident.key, present=False)
+            end_ms = max((each.end_ms for each in self._gaps_of(service)), default=seen_ms)
+            unsteady = self._gaps.is_unsteady(service.parts.split(), self._now_ms)
+            if self._has_lasted(end_ms, STEADY_AGAIN_MS if unsteady else STEADY_MS):
+                took = span(end_ms - incident.begin_ms)
+                yield _ended(incident, end_ms, f"{service.id} runs again after {took}, on {service.nodes}.")
+
+    # --- time --------------------------------------------------------------------------------------------------------
+
+    def _first_seen(self, key: Key, *, present: bool) -> int:
+        """Return since when every picture has had a problem, or has lacked it."""
+        return self._since.setdefault((key, present), min(self._now_ms, self._before.get((key, present), self._now_ms)))
+
+    def _has_lasted(self, since_ms: int, length_ms: int) -> bool:
+        due_ms = since_ms + length_ms
+        if due_ms > self._now_ms:
+            self.due_ms = min(due_ms, self.due_ms or due_ms)
+        return due_ms <= self._now_ms
+
+
+def _ended(incident: Incident, end_ms: int, text: str) -> Incident:
+    return replace(incident, end_ms=max(end_ms, incident.begin_ms), closing=text)
+
+
+def span(length_ms: int) -> str:
+    """Return a length of time as people say it: `4 s`, `12 min`, `3 h 5 min`."""
+    seconds = max(1, round(length_ms / 1000))
+    hours, minutes = divmod(round(seconds / 60), 60)
+    return f"{seconds} s" if seconds < 120 else f"{hours} h {minutes} min" if hours else f"{minutes} min"

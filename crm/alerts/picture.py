@@ -1,0 +1,63 @@
+"""Defines what alerts know of the verdict of health. The policy worker makes it, and the daemon gets it as JSON."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import asdict, dataclass
+from typing import Final
+
+SERVICE_DOWN: Final = "service-down"
+NODE_OFFLINE: Final = "node-offline"
+NO_QUORUM: Final = "no-quorum"
+OPERATION_FAILED: Final = "operation-failed"
+ALERT_FAILED: Final = "alert-failed"
+
+
+@dataclass(frozen=True, slots=True)
+class Service:
+    """A top-level resource. `state`: up, down, busy, or off if a person has stopped it or works on it.
+
+    `parts`: its primitives, separated by blanks. `failure` and `failed_s`: its last failure, and when that was.
+    """
+
+    id: str
+    state: str
+    parts: str
+    nodes: str = ""
+    reason: str = ""
+    remedy: str = ""
+    failure: str = ""
+    failed_s: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Problem:
+    """Any other finding. `expected`: planned work, or a finding that has its own message, explains it for a while."""
+
+    code: str
+    subject: str
+    severity: str
+    cause: str
+    remedy: str = ""
+    expected: bool = False
+    local: bool = False
+    """Whether only the node that has found it can see it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Picture:
+    """The health at one moment. `idle`: the cluster has done all that it can do."""
+
+    services: tuple[Service, ...] = ()
+    problems: tuple[Problem, ...] = ()
+    quorate: bool = True
+    idle: bool = True
+
+    def encode(self) -> bytes:
+        return json.dumps(asdict(self)).encode()
+
+    @classmethod
+    def decode(cls, text: bytes) -> Picture:
+        found = json.loads(text)
+        services = tuple(Service(**each) for each in found["services"])
+        return cls(services, tuple(Problem(**each) for each in found["problems"]), found["quorate"], found["idle"])

@@ -1,0 +1,101 @@
+"""Selects from the verdict of health what a person has to hear. It runs in the policy worker, never in the daemon."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from lxml import etree
+
+from crm.alerts.picture import NO_QUORUM, NODE_OFFLINE, Picture, Problem, Service
+from crm.policy.reasons.words import listed
+from crm.verbs.status.findings import Code, Finding, Health
+from crm.verbs.status.model import ClusterStatus, ResourceStatus, State
+from crm.verbs.status.outages import AWAY, failures_of, outage
+from crm.verbs.status.read import read
+from crm.verbs.status.remedy import Remedy, Step
+from crm.verbs.status.services import everything, first_down, health, leaves, names_of, services
+from crm.verbs.status.steps import why
+from crm.verbs.status.words import short
+
+_PLANNED: Final = frozenset(
+    (
+        Code.SERVICE_IN_MAINTENANCE,
+        Code.MAINTENANCE_MODE,
+        Code.ALL_STOPPED,
+        Code.UPDATE_RUNNING,
+        Code.FENCE_DEVICE_DISABLED,
+    )
+)
+_OF_SERVICES: Final = frozenset((Code.SERVICE_DOWN, Code.SERVICE_CHANGING))
+_ABSENCES: Final = frozenset((Code.NODE_LOST, Code.NODE_OFFLINE, Code.NODE_JOINING))
+_PASSING: Final = frozenset((Code.NO_DC, Code.NO_ANSWER, Code.NODE_NEVER_JOINED, Code.RESTART_PENDING))
+_AFTER_AN_ABSENCE: Final = frozenset(
+    (
+        *(Code.NO_SPARE_NODE, Code.SPARE_UNKNOWN, Code.NEXT_FAULT_RISK, Code.LINK_SILENT, Code.SERVICE_DEGRADED),
+        *(Code.REPLICA_BEHIND, Code.REPLICA_UNKNOWN, Code.LAST_COPY, Code.DURABILITY_LOWERED),
+        *(Code.NODE_NOT_FENCEABLE, Code.REMOTE_UNWATCHED),
+    )
+)
+"""Findings that follow if a node is away or in standby."""
+_LOCAL: Final = frozenset((Code.CIB_ON_DISK, Code.CIB_KEPT_ASIDE, Code.DAEMON_DOWN))
+_STATES: Final = {Health.GOOD: "up", Health.WARNING: "up", Health.DOWN: "down", Health.OFF: "off"}
+
+
+def picture_of(cib: etree._Element, overview: Mapping[str, Any] | None, epoch_s: int) -> Picture:
+    """Return the health of a CIB. `overview`: the answer of the API's `status`."""
+    status = read(cib, overview, epoch_s)
+    findings = {each.code: each for each in status.verdict.problems}
+    if (lacking := findings.get(Code.NO_QUORUM)) is not None and lacking.severity == "error":
+        return Picture(problems=(_without_quorum(status, lacking),), quorate=False)
+    all_off = bool(findings.keys() & {Code.ALL_STOPPED, Code.MAINTENANCE_MODE})
+    found = tuple(_service(status, each, all_off) for each in services(status))
+    return Picture(found, tuple(_problems(status)), idle=not status.activity)
+
+
+def _without_quorum(status: ClusterStatus, finding: Finding) -> Problem:
+    """Return all that a part without quorum can say. It does not know what the other nodes run."""
+    here = [node.name for node in status.nodes if node.state not in AWAY and not node.kind] or [status.here]
+    text = f"{listed(here)} {'has' if len(here) == 1 else 'have'} no quorum"
+    if down := [each for each in services(status) if health(each) in (Health.DOWN, Health.BUSY)]:
+        text += f". {names_of(down)} {'is' if len(down) == 1 else 'are'} down, unless the other nodes have quorum"
+    return Problem(NO_QUORUM, status.here, finding.severity, f"{text}.", Remedy(finding.cause, finding.remedy))
+
+
+def _service(status: ClusterStatus, service: ResourceStatus, all_off: bool) -> Service:
+    left_alone = all_off or any({"maintenance", "unmanaged"} & set(each.flags) for each in everything([service]))
+    state = _STATES.get(health(service), "busy")
+    if left_alone and (state != "down" or all_off or _all_left_alone(service)):
+        state = "off"
+    parts = {leaf.id.partition(":")[0] for leaf in leaves(service) if "disabled" not in leaf.flags}
+    if service.kind == "bundle":  # The loss of one replica is no outage.
+        parts = {each for each in parts if not each.startswith(f"{service.id}-")}
+    serving = [leaf for leaf in leaves(service) if leaf.state is State.PROMOTED] or leaves(service)
+    nodes = listed(sorted({node for leaf in serving for node in leaf.nodes}), 3)
+    last = max(failures_of(status, [service]), key=lambda each: each.when, default=None)
+    failure = ""
+    if last is not None:
+        who = "it" if last.resource == service.id else last.resource
+        failure = f"{who} failed on {last.node}: {short(last.reason or last.text)}"
+    reason, remedy = "", Remedy(Step("The cluster tries to recover it."), why(service.id))
+    if state == "down":
+        found = outage(status, [service])
+        reason, remedy = found.reason, Remedy(*found.steps, why(first_down(service)))
+    return Service(service.id, state, " ".join(sorted(parts)), nodes, reason, remedy, failure, last.when if last else 0)
+
+
+def _all_left_alone(service: ResourceStatus) -> bool:
+    """Return whether a person has taken over the parts that are down. After a failed stop, the cluster has given up."""
+    down = (set(leaf.flags) for leaf in leaves(service) if health(leaf) is Health.DOWN)
+    return all("blocked" not in flags and {"maintenance", "unmanaged"} & {*flags, *service.flags} for flags in down)
+
+
+def _problems(status: ClusterStatus) -> Iterator[Problem]:
+    some_away = any(node.state != "online" or "shutting down" in node.notes for node in status.nodes if not node.kind)
+    for each in status.verdict.problems:
+        if each.code in _PLANNED | _OF_SERVICES:
+            continue
+        code, expected = str(each.code), each.code in _PASSING or (some_away and each.code in _AFTER_AN_ABSENCE)
+        if each.code in _ABSENCES:  # A node is lost, then offline, then joining. That is one incident.
+            code, expected = NODE_OFFLINE, each.code is not Code.NODE_LOST
+        yield Problem(code, each.subject, each.severity, each.cause, each.remedy, expected, each.code in _LOCAL)

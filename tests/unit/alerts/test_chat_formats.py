@@ -1,0 +1,122 @@
+"""`crm alert add`, and what the agent then sends to a server on the loopback."""
+
+from __future__ import annotations
+
+import json
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
+
+import pytest
+from lxml import etree
+from test_alert_agents import run
+
+from agents import alert
+from crm.alerts.configuration import Configuration, Kind
+from crm.shell.main import start
+from crm.verbs import alerts
+
+TEXT = "shop is down, because <!channel> @all *a_b* & [x](y) 磁盘."
+DOWN = {"kind": "health", "state": "problem", "desc": TEXT, "remedy": "crm why shop", "cluster": "web"}
+EMPTY = (
+    '<cib epoch="1" num_updates="0" admin_epoch="0" validate-with="pacemaker-4.0"><configuration><crm_config/><nodes/>'
+    "<resources/><constraints/>{}</configuration><status/></cib>"
+)
+
+
+def posted(form: str, **more: str) -> tuple[str, dict[str, str], str]:
+    found = []
+
+    class Chat(BaseHTTPRequestHandler):
+        def do_POST(self) -> None:
+            found.append((self.path, dict(self.headers), self.rfile.read(int(self.headers["Content-Length"])).decode()))
+            self.send_response(202 if form == "teams" else 200)
+            self.end_headers()
+
+    with HTTPServer(("127.0.0.1", 0), Chat) as server:
+        threading.Thread(target=server.handle_request, daemon=True).start()
+        done = run("webhook", {**DOWN, **more, "recipient": f"http://127.0.0.1:{server.server_port}/hook"}, format=form)
+    assert done.returncode == 0, done.stderr
+    assert "/hook" not in found[0][2]
+    return found[0]
+
+
+def test_slack_and_mattermost_get_no_markup_and_no_mention() -> None:
+    slack = json.loads(posted("slack")[2])
+    assert slack["mrkdwn"] is False and "&lt;!channel&gt; @all *a_b* &amp;" in slack["text"]
+    assert "\\<!channel\\> @\u200ball \\*a\\_b\\*" in json.loads(posted("mattermost")[2])["text"]
+
+
+def test_discord_confirms_a_message_within_its_limit() -> None:
+    path, _, body = posted("discord", remedy="*" * 5000)
+    assert path == "/hook?wait=true"
+    assert len(json.loads(body)["content"]) <= 2000 and json.loads(body)["allowed_mentions"] == {"parse": []}
+
+
+def test_teams_gets_an_adaptive_card() -> None:
+    (attachment,) = json.loads(posted("teams")[2])["attachments"]
+    assert attachment["contentType"] == "application/vnd.microsoft.card.adaptive"
+    assert [each["inlines"][0]["text"] for each in attachment["content"]["body"]][:2] == [TEXT, "crm why shop"]
+
+
+def test_ntfy_gets_plain_text_within_its_limit() -> None:
+    _, headers, body = posted("ntfy", remedy="磁" * 5000)
+    assert body.startswith(TEXT) and len(body.encode()) <= 4096 and headers["Priority"] == "high"
+
+
+def test_a_mail_has_the_remedy() -> None:
+    assert "\ncrm why shop\nCluster web" in alert.message(DOWN, "a@localhost", ["b@localhost"]).get_content()
+
+
+def test_a_fencing_is_told_in_plain_words() -> None:
+    told = {"kind": "fencing", "desc": "Operation off of n2 by n1 for crm@n1: OK"}
+    assert alert.subject(told) == "n1 has fenced n2 (off)"
+
+
+def test_the_command_knows_the_formats_of_the_agent() -> None:
+    assert tuple(alert.FORMATS) == alerts.FORMATS
+
+
+@pytest.fixture
+def cib(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
+    """A file in place of a cluster, so nothing is sent."""
+    (path := tmp_path / "cib.xml").write_text(EMPTY.format(""))
+    monkeypatch.setenv("CIB_file", str(path))
+    return path
+
+
+@pytest.mark.parametrize(
+    ("recipient", "name"),
+    [
+        ("https://hooks.slack.com/services/T/B/X", "slack"),
+        ("https://discord.com/api/webhooks/1/x", "discord"),
+        ("https://example.logic.azure.com:443/workflows/1?sp=%2F&sig=x", "teams"),
+        ("https://ntfy.example.org/topic", "ntfy"),
+        (f"https://chat.example.org/hooks/{'a' * 26}", "mattermost"),
+        ("ops@example.org", "mail"),
+    ],
+)
+def test_an_address_is_enough(cib: Path, capsys: pytest.CaptureFixture[str], recipient: str, name: str) -> None:
+    for word in ("configured", "unchanged"):
+        assert start(["alert", "add", recipient]) == 0
+        assert f"alert {name} is {word}" in capsys.readouterr().out
+    (call,) = Configuration(etree.parse(cib).getroot()).calls(0)
+    assert (call.recipient, call.kinds) == (recipient, {Kind.HEALTH})
+
+
+@pytest.mark.parametrize(
+    "line", ["ops", "http://[", "http://localhost/x", "http://localhost/x --format irc", "a@b smpt=x", "a@b --name 1/2"]
+)
+def test_bad_input_changes_nothing(cib: Path, line: str) -> None:
+    assert start(["alert", "add", *line.split()]) != 0
+    assert cib.read_text() == EMPTY.format("")
+
+
+@pytest.mark.parametrize(
+    ("path", "inside", "health"),
+    [("webhook", "", True), ("mail", "<select><select_nodes/></select>", False), ("/bin/theirs", "", False)],
+)
+def test_existing_alerts_keep_their_messages(path: str, inside: str, health: bool) -> None:
+    text = EMPTY.format(f'<alerts><alert id="a" path="{path}">{inside}</alert></alerts>')
+    (call,) = Configuration(etree.fromstring(text)).calls(0)
+    assert call.wants(Kind.NODE) and call.wants(Kind.HEALTH) is health

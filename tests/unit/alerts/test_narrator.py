@@ -1,0 +1,147 @@
+"""Which messages about the health a person gets, with a clock that the test moves."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import replace
+
+import pytest
+
+from crm.alerts import incidents
+from crm.alerts.gaps import Gaps
+from crm.alerts.incidents import Incident, Incidents
+from crm.alerts.narrator import Narrator
+from crm.alerts.picture import Picture, Problem, Service
+from crm.availability.record import Evidence
+from crm.availability.witness import Loss, Sighting
+from crm.events.availability import Kind, Why
+
+SHOP = Service("shop", "up", "app", "n1")
+GOOD = Picture((SHOP,))
+DOWN = Picture((replace(SHOP, state="down", reason="no node may run it"),))
+UP = Sighting(Evidence.SEEN_UP)
+CRASHED = Sighting(Evidence.SEEN_DOWN, Why(Kind.FAILURE, "it crashed"))
+
+
+class Member:
+    def __init__(self, now_ms: int = 10**12) -> None:
+        self.now_ms = now_ms
+        self.incidents, self.gaps = Incidents(), Gaps()
+        self.narrator = Narrator("n1", self.incidents, self.gaps)
+        self.sees(UP)
+
+    def sees(self, sighting: Sighting, seconds: int = 0) -> None:
+        self.gaps.see("app", sighting, self.now_ms)
+        self.now_ms += seconds * 1000
+
+    def tells(self, picture: Picture, seconds: int, *, muted: bool = False) -> list[str]:
+        for _ in range(seconds):
+            self.now_ms += 1000
+            self.narrator.on_picture(Picture.decode(picture.encode()), ["chat/1"], lambda _: muted, self.now_ms)
+        owed = self.incidents.owed().get("chat/1", [])
+        self.incidents.settle("chat/1", owed)
+        return [each.text for each in owed]
+
+    def hears(self, other: Member) -> None:
+        self.narrator.take(incidents.decode(other.incidents.encode()))
+
+
+def test_a_short_crash_has_two_messages_and_a_new_dc_with_another_clock_adds_none() -> None:
+    dc, other = Member(), Member(10**12 + 3_600_000)
+    for each in (dc, other):
+        each.sees(CRASHED, 4)
+        each.sees(UP)
+    after = replace(GOOD, problems=(Problem("operation-failed", "app", "warning", "The monitor failed."),))
+    assert dc.tells(after, 100) == ["shop is down, because it crashed.", "shop runs again after 4 s, on n1."]
+    other.hears(dc)
+    assert other.tells(after, 100) == []
+
+
+def test_a_member_that_was_away_does_not_end_an_outage_again() -> None:
+    dc, away = Member(), Member()
+    dc.sees(CRASHED)
+    assert dc.tells(DOWN, 1) == ["shop is down, because no node may run it."]
+    away.hears(dc)
+    dc.sees(UP)
+    assert len(dc.tells(GOOD, 10)) == 1
+    dc.hears(away)
+    away.hears(dc)
+    assert dc.tells(GOOD, 60) == away.tells(GOOD, 60) == []
+
+
+def test_a_service_that_keeps_crashing_does_not_flood_the_chat() -> None:
+    dc, told = Member(), []
+    for _ in range(30):
+        dc.sees(CRASHED, 1)
+        dc.sees(UP)
+        told += dc.tells(GOOD, 60)
+    assert len(told) == 5 and "is down" in told[-1]
+    assert dc.tells(GOOD, 60) == ["shop runs again after 27 min, on n1."]
+
+
+def test_planned_work_is_told_only_if_it_seems_forgotten() -> None:
+    dc = Member()
+    dc.sees(Sighting(Evidence.SEEN_DOWN, Why(Kind.CHANGE, "standby")))
+    picture = replace(DOWN, problems=(Problem("node-offline", "n2", "warning", "n2 is offline.", expected=True),))
+    assert dc.tells(picture, 890) == dc.tells(picture, 100, muted=True) == []
+    assert len(dc.tells(picture, 1)) == 2
+
+
+def test_a_start_that_fails_during_planned_work_is_told_at_once() -> None:
+    dc = Member()
+    dc.sees(Sighting(Evidence.SEEN_DOWN, Why(Kind.CHANGE, "standby")))
+    failed = replace(DOWN.services[0], failure="it failed", failed_s=dc.now_ms // 1000)
+    assert len(dc.tells(Picture((failed,)), 1)) == 1
+
+
+def test_neither_a_node_that_was_only_silent_nor_an_ignored_failure_is_an_outage() -> None:
+    dc = Member()
+    dc.sees(Sighting(Evidence.UNWATCHED, loss=Loss("n2", dc.now_ms)), 2)
+    dc.sees(UP)
+    assert dc.tells(GOOD, 60) == []
+    dc.sees(CRASHED)
+    assert dc.tells(GOOD, 60) == []
+    dc.sees(UP)
+    assert dc.tells(GOOD, 60) == []
+
+
+def test_a_finding_has_to_last_and_is_told_once_for_all_its_subjects() -> None:
+    dc = Member()
+    picture = replace(GOOD, problems=tuple(Problem("node-not-fenceable", n, "warning", "No device.") for n in "ab"))
+    assert dc.tells(picture, 20) == dc.tells(GOOD, 1) == []
+    assert dc.tells(picture, 40) == ["No device."]
+    assert dc.tells(Picture(quorate=False), 20) == [], "without quorum, nothing is known to be over"
+    assert dc.tells(GOOD, 10) == ["Resolved after 60 s: No device."]
+
+
+def incident(subject: str, number: int = 1) -> Incident:
+    return Incident(
+        "code", subject, number, "error", f"{subject}\n☃", "", "", "", number, 0, "", ("a", "b"), ("a", "b")
+    )
+
+
+def test_many_messages_become_one() -> None:
+    known = Incidents()
+    known.merge(incident(f"s{each}") for each in range(200))
+    told = incidents.variables(incidents.next_batch(known.owed()["a"]))
+    assert told["desc"] == "New problems: 200. Resolved: 0." and "180 more" in told["remedy"]
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_stored_lists_merge_in_any_order_and_survive_damage(seed: int) -> None:
+    dice, dc, texts = random.Random(seed), Incidents(), []
+    for _ in range(40):
+        last = dc.last(("code", subject := dice.choice("xy")))
+        if last and not last.end_ms:
+            dc.merge([replace(last, end_ms=last.number, closing="over")])
+        else:
+            dc.merge([incident(subject, last.number + 1 if last else 1)])
+        name = dice.choice("ab")
+        dc.settle(name, dc.owed().get(name, [])[: dice.randrange(5)])
+        text = dc.encode()
+        texts += [text, text[: dice.randrange(len(text))], "[1]\n{}\n\0"]
+    dice.shuffle(texts)
+    other = Incidents()
+    for text in texts:
+        other.merge(incidents.decode(text))
+    assert other.encode() == dc.encode()
