@@ -34,6 +34,7 @@ from agents.paths import DEFAULT_RUN_DIR, AgentPaths, first_existing
 from agents.private_parameters import PrivateParameters
 from agents.process import Ended, run_process
 from agents.remains import Remains, mark_for
+from agents.shutdown_order import ShutdownOrder
 from agents.stonith import StonithConvention
 from agents.systemd import SystemdConvention
 from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
@@ -93,6 +94,7 @@ class Runner:
             Standard.HEARTBEAT: HeartbeatConvention(self.paths, base),
         }
         self._slots = {recurring: asyncio.Semaphore(MAX_AT_ONCE) for recurring in (False, True)}
+        self._shutdown_order = None if ledger is None else ShutdownOrder(base)
         # Agents keep their state files here. After a boot the folder does not exist yet.
         with contextlib.suppress(OSError):
             self.paths.rsctmp.mkdir(mode=RUNTIME_FOLDER_MODE, parents=True, exist_ok=True)
@@ -129,6 +131,8 @@ class Runner:
             return prepared
         if operation.agent.standard == Standard.STONITH:
             return await self._until_settled(convention, operation, prepared)
+        if self._shutdown_order is not None:
+            await self._shutdown_order.prepare(operation)
         # A dead disk can block all monitors at once. The stops that follow must not wait for them.
         async with self._slots[operation.interval_ms > 0]:
             run = partial(self._until_settled, convention, operation, prepared, step)

@@ -60,6 +60,7 @@ from agents.environment import plain_environment
 from agents.lsb import unsupported
 from agents.paths import AgentPaths
 from agents.process import Ended, run_process
+from agents.shutdown_order import OUT_OF_TURN, outlives_daemon
 from agents.types import ExecStatus, OcfCode, Operation, OperationResult
 from agents.unit_triggers import DISARM, STOP_MEMBERS, WANTS
 
@@ -74,6 +75,7 @@ RefuseManualStop=no
 ConditionPathExists=!/run/systemd/system
 """  # noqa: E501
 _RELOAD_FIRST: Final = '"$0" daemon-reload; "$0" "$@"; exit $?'
+_STOP_OUT_OF_TURN: Final = f'"$0" daemon-reload; "$0" {OUT_OF_TURN} "$@"; exit $?'
 _STOPPED_WITH_IT: Final = ("TriggeredBy", "RequiredBy", "RequisiteOf", "BoundBy", "ConsistsOf", "PropagatesStopTo")
 """Properties with the other units that a stop ends, even if the unit itself is dead."""
 RECOVERY_S: Final = 10
@@ -218,6 +220,9 @@ class SystemdConvention:
             argv = ("/bin/sh", "-c", STOP_MEMBERS, self._paths.systemctl, unit, *others)
         elif operation.action == "stop-triggered":
             argv = (*argv, *others)
+        elif operation.action == "stop" and outlives_daemon(unit) and self._is_real():
+            self._guard(unit, operation.action)
+            argv = ("/bin/sh", "-c", _STOP_OUT_OF_TURN, *argv)
         elif verb in ("start", "stop") and self._guard(unit, operation.action):
             argv = ("/bin/sh", "-c", _RELOAD_FIRST, *argv)
         return Command(argv, {**plain_environment(operation, self._base), "SYSTEMD_COLORS": "0", "SYSTEMD_PAGER": ""})

@@ -26,10 +26,11 @@ from typing import Final
 from agents.environment import base_environment
 from agents.paths import AgentPaths
 from agents.process import run_process
+from agents.shutdown_order import OUT_OF_TURN
 
 WANTS: Final = "60-vigil-triggers.conf"
 """Name of the drop-in with the triggers of a stopped unit."""
-DISARM: Final = """\
+DISARM: Final = f"""\
 unit=$1 file=/run/systemd/system/$1.d/$2 active=
 shift 2
 for each; do
@@ -38,9 +39,9 @@ for each; do
     fi
 done
 [ "$active" ] || exit 0
-mkdir -p "${file%/*}" && printf '# Written by Vigil: they start with this unit.\\n[Unit]\\nWants=%s\\n' "$active" >"$file"
+mkdir -p "${{file%/*}}" && printf '# Written by Vigil: they start with this unit.\\n[Unit]\\nWants=%s\\n' "$active" >"$file"
 "$0" daemon-reload
-exec "$0" --no-ask-password --quiet stop -- $active "$unit"
+exec "$0" --no-ask-password --quiet {OUT_OF_TURN} stop -- $active "$unit"
 """  # noqa: E501
 """Shell script that stops the active triggers of a unit, and then the unit. Arguments: the unit, `WANTS`, the triggers.
 

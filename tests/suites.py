@@ -31,6 +31,7 @@ EXTENDED: tuple[str, ...] = (
     "integration/test_lab_health_alerts.py::test_long_day",
     *_labs("console_daily console_forms console_database"),
     *_labs("database_wizards replicated_databases paf"),
+    *_labs("hosting"),
     *_labs("ansible installed pacemakers_place beside_keepalived"),
     *_labs("fencing_setup_ways"),
     *(
