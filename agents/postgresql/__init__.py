@@ -12,7 +12,7 @@ Each instance has a background process, the keeper. The agent's actions only sta
 | `origins` | finds out who has made a copy writable, and how it has to start (sans-I/O) |
 | `agent`, `parameters`, `verdict` | the OCF actions |
 | `keeper`, `primary`, `instance` | the loop that carries the rules out, and its work in each role |
-| `promotion`, `repairs`, `archive`, `upkeep` | the keeper's other tasks |
+| `promotion`, `election`, `repairs`, `archive`, `logical`, `upkeep` | the keeper's other tasks |
 | `checks` | HTTP for load balancers |
 | `cluster` | the record and the node attributes, through the local API |
 | `folder`, `settings`, `server`, `wire`, `account` | the data, their configuration, the server, SQL, and their user |

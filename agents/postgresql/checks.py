@@ -23,13 +23,17 @@ _UNITS: Final = {"": 1, "b": 1, "kb": 1 << 10, "mb": 1 << 20, "gb": 1 << 30, "tb
 
 
 class Snapshot(NamedTuple):
-    """`replica`: a standby of the database that answers. `lag_bytes`: what it has yet to replay; None if unknown."""
+    """`replica`: a standby of the database that answers. `lag_bytes`: what it has yet to replay; None if unknown.
+
+    `synchronous`: each commit waits for it. `quorum`: commits wait for any N standbys, and it is one of them.
+    """
 
     primary: bool = False
     replica: bool = False
     synchronous: bool = False
     lag_bytes: int | None = None
     timeline: int = 0
+    quorum: bool = False
 
 
 def answer(target: str, seen: Snapshot) -> HTTPStatus:
@@ -55,8 +59,12 @@ def answer(target: str, seen: Snapshot) -> HTTPStatus:
             good = replica and seen.synchronous
         case "/read-only-sync":
             good = seen.primary or (replica and seen.synchronous)
+        case "/quorum":
+            good = replica and seen.quorum
+        case "/read-only-quorum":
+            good = seen.primary or (replica and seen.quorum)
         case "/asynchronous" | "/async":
-            good = replica and not seen.synchronous
+            good = replica and not (seen.synchronous or seen.quorum)
         case "/health" | "/readiness":
             good = seen.primary or seen.replica
         case "/liveness":

@@ -164,12 +164,21 @@ class Source(NamedTuple):
     resumed: int = 0
 
 
+class Vote(NamedTuple):
+    """The end of a copy's WAL, as it was after the node had seen this ballot and this version of the record."""
+
+    ballot: str
+    version: tuple[int, int]
+    end: Position
+
+
 class Report(NamedTuple):
     """What a node tells the others in a private attribute. The cluster forgets it when the node leaves.
 
     `informed`: it cannot have missed a record. `broken`: its copy needs a repair. `claims`: the database has to go on
     from its copy. `unfit`: it should not be promoted, even if the record names it. `rogue`: it is writable without the
-    cluster.
+    cluster. `ballot`: it is being promoted, and asks the others for a `vote`. `logical`: the logical slots that it
+    offers as a primary, or has copied as a standby.
     """
 
     record: Record | None = None
@@ -181,6 +190,9 @@ class Report(NamedTuple):
     claims: bool = False
     unfit: bool = False
     rogue: bool = False
+    ballot: str = ""
+    vote: Vote | None = None
+    logical: tuple[str, ...] = ()
 
 
 class Copy(NamedTuple):
@@ -190,7 +202,8 @@ class Copy(NamedTuple):
     LSN at which its timeline began. `stalled`: its replay has found no WAL for a while. `rewinds`: attempts that did
     not help. `independent`: it is not set up as a standby. `unreplayed`: it has confirmed records beyond its position.
     `lagging`: that has lasted. `spoilt`: a restart has not helped it. `full`: its disk has no room for a new timeline.
-    `targeted`: a recovery target is in force. `unwanted`: the operator has asked for a new copy.
+    `targeted`: a recovery target is in force. `unwanted`: the operator has asked for a new copy. `drained`: it has
+    replayed all WAL on its disk.
     """
 
     database: str = ""
@@ -208,6 +221,7 @@ class Copy(NamedTuple):
     full: bool = False
     targeted: bool = False
     unwanted: bool = False
+    drained: bool = False
 
 
 def text_of(value: Notes | Report) -> str:
@@ -242,14 +256,21 @@ def parse_report(text: str) -> Report | None:
     try:
         each = json.loads(text)
         source = _source(each["source"]) if each["source"] else None
-        later = (bool(each.get(name)) for name in ("claims", "unfit", "rogue"))
-        return Report(*_known(each), each["informed"], each["running"], each["broken"], source, *later)
+        claims, unfit, rogue = (bool(each.get(name)) for name in ("claims", "unfit", "rogue"))
+        report = Report(*_known(each), each["informed"], each["running"], each["broken"], source, claims, unfit, rogue)
+        vote = _vote(each["vote"]) if each.get("vote") else None
+        return report._replace(ballot=each.get("ballot", ""), vote=vote, logical=tuple(each.get("logical", ())))
     except (KeyError, TypeError, ValueError):
         return None
 
 
 def _known(fields: Any) -> tuple[Record | None, Position]:
     return record.parse(str(fields["record"])), Position(*map(int, fields["floor"]))
+
+
+def _vote(fields: Any) -> Vote:
+    ballot, (era, serial), end = fields
+    return Vote(ballot, (era, serial), Position(*map(int, end)))
 
 
 def _source(fields: Any) -> Source:

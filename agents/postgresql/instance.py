@@ -131,6 +131,7 @@ class Instance:
             spoilt=replay.starved and unreplayed and self._restarted_at == position,
             full=folder.is_full(),
             targeted=seen.targeted,
+            drained=replay.drained,
         )
 
     def note_past(self) -> None:

@@ -22,8 +22,10 @@ from agents.postgresql import record as names
 from agents.postgresql import rules, verdict
 from agents.postgresql.account import privileged
 from agents.postgresql.cluster import Cluster, NoQuorum, NotNow, View
+from agents.postgresql.election import ANSWER_S, Election
 from agents.postgresql.facts import Hold, Report, Stage
 from agents.postgresql.instance import Instance
+from agents.postgresql.logical import LogicalSlots
 from agents.postgresql.parameters import Parameters
 from agents.postgresql.primary import REPORT_S, Primary
 from agents.postgresql.promotion import Promotion
@@ -31,7 +33,7 @@ from agents.postgresql.record import COPY_ANEW, MEANINGS, RESTORE, TAKE_OVER, Co
 from agents.postgresql.rules import NEVER, Duty, Knowledge, Mode
 from agents.postgresql.server import Server
 from agents.postgresql.sight import Sight
-from agents.postgresql.upkeep import Upkeep
+from agents.postgresql.upkeep import INSPECT_S, Upkeep
 from agents.postgresql.verdict import Verdict
 from agents.sdk import AgentFailure, Misconfigured, NotInstalled, State
 
@@ -63,6 +65,9 @@ class Keeper:
         self._promoted = False
         self._writable_s = 0.0
         self._upkeep = Upkeep(server)
+        self._logical = LogicalSlots(server)
+        self._slots_seen_s = -INSPECT_S
+        self._asked = "", 0.0
         self._checks: Checks | None = None
         self._sight = "", 0.0
         self._primary: Primary | None = None
@@ -132,12 +137,14 @@ class Keeper:
         if self._refusal or instance.failure:
             return
         addresses = self._cluster.addresses()
+        self._keep_logical_slots(view, known)
         if not instance.is_writable:
             instance.follow(known, addresses, chosen=chosen)
+            self._prepare_vote(view, known)
             self._resume(view, known)
         elif instance.copy.position is not None:
             self._promoted, self._writable_s = True, time.monotonic()
-            self._primary = self._primary or Primary(self._server, self._cluster, instance.resumed)
+            self._primary = self._primary or Primary(self._server, self._cluster, self._logical, instance.resumed)
             if self._primary.work(view, known, instance.copy.position):
                 self._changed_s = time.monotonic()
         if self._server.connection is not None:
@@ -150,6 +157,30 @@ class Keeper:
                 self._checks = Checks(self._given.http_address, self._given.http_port, self._given.server_timeout)
             except OSError as error:
                 raise AgentFailure(f"http_port {self._given.http_port} cannot be used: {error.strerror}") from None
+
+    def _keep_logical_slots(self, view: View, known: Knowledge) -> None:
+        if not (known.record and self._server.connection) or time.monotonic() < self._slots_seen_s + INSPECT_S:
+            return
+        self._slots_seen_s = time.monotonic()
+        if self._instance.is_writable:
+            self._logical.lead(known.record.standbys, view.reports)
+        elif known.source and self._instance.copy.streaming:
+            self._logical.follow(view.reports[known.record.primary].logical)
+
+    def _ballot(self, view: View, known: Knowledge) -> str:
+        """Return the ballot that this copy has to answer."""
+        instance = self._instance
+        if instance.is_writable or instance.failure or self._refusal:
+            return ""
+        return rules.ballot_for(self._me, known, self._server.folder.notes, instance.copy, view.reports)
+
+    def _prepare_vote(self, view: View, known: Knowledge) -> None:
+        if ballot := self._ballot(view, known):
+            self._changed_s = time.monotonic()
+            if ballot != self._asked[0]:
+                self._asked = ballot, time.monotonic()
+            if time.monotonic() > self._asked[1] + ANSWER_S and self._server.connection is not None:
+                self._promotion.hurry()
 
     def _resume(self, view: View, known: Knowledge) -> None:
         """Promote the primary again, if a crashed backend or a restart by hand has made it a standby."""
@@ -179,7 +210,7 @@ class Keeper:
         reason = "" if self._instance.failure else self._instance.unacceptable(record, chosen=chosen)
         return Verdict(NotInstalled.code, reason) if reason else None
 
-    def _publish(self, view: View, known: Knowledge) -> None:
+    def _publish(self, view: View, known: Knowledge, ballot: str = "") -> None:
         instance, notes, primary = self._instance, self._server.folder.notes, self._primary
         condition = self._condition(view, known)
         score = rules.score(self._me, known, condition)
@@ -193,13 +224,16 @@ class Keeper:
             claims=rules.claims(known, notes, condition, chosen=self._is_chosen(view, known)),
             unfit=condition not in (Condition.ENTITLED, Condition.BLOCKED, Condition.LAGGING, Condition.RECOVERING),
             rogue=instance.is_writable and self._refusal is not None,
+            ballot=ballot,
+            vote=rules.vote(self._ballot(view, known), known, notes, instance.copy),
+            logical=self._logical.ready if condition not in _BROKEN else (),
         )
         warnings = {
             names.LOWERED: primary.lowered if primary else "",
             names.UNSYNCED: self._upkeep.unsynced,
             names.PENDING: ", ".join(self._upkeep.pending),
             names.REJECTED: ", ".join(self._server.rejected),
-            names.SLOTS: self._upkeep.slots if primary else "",
+            names.SLOTS: ", ".join(self._logical.single),
             names.KEPT: ", ".join(each for each in notes.kept if Path(each).exists()),
             names.UNARCHIVED: str(instance.backlog.path) if instance.backlog.has_failed else "",
         }
@@ -242,8 +276,9 @@ class Keeper:
             return
         newest = max(copy.received, known.source.position.lsn) if known.source and copy.streaming else None
         lag_bytes = None if newest is None else newest - copy.position.lsn
-        synchronous = known.record.synchronous and self._me in known.record.standbys
-        self._checks.show(Snapshot(writable, not writable, synchronous, lag_bytes, copy.position.timeline))
+        awaited = known.record.synchronous and self._me in known.record.standbys
+        synchronous, quorum = awaited and not known.record.slack, awaited and bool(self._given.synchronous_standbys)
+        self._checks.show(Snapshot(writable, not writable, synchronous, lag_bytes, copy.position.timeline, quorum))
 
     def _condition(self, view: View, known: Knowledge) -> Condition:
         instance = self._instance
@@ -308,10 +343,10 @@ class Keeper:
         return ""
 
     def _promote(self, deadline: float) -> None:
-        problem = "its time was over"
+        problem, election = "its time was over", Election(self._server, self._cluster)
         while time.monotonic() < deadline:
             try:
-                return self._try_promotion(deadline)
+                return self._try_promotion(deadline, election)
             except NotNow as error:
                 problem = str(error)
                 if isinstance(error, NoQuorum):
@@ -319,7 +354,7 @@ class Keeper:
                 time.sleep(BUSY_S / 2)
         raise AgentFailure(f"{self._me} is not promoted: {problem}")
 
-    def _try_promotion(self, deadline: float) -> None:
+    def _try_promotion(self, deadline: float, election: Election) -> None:
         view, known = self._look()
         instance, server, chosen = self._instance, self._server, self._is_chosen(view, known)
         if instance.is_writable and not self._objection(view, known, chosen):
@@ -332,8 +367,12 @@ class Keeper:
         if rules.score(self._me, known, condition := self._condition(view, known)) == NEVER:
             raise AgentFailure(f"{self._me} is not promoted: it {MEANINGS[condition]}")
         self._promotion.prepare(chosen=chosen)
-        mode, notes = Mode(self._given.replication), server.folder.notes
-        steps = rules.promote(self._me, known, notes, instance.copy, mode, chosen=chosen, now_s=int(time.time()))
+        votes = None
+        if known.record and not chosen and not rules.is_covered(known.record, {self._me}):
+            self._publish(view, known, election.ballot)
+            votes = election.win(view, known.record, instance.copy)
+        mode, notes, now_s = Mode(self._given.replication), server.folder.notes, int(time.time())
+        steps = rules.promote(self._me, known, notes, instance.copy, mode, chosen=chosen, now_s=now_s, votes=votes)
         self._promotion.carry_out(steps, view, known, deadline)
         instance.look()
         self._promoted, self._writable_s = True, time.monotonic()
@@ -360,6 +399,7 @@ class Keeper:
                 end = primary.floor = max(primary.floor, server.folder.control().checkpoint)
             if primary:
                 primary.note_floor()
+        self._logical = LogicalSlots(server)  # The slots of a primary are no copies.
         self._instance.stopped(end and max(end, server.folder.notes.floor), limits)
         with suppress(AgentFailure, OSError):
             self._publish(*self._look(examine=False))  # Clients wait, and the next round does that.

@@ -30,6 +30,9 @@ class Parameters(Agent):
         default="sync",
         choices=("sync", "strict", "async"),
     )
+    synchronous_standbys: int = parameter(
+        "A commit waits for any so many of the standbys that keep up. 0: for all", default=0, least=0, reloadable=True
+    )
     max_lag_mb: int = parameter("With async, a standby that lacks more WAL is not promoted", default=16, least=1)
     standby_timeout: Seconds = parameter("Time after which commits stop waiting for a standby", default=5, least=1)
     server_timeout: Seconds = parameter(

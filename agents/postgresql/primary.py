@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from agents.postgresql import origins, rules
 from agents.postgresql.cluster import Cluster, View
 from agents.postgresql.facts import NOWHERE, Position, Report, Source, lsn_of
+from agents.postgresql.logical import LogicalSlots
 from agents.postgresql.pace import Pace
 from agents.postgresql.rules import Do, Knowledge, Mode, Step, Store, WaitFor
 from agents.postgresql.server import Server
@@ -68,7 +69,7 @@ class Primary:
     `lowered`: the settings with which commits do not wait for the standbys. `lags`: see `Sight`.
     """
 
-    def __init__(self, server: Server, cluster: Cluster, resumed: int) -> None:
+    def __init__(self, server: Server, cluster: Cluster, logical: LogicalSlots, resumed: int) -> None:
         given = server.given
         self.source: Source | None = None
         self.floor = NOWHERE
@@ -78,9 +79,10 @@ class Primary:
         self._inspected_s = -INSPECT_S
         self._server = server
         self._cluster = cluster
+        self._logical = logical
         self._mode = Mode(given.replication)
         self._pace = Pace(given.standby_timeout, given.max_lag_mb << 20 if self._mode is Mode.ASYNC else None)
-        self._waited: tuple[str, ...] | None = None
+        self._waited: WaitFor | None = None
         self._mark: int | None = None
         self._checkpoint: Connection | None = None
         self._marking = False
@@ -100,7 +102,7 @@ class Primary:
             server.folder.forbid_writable_start()
             self._create_role()
         self._inspect(position.timeline)
-        waited = self._read_list()
+        waited, slack = self._read_list()
         self._finish_checkpoint()
         [[timeline, checkpoint, in_force, segment_bytes]] = server.query(_LOOK)
         running = {node for node, report in view.reports.items() if report.running}
@@ -112,6 +114,7 @@ class Primary:
             node: (max(0, position.lsn - got), max(0, position.lsn - done)) for node, (got, done) in ends.items()
         }
         fit = self._fit(position, senders, {*waited, *record.standbys})
+        self._logical.hold_consumers(slots.keys() & {*fit, *record.standbys})
         forks = self.source.forks if self.source else server.folder.forks(position.timeline)[-MAX_FORKS:]
         if (floor := rules.floor(record, waited, replayed, lsn_of(checkpoint))) > (forks[-1].lsn if forks else 0):
             self.floor = max(self.floor, Position(position.timeline, floor))
@@ -122,9 +125,11 @@ class Primary:
         if server.postmaster() is None:
             return True  # Its senders have ended with it. That is no reason to drop the standbys.
         known = known._replace(broken=known.broken | server.given.readers)  # Not even strict mode keeps them.
-        steps = rules.lead(known, self._mode, waited, {node: replayed[node] for node in fit}, self._mark)
-        ranks = ((senders[node].priority, str(rank)) for rank, node in enumerate(waited, 1) if node in senders)
-        obeyed = in_force == list_text(waited) and all(found == wanted for found, wanted in ranks)
+        reached, quorum = {node: replayed[node] for node in fit}, server.given.synchronous_standbys
+        steps = rules.lead(known, self._mode, waited, reached, self._mark, slack=slack, quorum=quorum)
+        # With ANY, all listed senders have the priority 1.
+        ranks = {node: str(1 if slack else rank) for rank, node in enumerate(waited, 1) if node in senders}
+        obeyed = in_force == list_text(waited, slack) and all(senders[node].priority == ranks[node] for node in ranks)
         self._carry_out((step for step in steps if obeyed or step is not Do.MARK), view)
         return bool(steps)
 
@@ -137,9 +142,9 @@ class Primary:
                     self._cluster.store(record, view)
                     folder.note(rules.learn(folder.notes, [Report(record, self.floor)])._replace(era=record.era))
                     server.log(f"stored {record.text()}")
-                case WaitFor(names):
+                case WaitFor(names, slack):
                     self._waited = None
-                    server.settings.wait_for(names)
+                    server.settings.wait_for(names, slack)
                     self._read_list()
                 case Do.MARK if self._mode is Mode.ASYNC:
                     self._take_mark()
@@ -163,7 +168,7 @@ class Primary:
         if self._checkpoint is not None:
             self._checkpoint.close()
 
-    def _read_list(self) -> tuple[str, ...]:
+    def _read_list(self) -> WaitFor:
         """Return the list in the file. If it is new to this process, the server may not have read it either."""
         waited = self._server.settings.waited()
         if waited != self._waited:
@@ -175,7 +180,7 @@ class Primary:
         flushed = {node: lsn_of(each.flushed) for node, each in senders.items() if each.state == "streaming"}
         flushed = {node: lsn for node, lsn in flushed.items() if node not in self._server.given.readers}
         fit = self._pace.fit(time.monotonic(), position.lsn, flushed, counted)
-        if fit.issuperset(self._waited or ()):
+        if self._waited is None or len(set(self._waited.names) - fit) <= self._waited.slack:
             self._flowed_s = time.monotonic()
         return fit
 

@@ -8,9 +8,10 @@ writable. So a later keeper can give the entitlement back, too.
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 from typing import Final
 
-from agents.postgresql import origins, rules
+from agents.postgresql import logical, origins, rules
 from agents.postgresql.cluster import Cluster, NotNow, View
 from agents.postgresql.facts import Hold, Report
 from agents.postgresql.instance import Instance
@@ -104,6 +105,8 @@ class Promotion:
                 server.reload()  # The recovery may sleep until its next attempt to connect.
                 if nudge_s > PATIENCE_S:
                     server.wake()
+                    with suppress(AgentFailure, OSError):
+                        server.query(logical.END_COPYING)
                 nudge_s *= 2
             if seen and seen.hold in (Hold.READER, Hold.ARCHIVE):
                 instance.look()

@@ -30,7 +30,7 @@ PENDING: Final = "{}-pending"
 REJECTED: Final = "{}-rejected"
 """Transient node attribute: those of the parameter `settings` that the server does not accept."""
 SLOTS: Final = "{}-logical-slots"
-"""Transient attribute of the primary: the logical slots, which no other copy has."""
+"""Transient node attribute: the logical slots that an entitled copy lacks."""
 WARNINGS: Final = (LOWERED, UNSYNCED, KEPT, UNARCHIVED, PENDING, REJECTED, SLOTS)
 
 
@@ -39,7 +39,7 @@ class Record(NamedTuple):
 
     `database`: PostgreSQL's system identifier. `era` grows when data are adopted or taken over, and `serial` with each
     other change. `primary` was promoted last. `standbys` have every acknowledged write if `synchronous`, and otherwise
-    are within the limit of the lag.
+    are within the limit of the lag. `slack`: so many of the standbys may lack the last writes, and nobody knows which.
     """
 
     database: str
@@ -48,6 +48,7 @@ class Record(NamedTuple):
     primary: str
     standbys: tuple[str, ...]
     synchronous: bool
+    slack: int = 0
 
     @property
     def version(self) -> tuple[int, int]:
@@ -58,8 +59,11 @@ class Record(NamedTuple):
         return self.primary, *self.standbys
 
     def text(self) -> str:
+        names = ",".join(self.standbys)
+        # An earlier version would promote any of `standbys` without an election.
+        standbys = f"standbys= voters={names} slack={self.slack}" if self.slack else f"standbys={names}"
         return (
-            f"primary={self.primary} standbys={','.join(self.standbys)} mode={'sync' if self.synchronous else 'async'} "
+            f"primary={self.primary} {standbys} mode={'sync' if self.synchronous else 'async'} "
             f"database={self.database} era={self.era} serial={self.serial}"
         )
 
@@ -68,9 +72,10 @@ def parse(text: str) -> Record | None:
     """Return the record in the value of the property; None if it is none."""
     fields = dict(word.partition("=")[::2] for word in text.split())
     try:
-        standbys = tuple(filter(None, fields["standbys"].split(",")))
+        slack = max(0, int(fields.get("slack", 0)))
+        standbys = tuple(filter(None, fields["voters" if slack else "standbys"].split(",")))
         era, serial = int(fields["era"]), int(fields["serial"])
-        return Record(fields["database"], era, serial, fields["primary"], standbys, fields["mode"] == "sync")
+        return Record(fields["database"], era, serial, fields["primary"], standbys, fields["mode"] == "sync", slack)
     except (KeyError, ValueError):
         return None
 
@@ -86,6 +91,7 @@ class Condition(StrEnum):
     RECOVERING = "recovering"
     OLD = "old"
     UNINFORMED = "uninformed"
+    UNCONFIRMED = "unconfirmed"
     UNUSABLE = "unusable"
     REWINDING = "rewinding"
     COPYING = "copying"
@@ -108,6 +114,7 @@ MEANINGS: Final = {
     Condition.RECOVERING: "has not yet replayed its log",
     Condition.OLD: "lacks rows that the database is known to have had",
     Condition.UNINFORMED: "cannot know whether an absent node has gone on without it",
+    Condition.UNCONFIRMED: "may lack committed rows that only absent copies have",
     Condition.UNUSABLE: "has no usable copy, and waits for the primary",
     Condition.REWINDING: "rewinds its data to follow the new primary",
     Condition.COPYING: "copies the database from the primary",

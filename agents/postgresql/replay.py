@@ -63,17 +63,22 @@ class Replay:
     """Follows the replay of one run of a server.
 
     `lagging`: it has not replayed what it had `patience_s` ago. `starved`: it has looked for WAL in vain for a while.
+    `drained`: it has replayed all that it has. That takes two looks, because one does not read all values at once.
     """
 
     def __init__(self, patience_s: float) -> None:
         self.lagging = False
         self.starved = False
+        self.drained = False
+        self._idle_at: int | None = None
         self._patience_s = patience_s
         self._owed: deque[tuple[float, int]] = deque()
         self._waiting: tuple[float, int, bool] | None = None
 
     def see(self, now_s: float, replayed: int, received: int, hold: Hold, *, unreplayed: bool) -> None:
         """`unreplayed`: it has received more than a fragment beyond `replayed`."""
+        idle_at = replayed if hold is Hold.NO_WAL and not unreplayed else None
+        self.drained, self._idle_at = idle_at is not None and idle_at == self._idle_at, idle_at
         while self._owed and (not unreplayed or self._owed[0][1] <= replayed):
             self._owed.popleft()
         if unreplayed and (not self._owed or self._owed[-1][1] < received):

@@ -10,6 +10,13 @@ all standbys of a list, and the steps come in an order that may end anywhere:
 
 So each primary has followed the one before it, and no timeline is begun twice.
 
+If commits wait for any N standbys, the list and the record have a slack. The invariant is then: at most so many of the
+record's standbys lack an acknowledged write. So among one more than that, the copy with the most WAL has them all.
+
+    raise the slack   store it; then wait for fewer standbys
+    lower the slack   wait for more standbys; mark the position; store it when all have reached the mark
+    promote           first get as much WAL as `slack` other standbys have, or as the last primary has
+
 The record in the CIB can be old, after a restored backup or when a node starts alone. So each node also notes the last
 agreed record on its disk, and reports it. Only an entitled node writes the next record. So a record is the last one if
 none of its nodes knows a later one. Data can be old, too, if somebody has restored them. The floor shows that.
@@ -24,7 +31,7 @@ from collections.abc import Collection, Mapping
 from enum import Enum, StrEnum, auto
 from typing import Final, NamedTuple
 
-from agents.postgresql.facts import NOWHERE, Copy, Hold, Notes, Position, Report, Source
+from agents.postgresql.facts import NOWHERE, Copy, Hold, Notes, Position, Report, Source, Vote
 from agents.postgresql.record import PROMOTABLE, Condition, Record
 
 NOBODY: Final = "(no standby)"
@@ -63,9 +70,10 @@ class Store(NamedTuple):
 
 
 class WaitFor(NamedTuple):
-    """Let each commit wait for all these standbys. This voids the mark."""
+    """Let each commit wait for all but `slack` of these standbys. This voids the mark."""
 
     names: tuple[str, ...]
+    slack: int = 0
 
 
 class Do(Enum):
@@ -90,7 +98,8 @@ class Knowledge(NamedTuple):
 
     `informed`: there is no later record. `agreed`: the CIB has it, and its writer has seen the write succeed.
     `source`: its primary, if that serves. `broken`: the nodes whose copies need a repair. `outranked`: the
-    database has to go on from another copy. `replaceable`: another copy is fit for a promotion.
+    database has to go on from another copy. `replaceable`: another copy is fit for a promotion. `voters`: the other
+    nodes that run a sound copy.
     """
 
     record: Record | None
@@ -101,6 +110,7 @@ class Knowledge(NamedTuple):
     broken: frozenset[str]
     outranked: bool = False
     replaceable: bool = False
+    voters: frozenset[str] = frozenset()
 
 
 def binds(nodes: Collection[str], present: Collection[str], off: Collection[str]) -> bool:
@@ -121,8 +131,13 @@ def learn(notes: Notes, reports: Collection[Report]) -> Notes:
     known = [(each.record, each.floor) for each in (Report(notes.record, notes.floor), *reports) if each.record]
     if not known:
         return notes
-    newest = max((record for record, _ in known), key=lambda record: record.version)
+    newest = max((record for record, _ in known), key=_rank)
     return notes._replace(record=newest, floor=max(floor for record, floor in known if record.era == newest.era))
+
+
+def _rank(record: Record) -> tuple[int, ...]:
+    """Order records by age. A node of an earlier version repeats one without its slack and its standbys."""
+    return *record.version, record.slack
 
 
 def know(
@@ -133,7 +148,7 @@ def know(
     `nodes`: the size of the cluster. `doubtful`: the CIB comes from a backup.
     """
     noted = notes.record
-    record = stored if stored and (noted is None or stored.version > noted.version) else noted
+    record = stored if stored and (noted is None or _rank(stored) > _rank(noted)) else noted
     if record is None:
         return Knowledge(None, NOWHERE, False, False, None, frozenset())
     heard = {me, *reports}
@@ -150,6 +165,7 @@ def know(
         broken=frozenset(node for node, report in reports.items() if report.broken),
         outranked=not leader.source and any(each.claims for each in others.values()),
         replaceable=any(node in record.entitled and not (each.broken or each.unfit) for node, each in others.items()),
+        voters=frozenset(node for node, each in others.items() if not each.broken),
     )
 
 
@@ -185,9 +201,43 @@ def condition(me: str, known: Knowledge, notes: Notes, copy: Copy, *, chosen: bo
         return Condition.UNINFORMED
     if known.outranked:
         return Condition.OUTRANKED
+    if not is_covered(known.record, {me, *known.voters}):
+        return Condition.UNCONFIRMED
     if past.failed or copy.full:
         return Condition.FULL if copy.full else Condition.UNPROVEN
     return Condition.LAGGING if copy.lagging else Condition.ENTITLED
+
+
+def is_covered(record: Record, nodes: Collection[str]) -> bool:
+    """Return whether one of these copies is certain to have every acknowledged write."""
+    return record.primary in nodes or sum(node in nodes for node in record.standbys) > record.slack
+
+
+def ballot_for(me: str, known: Knowledge, notes: Notes, copy: Copy, reports: Mapping[str, Report]) -> str:
+    """Return the ballot that this copy has to answer; empty if there is none, or if its WAL proves nothing."""
+    ballot = max((each.ballot for node, each in reports.items() if node != me), default="")
+    sound = (*PROMOTABLE, Condition.UNINFORMED, Condition.UNCONFIRMED)
+    return ballot if ballot and not notes.past.outside and condition(me, known, notes, copy) in sound else ""
+
+
+def vote(ballot: str, known: Knowledge, notes: Notes, copy: Copy) -> Vote | None:
+    """Return the answer to a ballot; None while the end of the WAL is unknown. A restarted server has to find it."""
+    if ballot and known.record and copy.position and (copy.drained or copy.position == notes.past.end):
+        return Vote(ballot, known.record.version, copy.position)
+    return None
+
+
+def votes_for(ballot: str, record: Record, reports: Mapping[str, Report]) -> dict[str, Position]:
+    """Return the ends of the copies that have answered this ballot. Any other answer may be older than a commit."""
+    votes = {node: each.vote for node, each in reports.items() if each.vote}
+    return {node: each.end for node, each in votes.items() if (each.ballot, each.version) == (ballot, record.version)}
+
+
+def is_elected(me: str, record: Record, copy: Copy, votes: Mapping[str, Position]) -> bool:
+    """Return whether an entitled copy has every acknowledged write. Without a slack it needs no votes."""
+    own = copy.position or NOWHERE
+    reached = (node for node, end in votes.items() if end.timeline == own.timeline and end.lsn <= own.lsn)
+    return is_covered(record, {me, *reached})
 
 
 def on_duty(found: Condition, duty: Duty, copy: Copy) -> Condition:
@@ -218,11 +268,20 @@ def score(me: str, known: Knowledge, found: Condition) -> str:
 
 
 def promote(
-    me: str, known: Knowledge, notes: Notes, copy: Copy, mode: Mode, *, chosen: bool, now_s: int
+    me: str,
+    known: Knowledge,
+    notes: Notes,
+    copy: Copy,
+    mode: Mode,
+    *,
+    chosen: bool,
+    now_s: int,
+    votes: Mapping[str, Position] | None = None,
 ) -> tuple[Step, ...]:
     """Return the steps of a promotion; none if this copy is not entitled, or has not replayed what it has confirmed."""
     last = known.record
-    if last and condition(me, known, notes, copy) in PROMOTABLE and not (chosen and notes.past.outside):
+    complete = last and condition(me, known, notes, copy) in PROMOTABLE and is_elected(me, last, copy, votes or {})
+    if last and complete and not (chosen and notes.past.outside):
         era, serial = last.era, last.serial + 1
     elif chosen and condition(me, known, notes, copy, chosen=True) is Condition.ENTITLED:
         # The time lets this choice outrank an era that only absent nodes know.
@@ -254,11 +313,19 @@ def given_back(record: Record, before: Record) -> Record | None:
 
 
 def lead(
-    known: Knowledge, mode: Mode, waited: tuple[str, ...], fit: Mapping[str, int], mark: int | None
+    known: Knowledge,
+    mode: Mode,
+    waited: tuple[str, ...],
+    fit: Mapping[str, int],
+    mark: int | None,
+    *,
+    slack: int = 0,
+    quorum: int = 0,
 ) -> tuple[Step, ...]:
     """Return the next steps of the record's primary.
 
-    `waited`: the present list. `fit`: the standbys that keep up, with the LSN that each has replayed.
+    `waited` and `slack`: the present list. `fit`: the standbys that keep up, with the LSN that each has replayed.
+    `quorum`: the number of standbys that a commit should wait for; 0 for all.
     """
     record = known.record
     assert record is not None
@@ -268,13 +335,17 @@ def lead(
     if mode is Mode.STRICT and not standbys:
         standbys = covered.intersection(record.standbys)  # No write is acknowledged without them, so they lack none.
     wanted = _list(standbys.union(fit), waited, mode)
+    wanted_slack = max(0, len(standbys) - quorum) if quorum and mode is not Mode.ASYNC else 0
+    # The writes before the mark were acknowledged under earlier lists.
+    proven_slack = max(slack, 0 if standbys <= arrived else record.slack)
+    new = record._replace(standbys=tuple(sorted(standbys)), slack=min(len(standbys), max(wanted_slack, proven_slack)))
     steps: list[Step] = []
-    # An earlier Store may have failed and yet taken effect. So each shorter list needs a Store of its own.
-    if standbys != set(record.standbys) or not known.agreed or set(waited) - {NOBODY, *wanted}:
-        steps.append(Store(record._replace(serial=record.serial + 1, standbys=tuple(sorted(standbys)))))
-    if wanted != waited:
-        steps.append(WaitFor(wanted))
-    elif mark is None and set(fit) - standbys:
+    # An earlier Store may have failed and yet taken effect. So each weaker list needs a Store of its own.
+    if new != record or not known.agreed or set(waited) - {NOBODY, *wanted} or wanted_slack > slack:
+        steps.append(Store(new._replace(serial=record.serial + 1)))
+    if (wanted, wanted_slack) != (waited, slack):
+        steps.append(WaitFor(wanted, wanted_slack))
+    elif mark is None and (set(fit) - standbys or new.slack > wanted_slack):
         steps.append(Do.MARK)
     return tuple(steps)
 

@@ -17,8 +17,10 @@ from typing import Final
 from agents.postgresql.folder import read, write
 from agents.postgresql.origins import TARGETS
 from agents.postgresql.parameters import Parameters
+from agents.postgresql.rules import WaitFor
 
 LIST: Final = "synchronous_standby_names"
+AWAITED_SLOTS: Final = "synchronized_standby_slots"
 SLOT_PREFIX: Final = "vigil_"
 REWIND_WAL_MB: Final = 128
 """WAL that each node keeps. pg_rewind reads it back to the last checkpoint before the fork."""
@@ -51,11 +53,12 @@ class Settings:
                 "wal_retrieve_retry_interval": "1s",
                 "primary_slot_name": slot_of(given.node),
                 "primary_conninfo": "",
-            }
+            },
+            (AWAITED_SLOTS,),
         )
 
-    def wait_for(self, names: tuple[str, ...]) -> None:
-        self.change({LIST: list_text(names), "primary_conninfo": ""})
+    def wait_for(self, names: tuple[str, ...], slack: int = 0) -> None:
+        self.change({LIST: list_text(names, slack), "primary_conninfo": ""})
 
     def forget_targets(self) -> None:
         """Remove what a restore has left, so that no copy and no backup inherits it."""
@@ -65,11 +68,12 @@ class Settings:
         found = re.findall(rf"(?m)^{name} = '(.*)'$", read(self._file))
         return str(found[-1]) if found else ""
 
-    def waited(self) -> tuple[str, ...]:
+    def waited(self) -> WaitFor:
         """Return the standbys for which each commit waits. A list that somebody else has written guarantees none."""
         text = self.value(LIST)
         names = tuple(re.findall('"([^"]*)"', text))
-        return names if text == list_text(names) else (text.join("()"),)
+        ours = (WaitFor(names, slack) for slack in range(len(names) or 1) if text == list_text(names, slack))
+        return next(ours, WaitFor((text.join("()"),)))
 
     def change(self, values: Mapping[str, str], removed: Collection[str] = ()) -> bool:
         """Write settings. Return whether the file has changed."""
@@ -121,9 +125,9 @@ def is_settled(path: Path) -> bool:
     return path.exists() and abs(time.time() - path.stat().st_mtime) >= SETTLED_S
 
 
-def list_text(names: tuple[str, ...]) -> str:
+def list_text(names: tuple[str, ...], slack: int = 0) -> str:
     quoted = ", ".join(f'"{name}"' for name in names)
-    return f"FIRST {len(names)} ({quoted})" if names else ""
+    return f"{'ANY' if slack else 'FIRST'} {len(names) - slack} ({quoted})" if names else ""
 
 
 def slot_of(node: str) -> str:

@@ -11,6 +11,7 @@ OWN: Final = re.compile(
     "listen_addresses|port|unix_socket_directories|hot_standby|wal_log_hints|full_page_writes|max_slot_wal_keep_size"
     "|wal_retrieve_retry_interval|primary_conninfo|primary_slot_name|synchronous_standby_names|recovery_target.*"
     "|recovery_min_apply_delay|data_directory|config_file|hba_file|ident_file|external_pid_file"
+    "|sync_replication_slots|synchronized_standby_slots"
 )
 """The settings that the agent makes, or that belong to one node."""
 _NAME: Final = re.compile(r"[a-z_][a-z0-9_]*(\.[a-z_][a-z0-9_]*)?")

@@ -17,11 +17,10 @@ INSPECT_S: Final = 2.0
 _SETTINGS: Final = """SELECT name, vartype, CASE WHEN source = 'session' THEN reset_val ELSE current_setting(name) END,
     pending_restart, sourcefile IS NOT NULL OR source = 'command line' FROM pg_settings
     WHERE sourcefile IS NOT NULL OR pending_restart OR source = 'command line' ORDER BY name"""
-_LOGICAL: Final = "SELECT slot_name FROM pg_replication_slots WHERE slot_type = 'logical' AND NOT temporary ORDER BY 1"
 
 
 class Upkeep:
-    """The results of the last look are the fields of `Sight`, `unsynced` and the logical `slots`."""
+    """The results of the last look are the fields of `Sight`, and `unsynced`."""
 
     def __init__(self, server: Server) -> None:
         self.settings: dict[str, str] = {}
@@ -29,7 +28,6 @@ class Upkeep:
         self.lowers = False
         self.applied = ""
         self.unsynced = ""
-        self.slots = ""
         self._server = server
         self._session: object = None
         self._hba = Path()
@@ -45,7 +43,9 @@ class Upkeep:
             server.reload()
         if is_new or time.monotonic() > self._inspected_s + INSPECT_S:
             self._inspected_s = time.monotonic()
-            if server.share_settings():
+            if was_reset := not server.settings.value("max_slot_wal_keep_size"):  # as by ALTER SYSTEM RESET ALL
+                server.settings.prepare()
+            if server.share_settings() or was_reset:
                 server.reload()
             self._inspect()
 
@@ -62,4 +62,3 @@ class Upkeep:
         [[fsync, pages]] = server.query("SELECT current_setting('fsync'), current_setting('full_page_writes')")
         values = {"fsync": fsync, "full_page_writes": pages}
         self.unsynced = ", ".join(f"{name}=off" for name, value in values.items() if value == "off")
-        self.slots = ", ".join(name for [name] in server.query(_LOGICAL))

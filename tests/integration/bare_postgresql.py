@@ -21,6 +21,7 @@ from unittest import mock
 from agents.postgresql import facts
 from agents.postgresql.account import Account
 from agents.postgresql.cluster import Cluster, NotNow, View
+from agents.postgresql.election import Election
 from agents.postgresql.keeper import Keeper
 from agents.postgresql.parameters import Parameters
 from agents.postgresql.record import Record
@@ -114,7 +115,15 @@ class Node:
 
     def ask(self, action: str, limit_s: float = LIMIT_S) -> str:
         assert self.keeper is not None
-        with self.server.account.acting():
+        win = Election.win
+
+        def win_beside_the_others(*given):
+            for node in self.group:
+                if node is not self and node.keeper is not None:
+                    node.keeper.round()
+            return win(*given)
+
+        with self.server.account.acting(), mock.patch.object(Election, "win", win_beside_the_others):
             return self.keeper.serve(action, str(time.monotonic() + limit_s))
 
     def promote(self) -> None:
@@ -157,7 +166,7 @@ class Node:
 
     def shell(self, script: str) -> str:
         account = self.server.account
-        variables = {"PATH": f"{PROGRAMS}:{os.defpath}", "PGDATA": self.data, "PGHOST": self.home}
+        variables = {"PATH": f"{self.server.given.programs_dir}:{os.defpath}", "PGDATA": self.data, "PGHOST": self.home}
         variables["PGPORT"] = str(self.group.port)
         words = {"user": account.uid, "group": account.gid, "cwd": self.home, "env": variables}
         done = subprocess.run(["sh", "-ec", script], text=True, capture_output=True, check=False, **words)

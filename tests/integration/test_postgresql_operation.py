@@ -46,6 +46,8 @@ def test_settings_reach_all_copies_and_a_wrong_one_harms_none():
         pair.until(lambda: (seen(n1).pending, seen(n2).pending) == ((), ("max_connections",)))
         reload(pair, settings="max_connections=60")
         pair.until(lambda: all(node.sql("SHOW work_mem") == "4MB" for node in pair))
+        n1.sql("ALTER SYSTEM RESET ALL", "SELECT pg_reload_conf()")
+        pair.until(lambda: n1.sql("SELECT setting FROM pg_file_settings WHERE name = 'max_slot_wal_keep_size'"))
 
 
 def test_a_delayed_copy_keeps_its_data_and_no_commit_waits_for_it():
@@ -64,6 +66,68 @@ def test_a_delayed_copy_keeps_its_data_and_no_commit_waits_for_it():
         assert [node.attributes["master-db"] for node in (n2, n3)] == ["-INFINITY"] * 2
         n1.crash()
         assert "never promoted" in n2.ask("promote")
+
+
+def test_commits_wait_for_any_one_standby_and_the_other_fetches_them_at_its_promotion():
+    with group_of(3, synchronous_standbys="1", standby_timeout="100s") as group:
+        n1, n2, n3 = group
+        group.begin()
+        group.until(lambda: n1.sql("SHOW synchronous_standby_names").startswith("ANY 1"))
+        sender = int(n1.sql("SELECT pid FROM pg_stat_replication WHERE application_name = 'n2'"))
+        os.kill(sender, signal.SIGSTOP)
+        group.write()
+        os.kill(sender, signal.SIGKILL)
+        n1.crash()
+        n3.crash()
+        assert "only absent copies have" in n2.ask("promote")
+        assert not group.has_all(n2)
+        n3.start()
+        n2.promote()
+        assert group.has_all(n2)
+        n1.start()
+        group.whole()
+        group.switch(n2, n3)
+        group.whole()
+
+        reload(group, synchronous_standbys="2")
+        group.until(lambda: not group.record.slack)
+        group.write()
+        n2.crash()
+        n3.crash()
+        n1.promote()
+        assert group.has_all(n1)
+
+
+@pytest.mark.needs(f"{NEWEST}/postgres")
+def test_a_logical_slot_with_failover_survives_a_switch_and_a_crash_and_another_is_named():
+    changes = "SELECT data FROM pg_logical_slot_get_changes('feed', NULL, NULL)"
+
+    def await_copy(primary, single):
+        # A standby keeps its copy of a slot only when the consumer has passed the place where that copy began.
+        consume = "SELECT txid_current(), pg_log_standby_snapshot()", changes
+        pair.until(lambda: (primary.sql(*consume), primary.attributes["db-logical-slots"])[1] == single)
+
+    with group_of(bindir=NEWEST, settings="wal_level=logical") as pair:
+        n1, n2 = pair
+        pair.begin()
+        assert n2.sql("SHOW hot_standby_feedback") == "off"
+        n1.sql("SELECT pg_create_logical_replication_slot('feed', 'test_decoding', failover => true)")
+        n1.sql("SELECT pg_create_logical_replication_slot('plain', 'test_decoding')")
+        await_copy(n1, "plain")
+        assert n1.sql("SHOW synchronized_standby_slots") == "vigil_n2"
+        pair.write()
+        pair.switch(n1, n2)
+        assert f"n[integer]:{pair.rows}" in n2.sql(changes)
+        pair.whole()
+        pair.until(lambda: n1.sql("SELECT synced FROM pg_replication_slots WHERE failover") == "t")
+        await_copy(n2, "")
+        assert n1.attributes["db-logical-slots"] == "plain"
+        pair.write()
+        n2.crash()
+        n1.promote()
+        assert f"n[integer]:{pair.rows}" in n1.sql(changes)
+        n1.sql("SELECT pg_drop_replication_slot('feed')")
+        pair.until(lambda: n1.sql("SHOW hot_standby_feedback") == "off")
 
 
 def test_a_planned_switch_of_asynchronous_copies_needs_the_last_write():

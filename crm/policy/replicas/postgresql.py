@@ -31,12 +31,15 @@ def reading(state: ClusterState, name: str, node: Node) -> Reading:
         return Reading(Progress.FOLLOWS, MEANINGS[condition])
     if condition not in (None, Condition.ENTITLED, Condition.BLOCKED, Condition.WITNESS):
         return Reading(Progress.BEHIND, MEANINGS[condition])
-    if node.name not in record.entitled:
+    if not _can_succeed(record, node):
         return Reading(Progress.BEHIND, MEANINGS[Condition.BEHIND])
     if condition is None:
         return Reading(Progress.UNKNOWN, "has not yet checked its copy")
     if node.name != record.primary and (settings := lowered(state, name)):
         return Reading(Progress.FOLLOWS, f"follows the primary; with {settings}, a crash can lose the last rows")
+    if record.slack and node.name != record.primary:
+        text = f"is one of {len(record.standbys)} standbys that together have every committed row"
+        return Reading(Progress.CURRENT, f"{text}, but is never promoted" if condition is Condition.WITNESS else text)
     if record.synchronous or node.name == record.primary:
         return Reading(Progress.CURRENT, MEANINGS[condition if condition is Condition.WITNESS else Condition.ENTITLED])
     return Reading(Progress.FOLLOWS, "follows the primary; a crash of the primary can lose the last rows")
@@ -51,7 +54,12 @@ def lowered(state: ClusterState, name: str) -> str:
 def is_reserve(state: ClusterState, name: str, node: Node) -> bool:
     """Return whether a copy has every acknowledged write, even if it is not fit for a planned switch."""
     record = record_of(state, name)
-    return record is not None and node.name in record.entitled and _condition(name, node) in PROMOTABLE
+    return record is not None and _can_succeed(record, node) and _condition(name, node) in PROMOTABLE
+
+
+def _can_succeed(record: Record, node: Node) -> bool:
+    """Return whether the record lets a copy be promoted without the help of the last primary."""
+    return node.name == record.primary or (node.name in record.standbys and record.slack < len(record.standbys))
 
 
 def is_never_promoted(name: str, node: Node) -> bool:
@@ -75,8 +83,15 @@ def without_primary(state: ClusterState, name: str, running: Collection[Node]) -
     if record is None or not running or any(is_reserve(state, name, node) for node in running):
         return ""
     absent = " or ".join(sorted(set(record.entitled) - {node.name for node in running}))
+    needed = f"only the data of {' or '.join(record.entitled)} may be promoted. "
+    if record.slack >= len(record.standbys) > 0:
+        needed = f"a promotion needs the data of {record.primary}. "
+    elif record.slack:
+        needed = (
+            f"a promotion needs the data of {record.primary}, or {record.slack + 1} of {', '.join(record.standbys)}. "
+        )
     return (
-        f"only the data of {' or '.join(record.entitled)} may be promoted. "
+        needed
         + (f"Let {name} run on {absent} again. " if absent else "")
         + "If these data are gone for good, see crm database restore in docs/agents/postgresql.md."
     )

@@ -59,7 +59,8 @@ _WARNINGS: Final = {
     record.SLOTS: _Warning(
         Code.SLOTS_NOT_COPIED,
         "only {} has the logical replication slots {}",
-        "After a failover or a switchover, create them again and synchronise their consumers.",
+        "The next primary would lack them. From PostgreSQL 17 on, standbys copy the slots with the option failover. "
+        "Drop those that nobody reads, because they keep WAL (docs/agents/postgresql.md).",
         level=Level.NOTICE,
     ),
 }

@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 
 from agents.postgresql import origins, rules
 from agents.postgresql.facts import Control, Copy, Notes, Past, Position, Report, Source, Stage
-from agents.postgresql.record import Record
+from agents.postgresql.record import PROMOTABLE, Record
 from agents.postgresql.rules import Do, Knowledge, Mode, Repair, Step, Store, WaitFor
 
 Log = tuple[tuple[int, int], ...]
@@ -27,6 +27,7 @@ class Node:
     notes: Notes = field(default_factory=Notes)
     cib: tuple[int, Record | None] = (0, None)
     waited: tuple[str, ...] = ()
+    slack: int = 0
     # A power cut ends the rest.
     side: int | None = 0
     writable: bool = False
@@ -36,15 +37,18 @@ class Node:
     read: int = 0
     mark: int | None = None
     by_hand: bool = False
+    ballot: str = ""
     before: Record | None = None
 
     @property
     def copy(self) -> Copy:
-        return Copy("db", Position(self.log[-1][0], len(self.log)), len(self.log)) if self.log else Copy()
+        return Copy("db", Position(self.log[-1][0], len(self.log)), len(self.log), drained=True) if self.log else Copy()
 
 
 class World:
-    def __init__(self, seed: int, size: int, mode: Mode) -> None:
+    def __init__(self, seed: int, size: int, mode: Mode, quorum: int = 0) -> None:
+        """With a `quorum`, commits wait for any so many standbys, and an operator keeps changing that number."""
+        self.quorum, self.elections, self.fetches = quorum, 0, 0
         self.random, self.mode = random.Random(seed), mode
         self.nodes = [Node(f"n{number}") for number in range(size)]
         self.nodes[0].log = ((1, 0),)
@@ -58,6 +62,8 @@ class World:
         self._work = [self.decide] * 4 + [self.step] * 4 + [self.stream] * 3 + [self.write, self.write, self.elect]
         self._faults = [self.power_cut, self.cut_off, self.kill_keeper, self.demote, self.fence, self.lose_data]
         self._faults.append(self.run_by_hand)
+        if quorum:
+            self._faults += [self.change_quorum, self.fail_over, self.fail_over, self.calm_down, self.calm_down]
         self._calm = True
 
     def run(self, events: int) -> None:
@@ -78,6 +84,7 @@ class World:
         self._calm = True
         for node in self.nodes:
             self.join(node, 0)
+            node.ballot = ""
         for _ in range(10):
             for node, event in itertools.product(self.nodes, (self.elect, self.decide, self.write, self.stream)):
                 event(node)
@@ -113,11 +120,31 @@ class World:
 
     def elect(self, node: Node) -> None:
         busy = any(each.writable or Do.PROMOTE in each.steps for each in self._with(node))
+        busy |= any(each.ballot for each in self._with(node) if each is not node)
         if self._quorate(node) and not busy and not node.steps and not node.notes.attempt:
             self.fence(node)
             known = self._know(node)
             chosen, node.before = known.record is None and node is self.nodes[0], known.record
-            node.steps = [*rules.promote(node.name, known, node.notes, node.copy, self.mode, chosen=chosen, now_s=1)]
+            votes = self._canvass(node, known)
+            given = node.name, known, node.notes, node.copy, self.mode
+            node.steps = [*rules.promote(*given, chosen=chosen, now_s=1, votes=votes)]
+            if node.steps:
+                node.ballot, self.elections = "", self.elections + bool(votes)
+
+    def _canvass(self, node: Node, known: Knowledge) -> dict[str, Position]:
+        """Ask for votes, and perhaps fetch some WAL from a copy that is ahead."""
+        promotable = rules.condition(node.name, known, node.notes, node.copy) in PROMOTABLE
+        if not promotable or not known.record or rules.is_covered(known.record, {node.name}):
+            node.ballot = ""
+            return {}
+        node.ballot = node.ballot or str(next(self._numbers))
+        node.report = Report(node.notes.record, node.notes.floor, known.informed, True, ballot=node.ballot)
+        votes = rules.votes_for(node.ballot, known.record, self._reports(node))
+        for donor in self._with(node):
+            ahead = donor.name in votes and len(donor.log) > len(node.log) and node.name in self._senders(donor)
+            if ahead and (self._calm or self.random.random() < 0.5):
+                node.log, self.fetches = donor.log[: None if self._calm else len(node.log) + 2], self.fetches + 1
+        return votes
 
     def _store(self, node: Node, record: Record) -> bool:
         members = self._with(node)
@@ -132,8 +159,11 @@ class World:
 
     # --- the keeper
 
+    def _reports(self, node: Node) -> dict[str, Report]:
+        return {each.name: each.report for each in self._with(node) if each.report}
+
     def _know(self, node: Node) -> Knowledge:
-        reports = {each.name: each.report for each in self._with(node) if each.report}
+        reports = self._reports(node)
         if node.by_hand:
             traces = origins.Traces(Control("shut down", Position(1, 1)), foreign=True)
             node.notes, node.by_hand = node.notes._replace(past=origins.examined(node.notes.past, traces)), False
@@ -141,7 +171,7 @@ class World:
         return rules.know(node.name, node.cib[1], node.notes, reports, len(self.nodes))
 
     def decide(self, node: Node) -> None:
-        if node.steps:
+        if node.steps or node.ballot:
             return
         known = self._know(node)
         if before := node.notes.attempt:
@@ -158,6 +188,9 @@ class World:
             node.torn, node.steps = True, [repair]
             assert any(map(self._is_complete, self.nodes)), "lost the only copy"
         node.report = Report(node.notes.record, node.notes.floor, known.informed, True, bool(repair), source)
+        if not node.writable:
+            ballot = rules.ballot_for(node.name, known, node.notes, node.copy, self._reports(node))
+            node.report = node.report._replace(vote=rules.vote(ballot, known, node.notes, node.copy))
 
     def _lead(self, node: Node, known: Knowledge) -> Source:
         assert known.record is not None
@@ -166,7 +199,7 @@ class World:
         fit = {name: lsn for name, lsn in replayed.items() if self._calm or self.random.random() < 0.85}
         if floor := rules.floor(known.record, node.waited, replayed, len(node.log)):
             node.notes = node.notes._replace(floor=max(node.notes.floor, Position(node.log[floor - 1][0], floor)))
-        node.steps = [*rules.lead(known, self.mode, node.waited, fit, node.mark)]
+        node.steps = [*rules.lead(known, self.mode, node.waited, fit, node.mark, slack=node.slack, quorum=self.quorum)]
         *forks, end = map(Position._make, {timeline: lsn for lsn, (timeline, _) in enumerate(node.log, 1)}.items())
         return Source(end, tuple(forks), 0, tuple(each.name for each in self.nodes), True)
 
@@ -178,8 +211,8 @@ class World:
                     node.notes = node.notes._replace(attempt=node.before)
             case Store():
                 node.steps = []
-            case WaitFor(names):
-                node.waited, node.mark = names, None
+            case WaitFor(names, slack):
+                node.waited, node.slack, node.mark = names, slack, None
             case Do.MARK:
                 node.mark = len(node.log)
             case Do.PROMOTE if not self._calm and self.random.random() < 0.2:
@@ -211,7 +244,8 @@ class World:
         if node.writable:
             node.log += ((node.log[-1][0], next(self._numbers)),)
             senders = self._senders(node)
-            confirmed = node.log[: min((senders.get(name, 0) for name in node.waited), default=len(node.log))]
+            ends = sorted(senders.get(name, 0) for name in node.waited)
+            confirmed = node.log[: ends[node.slack]] if ends else node.log
             assert node.waited or self.mode is not Mode.STRICT, "acknowledged alone"
             self.acknowledged.update(confirmed)
 
@@ -222,7 +256,34 @@ class World:
     # --- faults
 
     def kill_keeper(self, node: Node) -> None:
-        node.steps, node.mark = [], None
+        node.steps, node.mark, node.ballot = [], None, ""
+
+    def change_quorum(self, _: Node) -> None:
+        self.quorum = self.random.choice((1, self.random.randrange(len(self.nodes))))
+
+    def fail_over(self, node: Node) -> None:
+        """Let the standbys drift apart while the list changes, then lose the primary and promote this node."""
+        if not (primary := self._primary(node)) or primary is node:
+            return
+        quick = self.random.sample(self.nodes, len(self.nodes) - 1)
+        for _ in range(3):
+            self.write(primary)
+            for each in quick:
+                self.stream(each)
+        self.change_quorum(primary)
+        for event in ([self.decide, self.step, self.write, self.step] * 4)[: self.random.randrange(17)]:
+            event(primary)
+            self.stream(self.random.choice(quick))
+        self.power_cut(primary)
+        for other in self._with(node) * 2:
+            self.elect(node)
+            self.decide(other)
+            self.step(node)
+
+    def calm_down(self, _: Node) -> None:
+        """Let all copies become entitled. Amid faults, a record seldom gets enough standbys for a slack."""
+        self.settle()
+        self._calm = False
 
     def demote(self, node: Node) -> None:
         self.kill_keeper(node)
@@ -246,7 +307,7 @@ class World:
         records += [each.notes.attempt._replace(era=newest[0] + 1) for each in self.nodes if each.notes.attempt]
         if self.by_hand.difference(self.kept).intersection(node.log):
             return
-        if all(others.intersection(each.entitled) for each in records if each.version >= newest):
+        if all(rules.is_covered(each, others) for each in records if each.version >= newest):
             node.log = node.log[: self.random.choice((0, max(0, node.notes.floor.lsn - 1)))]
 
     def run_by_hand(self, node: Node) -> None:

@@ -62,11 +62,13 @@ def test_the_manual_has_every_parameter() -> None:
 
 def test_other_settings_stay_and_a_foreign_list_guarantees_nobody(tmp_path: Path) -> None:
     file, settings = tmp_path / "postgresql.auto.conf", Settings(PostgreSQL())
-    file.write_text(f"""work_mem = '8MB'\n{LIST} = 'ANY 1 ("n2", "n-3")'\n""")
-    assert not {"n2", "n-3"} & set(settings.waited())
+    file.write_text(f"""work_mem = '8MB'\n{LIST} = 'FIRST 1 ("n2", "n-3")'\n""")
+    assert not {"n2", "n-3"} & set(settings.waited().names)
     assert settings.change({LIST: list_text(("n2", "n-3"))})
     assert not settings.change({LIST: list_text(("n2", "n-3"))})
-    assert settings.waited() == ("n2", "n-3")
+    assert settings.waited() == (("n2", "n-3"), 0)
+    settings.wait_for(("n2", "n3"), 1)
+    assert (settings.value(LIST), settings.waited()) == ('ANY 1 ("n2", "n3")', (("n2", "n3"), 1))
     assert file.read_text().startswith("work_mem = '8MB'\n")
 
 

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 import pytest
 from postgresql_model import World
 
 from agents.postgresql import facts, record, rules
-from agents.postgresql.facts import NOWHERE, Copy, Notes, Past, Position, Report, Source, Stage
+from agents.postgresql.facts import NOWHERE, Copy, Notes, Past, Position, Report, Source, Stage, Vote
 from agents.postgresql.pace import Pace
 from agents.postgresql.record import Condition, Record
 from agents.postgresql.rules import Do, Knowledge, Mode, Repair, Store
@@ -19,6 +20,7 @@ EVENTS = 1500
 NODES = ("n0", "n1")
 PAIR = Record("db", 7, 3, "n1", ("n2",), True)
 ALONE = PAIR._replace(serial=4, standbys=())
+ANY_ONE = PAIR._replace(standbys=("n2", "n3"), slack=1)
 SOURCE = Source(Position(3, 900), (Position(1, 100), Position(2, 500)), 300, ("n2",), True)
 SERVED = Knowledge(ALONE, NOWHERE, True, True, SOURCE, frozenset())
 OURS = Notes(ALONE, era=7)
@@ -43,8 +45,8 @@ def test_no_acknowledged_write_is_lost_and_all_copies_heal(size: int, mode: Mode
 
 
 MISTAKES: dict[str, tuple[str, Callable[..., Any]]] = {
-    "stops waiting before it stores": ("lead", lambda right, *given: right(*given)[::-1]),
-    "stores a standby before the mark": ("lead", lambda right, *given: right(*given[:-1], 0)),
+    "stops waiting before it stores": ("lead", lambda right, *given, **named: right(*given, **named)[::-1]),
+    "stores a standby before the mark": ("lead", lambda right, *given, **named: right(*given[:-1], 0, **named)),
     "goes on alone before the fencing": ("binds", lambda *_: True),
     "believes any record": ("know", lambda right, *given: right(*given)._replace(informed=True)),
     "rewinds any copy": ("is_superseded", lambda *_: True),
@@ -59,6 +61,55 @@ def test_the_model_finds_the_loss_if_a_rule_is_wrong(mistake: str, monkeypatch: 
     right = getattr(rules, name)
     monkeypatch.setattr(rules, name, lambda *given, **named: wrong(right, *given, **named))
     assert any(loses(World(seed, 2, Mode.SYNC)) for seed in range(3000))
+
+
+@pytest.mark.parametrize("mode", [Mode.SYNC, Mode.STRICT])
+@pytest.mark.parametrize("size", [3, 4, 5])
+def test_no_write_is_lost_that_any_n_standbys_have_confirmed_while_n_and_the_set_change(size: int, mode: Mode) -> None:
+    worlds = [World(seed, size, mode, quorum=1) for seed in range(8)]
+    for world in worlds:
+        world.run(EVENTS)
+    assert sum(world.elections for world in worlds) > 5
+    assert any(world.fetches for world in worlds)
+
+
+def hasty(right: Callable[..., Any], known: Knowledge, *given: Any, **named: Any) -> Any:
+    steps = right(known, *given, **named)
+    if steps == (Do.MARK,) and known.record.slack > named["slack"]:
+        return (Store(known.record._replace(serial=known.record.serial + 1, slack=named["slack"])),)
+    return steps
+
+
+QUORUM_MISTAKES: dict[str, tuple[str, Callable[..., Any]]] = {
+    "holds no election": ("is_elected", lambda *_: True),
+    "counts a copy that is ahead": ("is_elected", lambda _, me, last, __, votes: rules.is_covered(last, {me, *votes})),
+    "lowers the slack before the mark": ("lead", hasty),
+}
+
+
+@pytest.mark.parametrize("mistake", QUORUM_MISTAKES)
+def test_the_model_finds_the_loss_if_a_rule_for_any_n_is_wrong(mistake: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    name, wrong = QUORUM_MISTAKES[mistake]
+    monkeypatch.setattr(rules, name, partial(wrong, getattr(rules, name)))
+    assert any(loses(World(seed, 3, Mode.SYNC, quorum=1)) for seed in range(1000))
+
+
+def test_only_a_fresh_vote_of_a_copy_that_knows_its_end_counts() -> None:
+    known = SERVED._replace(record=ANY_ONE, source=None)
+    assert rules.vote("new", known, OURS, at(3, 600)) is None
+    reports = {"n3": Report(vote=rules.vote("new", known, OURS, at(3, 600, drained=True)))}
+    assert rules.votes_for("new", ANY_ONE, reports) == {"n3": Position(3, 600)}
+    assert not rules.votes_for("newer", ANY_ONE, reports)
+    assert not rules.votes_for("new", ANY_ONE._replace(serial=9), reports)
+
+
+def test_an_earlier_version_finds_no_standby_in_a_record_with_a_slack_and_misleads_nobody() -> None:
+    repeated = record.parse(
+        " ".join(word for word in ANY_ONE.text().split() if not word.startswith(("voters", "slack")))
+    )
+    assert repeated.entitled == ("n1",)
+    assert rules.learn(Notes(repeated), [Report(ANY_ONE)]).record == ANY_ONE
+    assert rules.know("n2", ANY_ONE, Notes(repeated), {}, 3).record == ANY_ONE
 
 
 def test_the_model_finds_the_loss_of_asynchronous_replication() -> None:
@@ -160,9 +211,12 @@ def test_stored_texts_are_read_back_and_damaged_ones_raise_nothing() -> None:
         Past(True, 2, Position(2, 9), True),
         ALONE,
     )
-    report = Report(ALONE, Position(2, 5), True, True, False, SOURCE, claims=True)
+    report = Report(
+        ALONE, Position(2, 5), True, True, False, SOURCE, claims=True, vote=Vote("b", (7, 4), Position(2, 6))
+    )
     for value, text, parse in (
         (PAIR, PAIR.text(), record.parse),
+        (ANY_ONE, ANY_ONE.text(), record.parse),
         (notes, facts.text_of(notes), facts.parse_notes),
         (report, facts.text_of(report), facts.parse_report),
     ):

@@ -1,0 +1,56 @@
+"""Gets every acknowledged write to the standby that the cluster promotes, if commits wait only for some standbys.
+
+Theory of operation. The cluster asks for a promotion only when no primary runs. The candidate then publishes a new
+ballot, and each other copy answers with the end of its WAL. A keeper reads the cluster before its server, so no answer
+is older than the last commit. The candidate streams from a copy that is ahead, until `rules.is_elected` holds. So the
+cluster may choose any standby, and a copy that is never promoted can still supply the last writes.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from typing import Final
+
+from agents.postgresql import rules
+from agents.postgresql.cluster import Cluster, NotNow, View
+from agents.postgresql.facts import Copy, Position
+from agents.postgresql.record import Record
+from agents.postgresql.server import Server
+from agents.sdk import AgentFailure
+
+FETCH_S: Final = 15.0
+"""Time without progress after which a candidate leaves the promotion to the copy that is ahead."""
+ANSWER_S: Final = 2.0
+"""Time after which a copy ends the queries that keep it from answering a ballot."""
+
+
+class Election:
+    """One attempt at a promotion."""
+
+    def __init__(self, server: Server, cluster: Cluster) -> None:
+        self.ballot = os.urandom(8).hex()
+        self._server = server
+        self._cluster = cluster
+        self._progress: tuple[Position, float] | None = None
+
+    def win(self, view: View, record: Record, copy: Copy) -> dict[str, Position]:
+        """Return the votes that elect this copy. Raise NotNow until it has them, and AgentFailure if it cannot."""
+        server, votes = self._server, rules.votes_for(self.ballot, record, view.reports)
+        if rules.is_elected(server.given.node, record, copy, votes):
+            return votes
+        ahead = [node for node, end in votes.items() if copy.position and end > copy.position]
+        if not ahead or copy.position is None:
+            raise NotNow("too few other copies have told how much WAL they have")
+        # The server of a former primary may stay shut down.
+        donor = max(ahead, key=lambda node: (node != record.primary, votes[node]))
+        if self._progress is None or self._progress[0] != copy.position:
+            self._progress = copy.position, time.monotonic()
+        address = self._cluster.addresses().get(donor)
+        if address is None or time.monotonic() > self._progress[1] + FETCH_S:
+            server.folder.note_past(server.folder.notes.past._replace(failed=True))
+            raise AgentFailure(f"{server.given.node} is not promoted: it cannot get the last WAL from {donor}")
+        if server.settings.change({"primary_conninfo": server.settings.connection(address), "primary_slot_name": ""}):
+            server.log(f"fetching the last WAL from {donor}")
+            server.reload()
+        raise NotNow(f"it lacks WAL that {donor} has")
