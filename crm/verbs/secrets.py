@@ -33,8 +33,8 @@ def referred_to(cib: _Element) -> list[tuple[str, str]]:
 def lacking(target: Target, wanted: Iterable[tuple[str, str]]) -> list[str]:
     """Return a sentence for each of these secrets that this node lacks, with the command that helps.
 
-    The files are not a part of the CIB. A node that was absent has not got them, and a renamed resource leaves them
-    behind.
+    The files are not a part of the CIB. A node that was absent has not got them, and a resource that gets another id
+    in a file leaves them behind.
     """
     found = []
     for resource, name in wanted:
@@ -62,6 +62,20 @@ def hide(target: Target, resource: str, name: str, value: str, *, cib: bool = Tr
     missing: list[str] = target.call("secret.put", resource=resource, name=name, value=value)["missing"]
     if cib and current != MARK:
         values.put(target, resource, name, MARK)
+    return missing
+
+
+def hand_on(target: Target, old: str, new: str, names: Iterable[str]) -> list[str]:
+    """Give secrets of a resource to its new id. Return the absent nodes. The old id keeps them, for a rollback."""
+    missing = []
+    for name in names:
+        try:
+            value = value_of(target, old, name)
+        except ApiError as error:
+            if error.code != errors.NOT_FOUND:  # `lacking` tells about that.
+                raise
+        else:
+            missing = hide(target, new, name, value, cib=False)
     return missing
 
 

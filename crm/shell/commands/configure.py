@@ -17,6 +17,7 @@ import typer
 from lxml import etree
 
 from agents.secrecy import shown
+from crm.api.errors import ApiError
 from crm.cib import options, ownership, xml
 from crm.cib import schema as schemas
 from crm.commands.values import SetByPath
@@ -34,6 +35,7 @@ from crm.shell.error_text import suggestion
 from crm.shell.for_programs import AsJson
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
+from crm.verbs import secrets
 from crm.verbs.documents import DocumentTarget
 from crm.verbs.secrecy import Secrets
 
@@ -312,7 +314,20 @@ def rename(
 ) -> None:
     """Change the id of an object, and update everything that refers to it."""
     shell = shell_of(context)
-    changes.change(shell, lambda configuration: configuration.rename(old, new))
+
+    def edit(configuration: Configuration) -> None:
+        configuration.rename(old, new)
+        added = set(secrets.referred_to(configuration.root)).difference(secrets.referred_to(configuration.base))
+        names = sorted(name for resource, name in added if resource == new)
+        if not names or shell.preview or not shell.session.live:
+            return
+        try:
+            if absent := secrets.hand_on(shell.session.target, old, new, names):
+                shell.warn(f"the secrets of {new} are not on {', '.join(absent)}. After their return:  cibsecret sync")
+        except ApiError as error:
+            shell.warn(f"{new} has not got the secret {', '.join(names)} of {old}: {error.message}")
+
+    changes.change(shell, edit)
     shell.say(f"renamed {old} to {new}")
 
 
