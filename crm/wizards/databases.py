@@ -18,6 +18,7 @@ RECIPES: Final = {
     + _COMMON
     + """%% replication=sync: sync; strict, which stops writes without a standby; or async
 %% folder? /var/lib/postgresql/15/main: the data, if the nodes have several databases
+%% read_ip? 192.0.2.103: an address for reading, on a standby if one is current
 primitive {id} ocf:vigil:PostgreSQL \\
   params [[pgdata={folder}]] [[config={config}]] [[bindir=/usr/lib/postgresql/{version}/bin]] [[port={port}]] \\
     [[first_primary={primary}]] replication={replication} [[clients={network}]] password=lrm:// \\
@@ -28,6 +29,12 @@ primitive {id}-ip ocf:vigil:IPaddr params ip={ip} op monitor interval=10s timeou
 colocation {id}-ip-with-primary inf: {id}-ip {id}-copies:Promoted
 order {id}-promoted-first Mandatory: {id}-copies:promote {id}-ip:start symmetrical=false
 order {id}-demoted-first Mandatory: {id}-copies:demote {id}-ip:stop symmetrical=false
+[[primitive {id}-read-ip ocf:vigil:IPaddr params ip={read_ip} meta resource-stickiness=1 \\
+  op monitor interval=10s timeout=20s
+location {id}-read-ip-with-copy {id}-read-ip \\
+  rule -inf: replication-{id} ne entitled and replication-{id} ne witness and replication-{id} ne lagging \\
+    and replication-{id} ne blocked \\
+  rule 1000: master-{id} ne 1001]]
 """,
     "mariadb": "MariaDB with standbys and an address\n%% id=db: what the names begin with"
     + _COMMON

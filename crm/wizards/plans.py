@@ -69,7 +69,11 @@ def plan(target: Target, recipe: Recipe, values: Mapping[str, str]) -> Plan:
     names = given["servers"].replace(",", " ") or " ".join(n.name for n in state_in(cib).nodes if not n.is_remote)
     request = {"service": recipe.name, "servers": names, "ip": given["ip"], "folder": given.get("folder", "")}
     found = {node: Found(**each) for node, each in target.call("database.inspect", **request).items()}
-    if problems := [*_of_values(cib, given), *_of_cluster(cib, found), *_of_servers(found, given["primary"])]:
+    problems = [*_of_values(cib, given), *_of_cluster(cib, found), *_of_servers(found, given["primary"])]
+    if given.get("read_ip") and not problems:
+        answers = target.call("database.inspect", **request | {"ip": given["read_ip"]})
+        problems = [f"{node}: {problem}" for node, each in answers.items() for problem in each["problems"]]
+    if problems:
         raise WizardError(f"{recipe.name} cannot be set up yet; nothing was changed", problems)
 
     first = given["primary"] or next((node for node in found if found[node].has_data), next(iter(found)))
@@ -109,7 +113,9 @@ def _of_cluster(cib: _Element, servers: Mapping[str, Found]) -> Iterator[str]:
 
 def _of_values(cib: _Element, given: Mapping[str, str]) -> Iterator[str]:
     """Yield the problems that would show only at the commit or the start, when the servers are already stopped."""
-    ip, identity = given["ip"], given["id"]
+    addresses, identity = [given[name] for name in ("ip", "read_ip") if given.get(name)], given["id"]
+    if given.get("read_ip") == given["ip"]:
+        yield f"read_ip is {given['ip']}; expected another address than ip"
     if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_-]*", identity):
         yield f"id is {identity!r}; expected letters, digits, - and _"
     if given.get("replication", Replication.SYNC) not in tuple(Replication):
@@ -119,8 +125,9 @@ def _of_values(cib: _Element, given: Mapping[str, str]) -> Iterator[str]:
             yield f"the property {name} belongs to an earlier database; choose another id"
     settings = Reader(cib)
     for primitive in cib.iterfind("configuration/resources//primitive"):
-        if any(("ip", ip) in each.pairs for each in settings.inherited(primitive, PARAMETERS)):
-            yield f"{primitive.get('id')} already uses {ip}"
+        for ip in addresses:
+            if any(("ip", ip) in each.pairs for each in settings.inherited(primitive, PARAMETERS)):
+                yield f"{primitive.get('id')} already uses {ip}"
 
 
 def _of_servers(found: Mapping[str, Found], primary: str) -> Iterator[str]:

@@ -131,3 +131,29 @@ def test_postgresql_serves_again_after_all_nodes_were_off(site):
     site.wait_idle("n1")
     assert site.sh("n2", f"{client} 'select sum(n) from t'") == "3"
     assert site.everywhere("su postgres -c \"psql -qtAc 'table old'\"") == ["42"] * 2
+
+
+@pytest.mark.needs("pg_ctlcluster")
+def test_two_databases_have_their_own_primaries_and_one_has_an_address_for_reading(site):
+    for name, port, more in (("shop", 110, f"read_ip={SUBNET}.112"), ("wiki", 111, "")):
+        site.everywhere(f"pg_createcluster 15 {name} --port 5{port} -- --no-sync")
+        words = f"id={name} ip={SUBNET}.{port} folder=/var/lib/postgresql/15/{name} primary=n1 {more}"
+        site.sh("n1", f"crm --force script run postgresql {words}")
+        site.sh("n1", f"runuser -u postgres -- psql -p 5{port} -c \"create user app password 'x'\"")
+
+    def await_role(last, port, in_recovery):
+        client = f"PGCONNECT_TIMEOUT=2 PGPASSWORD=x psql -h {SUBNET}.{last} -p {port} -U app postgres -qtAc"
+        question = f"{client} 'select pg_is_in_recovery()' || true"
+        site.wait(lambda: site.sh("n2", question) == in_recovery, f"{SUBNET}.{last} has the wrong role")
+        site.wait_idle("n2")
+
+    await_role(112, 5110, "t")
+    site.sh("n1", "crm resource switchover shop")
+    await_role(112, 5110, "t")
+    assert [site.primary(last) for last in (110, 111, 112)] == ["n2", "n1", "n1"]
+    site.sh("n1", "crm --force --wait resource ban shop-copies n1")
+    await_role(112, 5110, "f")
+
+    site.sh("n1", "crm --force --wait configure rename wiki notes")
+    await_role(111, 5111, "f")
+    site.sh("n1", "crm --force --wait resource stop shop-copies wiki-copies")

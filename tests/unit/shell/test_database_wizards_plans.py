@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from agents.postgresql.rules import PRIMARY_SCORE
 from agents.preparation import redis
 from agents.preparation.job import Found, Obstacle
 from crm.cib import xml
@@ -43,6 +44,11 @@ def test_an_empty_primary_beside_data_needs_consent():
     assert plan(found={"n3": USED}, primary="n1").questions == ("n3 has data of its own, which will not be served.",)
 
 
+def test_the_address_for_reading_is_optional_and_avoids_the_primary():
+    assert "read-ip" not in plan().text
+    assert f"master-db ne {PRIMARY_SCORE}" in plan(read_ip="192.0.2.8").text
+
+
 def test_other_nodes_get_no_copy():
     text = plan("mariadb", servers="n2,n3").text
     assert "clone-max=2" in text and "-inf: #uname ne n2 and #uname ne n3" in text and "n1" not in text
@@ -62,6 +68,8 @@ def test_other_nodes_get_no_copy():
         ({"found": {"n1": USED, "n2": USED}}, "primary=NODE"),
         ({"primary": "n4"}, "expected one of n1, n2, n3"),
         ({"replication": "fast"}, "expected one of sync, strict, async"),
+        ({"read_ip": "192.0.2.9"}, "another address than ip"),
+        ({"text": f"{POWER}primitive web ocf:vigil:IPaddr params ip=192.0.2.8", "read_ip": "192.0.2.8"}, "web already"),
         ({"id": "my db"}, "expected letters"),
     ],
 )
