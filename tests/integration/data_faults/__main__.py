@@ -61,10 +61,12 @@ def arguments() -> argparse.Namespace:
     parser.add_argument("--limit", type=float, default=300, help="seconds after which a wait fails")
     parser.add_argument("--evidence", type=Path, help="the folder for the logs of failed trials")
     options = parser.parse_args()
-    if options.service == "postgresql-strict" and options.nodes < 3:
-        parser.error("a strict pair stops with each node; expected --nodes 3")
-    administered = SERVICES[options.service].administered
-    at_random = plans.at_random(options.seed, options.nodes, options.faults, administered=administered)
+    service = SERVICES[options.service]
+    if options.nodes < service.least_nodes:
+        parser.error(f"{options.service} needs more nodes; expected --nodes {service.least_nodes}")
+    at_random = plans.at_random(
+        options.seed, options.nodes, options.faults, administered=service.administered, more=service.patterns
+    )
     options.lines = options.replay or list(at_random)
     try:
         options.faults = sum(plans.count_faults(plans.parse(line, options.nodes)) for line in options.lines)

@@ -12,6 +12,7 @@ DATA = "/var/lib/postgresql/15/main"
 _SQL = "runuser -u postgres -- psql -XqtA -v ON_ERROR_STOP=1"
 _MAINTENANCE = "crm --force --wait resource maintenance db-copies"
 _SET = "crm --force --wait database set db"
+_QUORUM = "crm --force --wait resource param db set synchronous_standbys"
 HANGS = "/run/archive-hangs"
 ARCHIVE = f"archive_mode = on\narchive_command = 'while [ -e {HANGS} ]; do sleep 1; done'\n"
 TIDY = f"rm -rf {HANGS} {DATA}.aside-*"
@@ -66,6 +67,12 @@ class Administrator:
             echo "restore_command = 'cp /srv/backup/wal/%f %p 2>/dev/null'" >> {DATA}/postgresql.auto.conf
             crm --force database restore db {self._primary}""",
         )
+
+    def wait_for_any(self) -> None:
+        self._on(self._primary, f"{_QUORUM} 1")
+
+    def wait_for_all(self) -> None:
+        self._on(self._primary, f"{_QUORUM} 0")
 
     def copy_anew(self, node: str) -> None:
         self._on(self._primary, f"crm --force database copy db {node}")

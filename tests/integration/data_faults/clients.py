@@ -37,6 +37,9 @@ class Clients:
         # A socket belongs to the network of the thread that has made it.
         self._inside = ThreadPoolExecutor(1, initializer=_enter_network, initargs=(lab,))
         self._stop = threading.Event()
+        self.active = threading.Event()
+        """Clear it to let the clients rest."""
+        self.active.set()
         self._threads = ThreadPoolExecutor(len(self._hosts))
         self.writes: list[Write] = []
         self._last: dict[str, Write] = {}
@@ -45,6 +48,7 @@ class Clients:
 
     def close(self) -> None:
         self._stop.set()
+        self.active.set()
         for store in self._stores.values():
             store.interrupt()
         self._threads.shutdown()
@@ -67,6 +71,7 @@ class Clients:
             self.writes.append(write)
             if write.by:
                 self._last[name] = write
+            self.active.wait()
 
     def _dial(self, host: str, port: int) -> socket.socket:
         made = self._inside.submit(socket.socket).result()

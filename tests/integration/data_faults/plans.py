@@ -32,11 +32,14 @@ ADMINISTRATOR = {
     "hang-archive": "PostgreSQL: let the primary's archive_command hang",
     "restore": "PostgreSQL: restore a base backup and all its WAL on the primary",
     "copy-anew:N": "PostgreSQL: copy the standby again",
+    "wait-for-any": "PostgreSQL: let commits wait for any one standby",
+    "wait-for-all": "PostgreSQL: let commits wait for all standbys",
 }
 OTHERS = {
     "wait:S": "let seconds pass",
     "boot:N": "switch the node on",
     "heal": "end all faults; each trial ends with this",
+    "recovered": "wait until all standbys follow a primary",
     "noticed:N": "wait until the status admits that the standby lags",
     "rehearse": "note what status and rehearsal say",
     "compare": "expect what the rehearsal has said about the last fault",
@@ -72,6 +75,13 @@ ADMINISTERED = (
     "restore",
     "copy-anew:{standby}",
 )
+QUORUM = (
+    "lag:1 wait:{moment} {loss}:0 wait:{later} wait:{later}",
+    "lag:2 wait:{moment} {loss}:0 wait:{later} wait:{later}",
+    "lag:{standby} wait:{moment} power-cut boot:1 boot:2 wait:20",
+    "lag:{standby} wait-for-all {accident}:0 wait:{later} heal recovered wait-for-any",
+)
+"""One standby lacks acknowledged writes when the primary goes."""
 
 
 class Step(NamedTuple):
@@ -115,9 +125,11 @@ def may_hit_primary(steps: list[Step]) -> bool:
     return False
 
 
-def at_random(seed: int, nodes: int, faults: int, *, administered: bool = False) -> Iterator[str]:
+def at_random(
+    seed: int, nodes: int, faults: int, *, administered: bool = False, more: tuple[str, ...] = ()
+) -> Iterator[str]:
     """Yield trials with at least so many faults. All patterns have their turn before one is repeated."""
-    dice, patterns = random.Random(seed), PATTERNS + (ADMINISTERED if administered else ())
+    dice, patterns = random.Random(seed), PATTERNS + (ADMINISTERED if administered else ()) + more
     while True:
         for pattern in dice.sample(patterns, len(patterns)):
             if faults <= 0:

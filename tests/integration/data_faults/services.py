@@ -10,7 +10,7 @@ from typing import NamedTuple
 from conftest import LabCluster
 
 from crm.lab import cluster
-from data_faults import administrator, stores
+from data_faults import administrator, plans, stores
 
 POSTGRESQL_TABLE = f"""cd /; runuser -u postgres -- psql -c "create user {stores.USER} password '{stores.PASSWORD}';
     create table writes (k text primary key); grant select, insert on writes to {stores.USER}" """
@@ -30,6 +30,11 @@ class Service(NamedTuple):
     """An old primary can follow, although it has committed writes that the new one lacks."""
     administered: bool = False
     """The steps of `plans.ADMINISTRATOR` work."""
+    least_nodes: int = 2
+    patterns: tuple[str, ...] = ()
+    """Trials that only this service has."""
+    unpromoted: str = ""
+    """The node that may never be the primary."""
 
 
 def sh(lab: LabCluster, node: str, script: str) -> str:
@@ -64,10 +69,28 @@ def postgresql(lab: LabCluster, replication: str = "sync", settings: str = admin
     sh(lab, wizard(lab, "postgresql", f"replication={replication}"), POSTGRESQL_TABLE)
 
 
+def _trio(replication: str = "sync", unpromoted: str = "", **parameters: str) -> Service:
+    """Return PostgreSQL on three nodes, with these parameters of the agent."""
+
+    def set_up(lab: LabCluster) -> None:
+        postgresql(lab, replication)
+        for name, value in parameters.items():
+            lab.crm("n1", "--force", "--wait", "resource", "param", "db", "set", name, value)
+
+    patterns = plans.QUORUM if "synchronous_standbys" in parameters else ()
+    return Service(
+        set_up, *_POSTGRESQL, True, administered=True, least_nodes=3, patterns=patterns, unpromoted=unpromoted
+    )
+
+
 _POSTGRESQL = (stores.Postgresql, "postgres", "/var/log/postgresql/vigil-*.log")
 SERVICES = {
     "postgresql": Service(postgresql, *_POSTGRESQL, synchronous=True, administered=True),
-    "postgresql-strict": Service(partial(postgresql, replication="strict"), *_POSTGRESQL, True, administered=True),
+    "postgresql-strict": _trio("strict"),
+    "postgresql-any": _trio(synchronous_standbys="1"),
+    "postgresql-witness": _trio("strict", "n3", synchronous_standbys="1", never_promoted="n3"),
+    "postgresql-reader": _trio("sync", "n3", never_synchronous="n3"),
+    "postgresql-delayed": _trio("sync", "n3", delayed="n3=3s"),
     "postgresql-async": Service(partial(postgresql, replication="async"), *_POSTGRESQL),
     "redis": Service(redis, stores.Redis, "redis-server", "/var/log/redis/*.log"),
     "mariadb": Service(mariadb, stores.Mariadb, "mariadbd", "/var/log/mysql/*.log", rewinds=False),

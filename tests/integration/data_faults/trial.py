@@ -77,6 +77,7 @@ class Recovery:
 
     def __init__(self, site: Site) -> None:
         self._site, self._since, self._primary = site, time.time(), ""
+        self._awaited: Write | None = None
 
     def primary(self) -> str:
         await_none(self._site, Check.HEALING, self._unwell)
@@ -94,13 +95,18 @@ class Recovery:
         if len(served) > 1:
             return f"{' and '.join(served)} acknowledge writes"
         ((self._primary, write),) = served.items()
+        if self._primary == site.service.unpromoted:
+            raise Wrong(Check.PLANNED, f"{self._primary} was promoted")
+        # A delayed standby never has the newest write.
+        if self._awaited is None or self._awaited.by != write.by or write.began > self._awaited.began + DOWN_S:
+            self._awaited = write
         seen = cluster.status(site.lab.lab, self._primary)
         if seen is None or seen["busy"] or any(node["state"] != "online" for node in seen["nodes"]):
             return "the cluster does not come to rest with all nodes"
         for node in sorted(set(site.nodes) - {self._primary}):
             try:
                 with site.clients.connection(node) as database:
-                    if not database.has(write.key):
+                    if not database.has(self._awaited.key if node == site.service.unpromoted else write.key):
                         return f"{node} does not follow {self._primary}"
             except OSError as error:
                 return f"the database on {node} does not answer: {error}"
@@ -180,6 +186,7 @@ class Trial:
             "wait": lambda: time.sleep(step.value),
             "boot": site.boot,
             "heal": site.heal,
+            "recovered": lambda: Recovery(site).primary(),
             "noticed": self._noticed,
             "rehearse": self._rehearse,
             "compare": self._compare,
@@ -218,9 +225,9 @@ class Trial:
     # --- planned work -------------------------------------------------------------------------------------------------
 
     def _switch_over(self, node: str) -> None:
-        lags = node in self._site.lagging
-        limit_s = 2 if lags else int(self._site.limit_s)
-        done = self._crm(node, f"resource switchover db {node} --timeout {limit_s}", may_fail=lags)
+        unfit = node in self._site.lagging or node == self._site.service.unpromoted
+        limit_s = 2 if unfit else int(self._site.limit_s)
+        done = self._crm(node, f"resource switchover db {node} --timeout {limit_s}", may_fail=unfit)
         self._site.heal()
         if (server := self._server(Check.PLANNED)) != (node if done else self._nodes[0]):
             raise Wrong(Check.PLANNED, f"{server} serves after a switchover that {'succeeded' if done else 'failed'}")
