@@ -4,13 +4,15 @@ Usage: make database-gaps [OPTIONS="--rounds 10 --steps"]
 
 Both have two nodes in a lab, synchronous replication, and the same clients. Patroni has one etcd on a third node. It
 has no service address, so the gap ends when any node acknowledges a write. Vigil's gap at its address is printed, too.
-After the gaps, pgbench runs on the primary.
+After the gaps, pgbench runs on the primary. The systems take turns, so that other load hits both. At the end Vigil
+takes Patroni's database over, with the commands of docs/recipes/patroni.md.
 Needs root, and Debian's postgresql and etcd-server. Exit code 1: a write is lost, or a ratio is beyond its limit.
 """
 
 from __future__ import annotations
 
 import argparse
+import itertools
 import json
 import os
 import random
@@ -21,7 +23,7 @@ import sys
 import time
 from collections import defaultdict
 from collections.abc import Iterator
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
 from datetime import datetime
 from functools import partial
 from pathlib import Path
@@ -31,14 +33,16 @@ from conftest import LabCluster, make_labs
 from data_faults import stores
 from data_faults.clients import ADDRESS, Clients
 from data_faults.services import POSTGRESQL_TABLE, SERVICES, postgresql, sh
-from data_faults.site import Site, built
+from data_faults.site import POWER, Site, built
 from data_faults.trial import Recovery
 
 from crm.lab.layout import TieBreaker, Timers
 
-LIMITS = {"crash": 0.15, "switch": 0.6}
+EVENTS = ("crash", "switch")
+LIMITS = {"crash": 0.09, "switch": 0.35, "crash, at the address": 0.15, "switch, at the address": 0.6}
+TAKEOVER = Path(__file__).resolve().parents[1] / "docs/recipes/patroni.md"
 LEAST_THROUGHPUT = 0.97
-PGBENCH_RUNS = 3
+AS_OWNER = "cd /; runuser -u postgres --"
 INTERVAL_S = 0.02
 SERVES_S = 1.0
 """A measurement goes on for so long after the first acknowledgement, in case that writes stall again."""
@@ -103,11 +107,43 @@ class Patroni:
         self.lab.wait(lambda: (self.lab.lab.run_dir(node) / "resolved.json").exists(), f"{node} does not boot")
         self._start(node)
 
+    def hand_over(self) -> float:
+        """Let Vigil take the database over, and then survive a power cut. Return the gap of the takeover."""
+        lab, room, leader = self.lab, self.lab.lab, self.settle()
+        standby = lab.other(leader)
+        text, pause, stop, load, tidy = re.findall(r"(?ms)^```\w+\n(.*?)^```", TAKEOVER.read_text())
+        for node in room.nodes:
+            lab.ask("start-vigild", node=node)
+        lab.wait_formed()
+        lab.configure(POWER.format(address=room.power_address, port=room.power_port(), nodes=" ".join(room.nodes)))
+        text = text.replace("=n1", f"={leader}") + "location no-copy db-copies resource-discovery=never -inf: n3"
+        began = time.time()
+        sh(lab, leader, f"echo '{text}' > /srv/db.crm; {self._program.parent}/{pause}")
+        for node in SERVERS:
+            sh(lab, node, "pid=$(cat /srv/patroni/pid); kill $pid; tail --pid $pid -f /dev/null")
+        for node in (leader, standby):
+            sh(lab, node, f"cd /; {stop}")
+        sh(lab, leader, f"cd /srv; {load}")
+        check = f"curl -sf --noproxy {standby} {standby}:8008/sync || true"
+        lab.wait(lambda: bool(sh(lab, "n3", check)), "the standby is not entitled")
+        await_service(self, leader)
+        gap_s = recording.longest_gap_s(self.clients.writes, began, time.time())
+        for node in SERVERS:
+            sh(lab, node, f"cd /; {tidy}")
+            if re.search("vigil: (copy|rewind) from", sh(lab, node, "cat /var/log/postgresql/vigil-db.log")):
+                raise SystemExit(f"the takeover has replaced the data of {node}")
+        lab.wait_idle(leader)
+        lab.ask("crash", node=leader)
+        await_service(self, standby)
+        check_writes(self.clients, standby)
+        return gap_s
+
     def _start(self, node: str) -> None:
         self.lab.ask("stop-vigild", node=node)
         script = f"""cd /; install -d -o postgres /srv/patroni /run/postgresql
             echo '{json.dumps(self._settings(node))}' > /srv/patroni.yml
-            setsid runuser -u postgres {self._program} /srv/patroni.yml >> {self.lab.lab.log(node)} 2>&1 &"""
+            setsid runuser -u postgres -- sh -c 'echo $$ > /srv/patroni/pid; exec {self._program} /srv/patroni.yml' \
+                >> {self.lab.lab.log(node)} 2>&1 &"""
         sh(self.lab, node, script)
 
     def _settings(self, node: str) -> dict[str, object]:
@@ -150,49 +186,86 @@ def patroni(program: Path) -> Iterator[Patroni]:
             yield Patroni(lab, clients, program)
 
 
+@contextmanager
+def writing(system: Vigil | Patroni) -> Iterator[None]:
+    """Let the clients of one system write. Otherwise they would take the processor from the other one."""
+    system.clients.active.set()
+    yield
+    system.clients.active.clear()
+
+
+def await_service(system: Vigil | Patroni, *clients: str) -> None:
+    since = time.time()
+    system.lab.wait(lambda: set(clients) <= system.clients.served(since).keys(), f"{clients[0]} does not serve")
+
+
+def check_writes(clients: Clients, primary: str) -> None:
+    writes = recording.acknowledged(clients.writes)
+    with clients.connection(primary) as database:
+        if lost := recording.lost(writes, database.stored()):
+            raise SystemExit(f"{len(lost)} acknowledged writes are lost, first {lost[0]}")
+
+
 def one(system: Vigil | Patroni, event: str, gaps: Gaps, steps: bool) -> None:
     lab, clients = system.lab, system.clients
     old = system.settle()
     new = lab.other(old)
     address = {ADDRESS} if isinstance(system, Vigil) else set()
-
-    def await_service(node: str) -> None:
-        since = time.time()
-        lab.wait(lambda: {node, *address} <= clients.served(since).keys(), f"{node} does not serve")
-
-    await_service(old)
+    await_service(system, old, *address)
     time.sleep(random.uniform(0, PATRONI_TIMERS["loop_wait"]))  # The event may come at any point of a cycle.
     began = time.time()
     if event == "crash":
         lab.ask("crash", node=old)
     else:
         system.switch(old, new)
-    await_service(new)
+    await_service(system, new, *address)
     time.sleep(SERVES_S)
     writes, ended = recording.acknowledged(clients.writes), time.time()
     for name, wanted in ((event, set(SERVERS)), (f"{event}, at the address", address)):
         if wanted:
             gaps[name].append(recording.longest_gap_s((each for each in writes if each.by in wanted), began, ended))
-            print(f"  {name}: {gaps[name][-1]:.2f} s", flush=True)
-    with clients.connection(new) as database:
-        if lost := recording.lost(writes, database.stored()):
-            raise SystemExit(f"{len(lost)} acknowledged writes are lost, first {lost[0]}")
+            print(f"  {type(system).__name__}, {name}: {gaps[name][-1]:.2f} s", flush=True)
+    check_writes(clients, new)
     if steps:
         print_steps(lab, [each for each in writes if each.ended > began - SERVES_S], old, began)
     if event == "crash":
         system.bring_back(old, began)
+    system.settle()
 
 
-def throughput(system: Vigil | Patroni, seconds: int) -> float:
-    """Return the median of pgbench's transactions per second."""
-    primary, user = system.settle(), "cd /; runuser -u postgres --"
+def prepare_pgbench(system: Vigil | Patroni) -> str:
+    """Create the tables, and return the primary."""
+    primary = system.settle()
     # Only Debian's configuration would encrypt the replication.
     plain = ("ALTER SYSTEM SET ssl = off", "SELECT pg_reload_conf(), pg_sleep(1)")
     again = "SELECT pg_terminate_backend(pid), pg_sleep(5) FROM pg_stat_replication"
-    sh(system.lab, primary, f"{user} psql " + " ".join(f"-c '{each}'" for each in (*plain, again)))
-    sh(system.lab, system.settle(), f"{user} pgbench -qi -s 4")
-    runs = (sh(system.lab, system.settle(), f"{user} pgbench -c 4 -T {seconds}") for _ in range(PGBENCH_RUNS))
-    return statistics.median(float(re.findall(r"tps = ([\d.]+)", said)[0]) for said in runs)
+    sh(system.lab, primary, f"{AS_OWNER} psql " + " ".join(f"-c '{each}'" for each in (*plain, again)))
+    sh(system.lab, system.settle(), f"{AS_OWNER} pgbench -qi -s 4")
+    return system.settle()
+
+
+def throughputs(systems: list[Vigil | Patroni], runs: int, seconds: int) -> list[float]:
+    """Return the median of pgbench's transactions per second for each system."""
+    rates: dict[Vigil | Patroni, list[float]] = {system: [] for system in systems}
+    primaries = {}
+    for system in systems:
+        with writing(system):
+            primaries[system] = prepare_pgbench(system)
+    script = f"{AS_OWNER} pgbench -c 4 -T {seconds}; {AS_OWNER} psql -tAc 'SELECT sync_state FROM pg_stat_replication'"
+    for run in range(runs):
+        for system in reversed(systems) if run % 2 else systems:
+            said = sh(system.lab, primaries[system], script)
+            if said.split()[-1] != "sync":
+                raise SystemExit(f"{type(system).__name__} has run pgbench without a synchronous standby")
+            rates[system].append(float(re.findall(r"tps = ([\d.]+)", said)[0]))
+    return [summary(system, "transactions per second", values) for system, values in rates.items()]
+
+
+def summary(system: Vigil | Patroni, name: str, values: list[float]) -> float:
+    """Print and return the median."""
+    median = statistics.median(values)
+    print(f"{type(system).__name__}, median of {name}: {median:.2f} ({min(values):.2f} to {max(values):.2f})")
+    return median
 
 
 def print_steps(lab: LabCluster, writes: list[recording.Write], old: str, began: float) -> None:
@@ -210,36 +283,35 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--patroni", type=Path, help="Patroni's program; without it, only Vigil is measured")
     parser.add_argument("--rounds", type=int, default=10)
-    parser.add_argument("--pgbench", type=int, default=20, metavar="SECONDS", help="the time of each run")
+    parser.add_argument("--pgbench", type=int, default=5, metavar="SECONDS", help="the time of each run")
     parser.add_argument("--steps", action="store_true", help="show where the time goes")
     options = parser.parse_args()
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the lab is taken down
-    systems = {f"Vigil, {VIGIL_TIMERS}, fencing-action=off": vigil()}
-    if options.patroni:
-        systems[f"Patroni, {PATRONI_TIMERS}"] = patroni(options.patroni.absolute())
-    medians, rates = [], []
-    for title, made in systems.items():
-        print(title, flush=True)
-        gaps: Gaps = defaultdict(list)
-        with made as system:
-            for event in [*LIMITS] * options.rounds:
-                one(system, event, gaps, options.steps)
-            rates.append(throughput(system, options.pgbench))
-        print(f"pgbench: {rates[-1]:.0f} transactions per second")
-        medians.append({name: statistics.median(values) for name, values in gaps.items()})
-        for name, values in gaps.items():
-            print(f"median of {name}: {medians[-1][name]:.2f} s ({min(values):.2f} to {max(values):.2f})")
-        print(f"no write is lost; load {os.getloadavg()[0]:.1f}\n")
-    missed = False
-    for name, ours in medians[0].items() if options.patroni else ():
-        event = name.partition(",")[0]
-        ratio = ours / medians[1][event]
-        missed |= ratio > LIMITS[event]
-        print(f"{name}: {ratio:.2f} of Patroni's gap (limit {LIMITS[event]})")
-    if options.patroni:
-        missed |= rates[0] < LEAST_THROUGHPUT * rates[1]
-        print(f"pgbench: {rates[0] / rates[1]:.2f} of Patroni's transactions (limit {LEAST_THROUGHPUT})")
+    print(f"Vigil: {VIGIL_TIMERS}, fencing-action=off\nPatroni: {PATRONI_TIMERS}", flush=True)
+    with ExitStack() as labs:
+        peer = labs.enter_context(patroni(options.patroni.absolute())) if options.patroni else None
+        systems: list[Vigil | Patroni] = [labs.enter_context(vigil()), *filter(None, [peer])]
+        gaps: dict[Vigil | Patroni, Gaps] = {system: defaultdict(list) for system in systems}
+        for system in systems:
+            system.clients.active.clear()
+        for event, system in itertools.product(EVENTS * options.rounds, systems):
+            with writing(system):
+                one(system, event, gaps[system], options.steps)
+        medians = [{name: summary(each, name, values) for name, values in gaps[each].items()} for each in systems]
+        rates = throughputs(systems, 2 * options.rounds, options.pgbench)
+        if peer:
+            with writing(peer):
+                print(f"takeover from Patroni: no new copy, and a gap of {peer.hand_over():.1f} s")
+    print(f"no write is lost; load {os.getloadavg()[0]:.1f}")
+    if not peer:
+        return 0
+    missed = rates[0] < LEAST_THROUGHPUT * rates[1]
+    for name, ours in medians[0].items():
+        ratio = ours / medians[1][name.partition(",")[0]]
+        missed |= ratio > LIMITS[name]
+        print(f"{name}: {ratio:.3f} of Patroni's gap (limit {LIMITS[name]})")
+    print(f"pgbench: {rates[0] / rates[1]:.2f} of Patroni's transactions (limit {LEAST_THROUGHPUT})")
     return int(missed)
 
 
