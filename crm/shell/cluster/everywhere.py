@@ -14,6 +14,7 @@ import subprocess
 import tomllib
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Final
@@ -28,6 +29,7 @@ from crm.shell.shell import shell_of
 LIMIT_S: Final = 600
 CONNECT_S: Final = 10
 AT_ONCE: Final = 16
+_STAT: Final = "stat -L -c %U:%u:%G:%g:%a"
 
 Nodes = Annotated[list[str] | None, typer.Argument(help="Only these nodes. Default: all other nodes.")]
 
@@ -109,11 +111,11 @@ def copy(
     nodes: Nodes = None,
     config: ConfigPath = CONFIG,
 ) -> None:
-    """Copy a file to the same place on the other nodes, by ssh, with its mode."""
+    """Copy a file to the same place on the other nodes, by ssh, with its owner, group and mode."""
     shell = shell_of(context)
     path = file.absolute()
     try:
-        data, mode = path.read_bytes(), path.stat().st_mode & 0o7777
+        data, (owner, mode) = path.read_bytes(), _rights(path)
     except OSError as error:
         raise ShellError(f"cannot read {path}: {error.strerror}") from None
     if path == Path(config).absolute() and _names_its_node(data):
@@ -127,8 +129,8 @@ def copy(
     new, place = shlex.quote(f"{path}.vigil-new"), shlex.quote(str(path))
     size = f'[ "$(wc -c < {new})" = {len(data)} ]'
     command = (
-        f"umask 077 && cat > {new} && {size} && chmod {mode:o} {new} && mv -f {new} {place} || "
-        f"{{ rm -f {new}; exit 1; }}"
+        f"{_making_folders(path)}umask 077 && cat > {new} && {size} && chown {shlex.quote(owner)} {new} && "
+        f"chmod {mode} {new} && mv -f {new} {place} || {{ rm -f {new}; exit 1; }}"
     )
     chosen = hosts(config, nodes or (), with_this=False)
     failed = False
@@ -137,6 +139,33 @@ def copy(
         shell.say(f"[{host.node}] {'copied' if ended.returncode == 0 else 'FAILED: ' + _words(ended.stderr)}")
     if failed:
         raise typer.Exit(1)
+
+
+def _rights(path: Path) -> tuple[str, str]:
+    """Return `OWNER:GROUP` and the mode. A user often has another number on each node, so names come first."""
+    found = path.stat()
+    user, group = str(found.st_uid), str(found.st_gid)
+    with suppress(KeyError):
+        user = path.owner()
+    with suppress(KeyError):
+        group = path.group()
+    return f"{user}:{group}", f"{found.st_mode & 0o7777:o}"
+
+
+def _rights_there(line: bytes) -> tuple[str, str]:
+    """Return the same as `_rights` from the output of `_STAT`."""
+    user, uid, group, gid, mode = _words(line).split(":")
+    return f"{uid if user == 'UNKNOWN' else user}:{gid if group == 'UNKNOWN' else group}", mode
+
+
+def _making_folders(path: Path) -> str:
+    """Return the beginning of a command that makes the missing folders of a file as they are here."""
+    text = ""
+    for folder in reversed(path.parents[:-1]):
+        owner, mode = _rights(folder)
+        user, group, place = map(shlex.quote, (*owner.split(":"), str(folder)))
+        text += f"{{ [ -d {place} ] || install -d -o {user} -g {group} -m {mode} {place}; }} && "
+    return text
 
 
 def _names_its_node(text: bytes) -> bool:
@@ -161,26 +190,30 @@ def diff(
 ) -> None:
     """Show how a file of this node differs from the same file on the other nodes, by ssh.
 
-    Exit code 1: there is a difference.
+    Owner, group and mode count, too. Exit code 1: there is a difference.
     """
     shell = shell_of(context)
     path = file.absolute()
     try:
-        mine = path.read_bytes()
+        mine, rights = path.read_bytes(), _rights(path)
     except OSError as error:
         raise ShellError(f"cannot read {path}: {error.strerror}") from None
     chosen = hosts(config, nodes or (), with_this=False)
     differs = False
-    for host, ended in zip(chosen, _on_each(chosen, f"cat -- {shlex.quote(str(path))}"), strict=True):
+    place = shlex.quote(str(path))
+    for host, ended in zip(chosen, _on_each(chosen, f"cat -- {place} && echo && {_STAT} -- {place}"), strict=True):
+        theirs, _, last = ended.stdout[:-1].rpartition(b"\n")
         if ended.returncode != 0:
             differs = True
             shell.say(f"[{host.node}] FAILED: {_words(ended.stderr)}")
-        elif ended.stdout == mine:
+        elif (theirs, _rights_there(last)) == (mine, rights):
             shell.say(f"[{host.node}] the same")
         else:
             differs = True
             shell.say(f"[{host.node}] differs")
-            for line in _difference(mine, ended.stdout, path, host.node, checksum=checksum):
+            if (there := _rights_there(last)) != rights:
+                shell.say(f"  owner and mode: {' '.join(rights)} here, {' '.join(there)} on {host.node}")
+            for line in _difference(mine, theirs, path, host.node, checksum=checksum):
                 shell.say(line)
     if differs:
         raise typer.Exit(1)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 from dataclasses import replace
 from pathlib import Path
@@ -37,6 +38,28 @@ def test_the_vigil_toml_of_one_node_is_not_copied_to_others(
     file.write_text(file.read_text().replace('name = "a"  # which', "# which"))
     assert tree.run(words, Shell()) == 0
     assert copied == [file.read_bytes()], "without a name all nodes can have the same file"
+
+
+def test_a_copy_has_the_rights_of_the_file_and_of_its_folder(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    here, there = tmp_path / "on a/shop.conf", tmp_path / "on b/shop.conf"
+
+    def over_ssh(host: object, command: str, data: bytes | None) -> subprocess.CompletedProcess[bytes]:
+        return subprocess.run(["sh", "-c", command.replace("/on a", "/on b")], input=data, capture_output=True)
+
+    monkeypatch.setattr(everywhere, "over_ssh", over_ssh)
+    monkeypatch.setattr(everywhere, "hosts", lambda *_, **__: [SimpleNamespace(node="b")])
+    here.parent.mkdir(0o750)
+    here.write_text("port=1")
+    if os.geteuid() == 0:
+        os.chown(here, 54321, 1)
+    assert [tree.run(["cluster", verb, str(here)], Shell()) for verb in ("copy", "diff")] == [0, 0]
+    assert (there.stat().st_uid, there.stat().st_gid) == (here.stat().st_uid, here.stat().st_gid)
+    assert there.parent.stat().st_mode == here.parent.stat().st_mode
+    there.chmod(0o400)
+    assert tree.run(["cluster", "diff", str(here)], Shell()) == 1
+    assert "400 on b" in capsys.readouterr().out
 
 
 def test_a_node_is_reached_over_its_first_network() -> None:
