@@ -35,8 +35,8 @@ def default_times(
     The message contains the options that fix it, such as `op start timeout=60s`. `timeouts_ms`: the configured
     operations, with None for those that have no timeout.
     """
-    if metadata.agent.standard != Standard.OCF:
-        return None  # Other agents advise no timeouts.
+    if metadata.agent.standard == Standard.STONITH:
+        return None  # No agent runs for the stop of a fence device.
     words = []
     for action in (*ALWAYS, *(PROMOTABLE if promotable else ())):
         advised = advised_ms(metadata, action)

@@ -24,7 +24,7 @@ from agents.durations import milliseconds
 from agents.hints import package_of
 from agents.metadata import AgentMetadata
 from agents.paths import SHIPPED_ALERTS
-from agents.types import AgentId
+from agents.types import AgentId, Standard
 from crm.cib import xml
 from crm.cib.dates import DEFAULT_TIMEOUT_MS
 from crm.cib.nvpairs import PARAMETERS
@@ -108,7 +108,8 @@ def check_agents(
         absent = advice.missing(agent, lambda standard: catalogue.types(standard))
         if absent is not None:
             yield _item(element, absent.severity, absent.code, absent.message, absent.name)
-            continue
+            if agent.standard != Standard.SYSTEMD:  # The advice for a unit also holds on the nodes that have it.
+                continue
         try:
             found = catalogue.describe(agent)
         except UnknownAgentError as error:
