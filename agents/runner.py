@@ -37,7 +37,7 @@ from agents.remains import Remains, mark_for
 from agents.shutdown_order import ShutdownOrder
 from agents.stonith import StonithConvention
 from agents.systemd import SystemdConvention
-from agents.types import AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
+from agents.types import RELEASED, AgentId, ExecStatus, OcfCode, Operation, OperationResult, Standard
 from agents.unmounted import unmounted
 
 MAX_AT_ONCE: Final = 64
@@ -113,6 +113,8 @@ class Runner:
 
     async def run(self, operation: Operation) -> OperationResult:
         """Run an operation and return its result. If this call is cancelled, the agent is ended first."""
+        if operation.action == "monitor" and operation.meta.get(f"CRM_meta_{RELEASED}") == "true":
+            return OperationResult(OcfCode.NOT_RUNNING)
         if operation.agent.standard == Standard.SERVICE:
             operation = replace(operation, agent=self.resolve(operation.agent))
             if operation.action == "stop" and not await self._is_known(operation):

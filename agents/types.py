@@ -20,6 +20,10 @@ from typing import Final
 
 from agents.exit_codes import TEXTS
 
+RELEASED: Final = "released"
+"""The meta-attribute of a probe that answers "not running" without an agent. `crm unprotect` sets it, so that the
+cluster can delete a resource without stopping it."""
+
 
 class Standard(StrEnum):
     """Class of an agent, which determines how it is called."""

@@ -61,7 +61,7 @@ exec "$0" --no-ask-password --quiet stop -- $members"""  # noqa: E501
 
 Arguments: the target, all units that it pulls in.
 """
-_AT_BOOT: Final = frozenset(("enabled", "enabled-runtime", "linked", "alias"))
+_AT_BOOT: Final = frozenset(("enabled", "enabled-runtime", "alias"))
 _TIMEOUT_MS: Final = 10_000
 _PROPERTIES: Final = "Id,Names,ActiveState,UnitFileState,TriggeredBy"
 

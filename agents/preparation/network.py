@@ -11,22 +11,23 @@ from agents.preparation.job import Job
 from agents.preparation.machine import run
 
 
-def _own() -> list[ipaddress.IPv4Interface | ipaddress.IPv6Interface]:
-    return [
-        ipaddress.ip_interface(f"{each['local']}/{each['prefixlen']}")
+def own_addresses() -> dict[ipaddress.IPv4Interface | ipaddress.IPv6Interface, str]:
+    """Return the addresses of this machine, each with its interface."""
+    return {
+        ipaddress.ip_interface(f"{each['local']}/{each['prefixlen']}"): interface["ifname"]
         for interface in json.loads(run("ip", "-json", "address"))
         for each in interface["addr_info"]
         if each.get("scope") == "global"
-    ]
+    }
 
 
 def network_of(ip: str) -> str:
     """Return the network of this machine that contains an address, else ""."""
-    return next((str(each.network) for each in _own() if ipaddress.ip_address(ip) in each.network), "")
+    return next((str(each.network) for each in own_addresses() if ipaddress.ip_address(ip) in each.network), "")
 
 
 def problems(job: Job) -> Iterator[str]:
-    wanted, own = ipaddress.ip_address(job.ip), _own()
+    wanted, own = ipaddress.ip_address(job.ip), own_addresses()
     if any(each.ip == wanted for each in own):
         yield f"it has the address {wanted}; the database needs an unused one"
     elif not network_of(job.ip):

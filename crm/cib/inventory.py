@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 from lxml import etree
 
-from crm.cib import connections
+from crm.cib import addresses, connections
 from crm.cib.nvpairs import PARAMETERS
 from crm.cib.settings import Reader
 
@@ -68,10 +68,10 @@ def _addresses(reader: Reader, by_agent: Mapping[connections.Agent, list[etree._
     found = {
         value.partition("/")[0]
         for (_, _, kind), primitives in by_agent.items()
-        if kind.startswith(("IPaddr", "IPv6addr"))
+        if kind.startswith(addresses.AGENTS)
         for primitive in primitives
         for each in reader.inherited(primitive, PARAMETERS)
         for name, value in each.pairs
-        if name in ("ip", "ipv6addr")
+        if name in addresses.NAMES
     }
     return tuple(sorted(found - {""}))

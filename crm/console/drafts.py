@@ -33,6 +33,7 @@ from crm.editing.grammar import statements
 from crm.editing.review import plan
 from crm.editing.rollback import rolled_back
 from crm.editing.undo import undone
+from crm.protect.work import SETTLED, Report, Work
 from crm.verbs import values
 from crm.verbs.secrecy import Secrets, marked_by
 from crm.verbs.target import conditional_commit
@@ -108,7 +109,7 @@ class Examined:
     conflict: EditConflictError | None = None
     problems: Mapping[str, str] = field(default_factory=dict)
     """The errors in the fields of a form, by their names."""
-    work: plans.Plan | None = None
+    work: plans.Plan | Work | None = None
     """What a wizard does on the nodes before the commit."""
 
     @property
@@ -120,7 +121,7 @@ class Examined:
 
     @property
     def possible(self) -> bool:
-        return not self.errors and bool(self.lines)
+        return not self.errors and (bool(self.lines) or isinstance(self.work, Work))
 
 
 def current(target: Target) -> _Element:
@@ -135,7 +136,7 @@ def changed(target: Target, cib: _Element, draft: Draft) -> Configuration:
     return configuration
 
 
-def _apply(target: Target, configuration: Configuration, draft: Draft) -> plans.Plan | None:
+def _apply(target: Target, configuration: Configuration, draft: Draft) -> plans.Plan | Work | None:
     def version(serial: int) -> _Element:
         return xml.parse(target.call("cib.version", serial=serial)["xml"])
 
@@ -195,7 +196,9 @@ def examine(target: Target, cib: _Element, draft: Draft) -> Examined:
         f"{each.text} To do it all the same: {command}" for each in review.costs(refused)
     )
     warned = review.problems(told - {Kind.RISK}) if wrong else (*review.problems(told), *review.costs(told))
-    warnings = tuple(each.text for each in warned)
+    mended = [each for each in review.problems() if each.code in SETTLED and isinstance(work, Work)]
+    warnings = tuple(each.text for each in warned if each not in mended)
+    warnings += work.warnings if isinstance(work, plans.Plan) else ()
     lines = tuple(difference.unified(cib, configuration.root, ("now", "then"))[2:])
     found = plan.Plan((), ()) if wrong else review.plan
     lost = "" if wrong else sentences(review.costs(Client.CONSOLE.kinds(Stance.ASKS)))
@@ -222,8 +225,8 @@ def refusal_of(target: Target, cib: _Element, wanted: _Element) -> str:
 
 def commit(
     target: Target, cib: _Element, draft: Draft, digest: str, *, lose: bool = False, found: Examined | None = None
-) -> None:
-    """Replace the configuration by a draft.
+) -> Report | None:
+    """Replace the configuration by a draft. Return the report of `crm protect` or `crm unprotect`.
 
     Raise ApiError (conflict) if somebody has changed the configuration since the draft was checked. `lose`: the user
     has agreed to lose data that a standby lacks. `found`: the result of `examine`, if the caller has it.
@@ -236,6 +239,8 @@ def commit(
         raise ApiError(errors.INVALID, found.errors[0])
     if found.lost and not lose:
         raise ApiError(errors.CONFLICT, f"{found.lost} Nothing was changed: look at the plan again, and agree there")
+    if isinstance(found.work, Work):
+        return found.work.perform(target, CLIENT)
     wanted = found.wanted
     if found.work and found.work.steps:
         found.work.prepare(target)
@@ -246,3 +251,4 @@ def commit(
         except ValueError as error:
             raise ApiError(errors.CONFLICT, f"the nodes are prepared, but nothing was committed: {error}") from None
     conditional_commit(partial(target.call, "cib.apply", client=CLIENT), cib, wanted)
+    return None

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Final
 from crm.api import errors
 from crm.api.client import MAX_REASON
 from crm.api.errors import ApiError
+from crm.protect.work import Report
 from crm.verbs.lifecycle import settle
 
 if TYPE_CHECKING:
@@ -53,6 +54,7 @@ class Job:
     """True if another console, or an earlier run of this one, has begun the action."""
     adds: bool = False
     """True if it adds a service or a fence device. The guide has the next step."""
+    report: Report | None = None
     form: str = ""
     """The random id of the plan's form that has begun it."""
 
@@ -120,7 +122,10 @@ class Jobs:
         loop = asyncio.get_running_loop()
 
         def work(target: Target) -> None:
-            verb(target)
+            if isinstance(report := verb(target), Report):
+                job.report = report
+                if report.failures:
+                    raise ApiError(errors.FAILED, " ".join(report.failures))
             loop.call_soon_threadsafe(accepted.set)
             settle(target)
 

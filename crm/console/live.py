@@ -23,7 +23,7 @@ from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from crm.api import errors
 from crm.api.errors import ApiError
-from crm.cib import xml
+from crm.cib import addresses, xml
 from crm.cib.windows import Window, windows
 from crm.verbs.status.headline import Headline, Health, headline
 from crm.verbs.status.merge import is_enough, merged
@@ -93,6 +93,8 @@ class Snapshot:
     writes: frozenset[str] | None = None
     """What access control lists let the user change, as `cib.brief` says it. None: they do not apply."""
     user: str = ""
+    addresses: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
+    """The IP addresses of each service."""
 
     @property
     def may_change_all(self) -> bool:
@@ -128,7 +130,15 @@ async def take(client: AsyncClient, user: str, known: Snapshot | None = None, na
         gc.collect()
         if names and known is not None:
             return replace(known, status=merged(known.status, status))
-        return Snapshot(status, writes != frozenset(), tuple(tickets_in(cib)), windows(cib), writes, user)
+        return Snapshot(
+            status,
+            writes != frozenset(),
+            tuple(tickets_in(cib)),
+            windows(cib),
+            writes,
+            user,
+            addresses.of_services(cib),
+        )
 
     found = await asyncio.to_thread(understand)
     if names and known is not None and not is_enough(known.status, found.status):

@@ -63,6 +63,8 @@ def offers(*, fencing: bool) -> dict[str, list[Offer]]:
     ]
     kinds = {"All other fence agents": ("stonith", "")}
     if not fencing:
+        text = "Your application: systemd units behind one address, with a health check"
+        wizards.insert(0, Offer("protect", "application", text, "/configuration/form/protect"))
         kinds = {f"Other agents of {each}": ("ocf", each) for each in agents.providers()}
         kinds |= {title: (standard, "") for standard, title in _CLASSES.items()}
     found = {title: dict(_of_class(*kind)) for title, kind in kinds.items()}

@@ -47,6 +47,7 @@ READING: Final = frozenset(
     {
         *("cib.query", "cib.check", "cib.history", "cib.version", "status", "membership", "attribute.query"),
         *("events.recent", "events.query", "metrics", "wait", "messaging.query", "maintenance.check", "secret.get"),
+        "application.inspect",
         "availability.record",
         "database.inspect",
         *("fencing.devices", "fencing.monitor", "fencing.ask", "fencing.inspect", "fencing.probe"),
@@ -118,7 +119,14 @@ class LiveSession:
     def call(self, method: str, /, **parameters: Any) -> Any:
         if self.read_only and method not in READING:
             raise only_reading()
-        if method in ("wait", "node.fence", "fencing.equip", "fencing.trial", "database.prepare"):
+        if method in (
+            "wait",
+            "node.fence",
+            "fencing.equip",
+            "fencing.trial",
+            "database.prepare",
+            "application.prepare",
+        ):
             return self.call_patiently(method, **parameters)
         try:
             return self._client.call(method, **parameters)

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from crm.editing.configuration import Mode
-from crm.shell import loading
+from crm.shell import changes, loading
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
 from crm.wizards import plans
@@ -26,6 +26,10 @@ def run(shell: Shell, recipe: Recipe, values: Mapping[str, str], source: str, mo
     if recipe.is_database and (shell.collecting or mode is Mode.REPLACE):
         raise ShellError(f"{recipe.name} changes the nodes at once; type in a shell:  crm script run {recipe.name} ...")
     plan = _plan(shell, recipe, values)
+    if not recipe.is_database and mode is not Mode.REPLACE:
+        plan = plans.of_statements(changes.current(shell).root, recipe, values)
+    for warning in plan.warnings:
+        shell.warn(f"warning: {warning}")
     cost = " ".join(plan.questions)
     if shell.preview:
         for question in plan.questions:

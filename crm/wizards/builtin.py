@@ -9,9 +9,11 @@ RECIPES: Final[dict[str, dict[str, str]]] = {
 %% ip 192.0.2.10: the address
 %% cidr_netmask? 24: its prefix length
 %% nic? eth0: the interface
+%% resource? shop: the service that it moves with
 primitive {id} ocf:heartbeat:IPaddr2 \\
   params ip={ip} [[cidr_netmask={cidr_netmask}]] [[nic={nic}]] \\
-  op start timeout=20s op stop timeout=20s op monitor interval=10s timeout=20s
+  op start timeout=20s op stop timeout=20s op monitor interval=10s timeout=20s[[
+colocation {id}-with-service inf: {id} {resource}]]
 """,
         "filesystem": """A file system on storage that all nodes reach
 %% id=fs: the resource
@@ -32,11 +34,11 @@ primitive {id} ocf:heartbeat:LVM-activate \\
   params vgname={vgname} vg_access_mode={vg_access_mode} [[activation_mode={activation_mode}]] \\
   op start timeout=90s op stop timeout=90s op monitor interval=30s timeout=90s
 """,
-        "service": """Any unit of systemd
+        "service": """Any unit of systemd, without an address (crm protect sets up both)
 %% id: the resource
 %% unit nginx: the unit, without .service
 primitive {id} systemd:{unit} \\
-  op start timeout=100s op stop timeout=100s op monitor interval=60s timeout=100s
+  op start timeout=100s op stop timeout=100s op monitor interval=10s timeout=100s
 """,
         "connectivity": """Services leave a node that has lost the network
 %% id=ping: the resource

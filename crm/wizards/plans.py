@@ -10,16 +10,18 @@ import socket
 import time
 from collections.abc import Iterator, Mapping
 from copy import deepcopy
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from agents.postgresql import record
 from agents.postgresql.rules import Mode as Replication
 from agents.preparation.job import Found
+from crm.cib import addresses
 from crm.cib.nvpairs import PARAMETERS
 from crm.cib.settings import Reader
 from crm.editing.configuration import Configuration, ConfigurationError, Mode
 from crm.editing.grammar.statements import LanguageError, parse
+from crm.editing.review.lone_addresses import lone_addresses
 from crm.verbs import fence_reach, secrets
 from crm.verbs.resources import state_in
 from crm.verbs.target import read
@@ -48,6 +50,7 @@ class Plan:
     """Parameters of `database.prepare`."""
     passwords: tuple[tuple[str, str], ...] = ()
     """The resources and parameters that get the database's password as a secret."""
+    warnings: tuple[str, ...] = ()
 
     def prepare(self, target: Target) -> None:
         """Do the work on the nodes, if there is any. Raise ApiError."""
@@ -64,7 +67,9 @@ def plan(target: Target, recipe: Recipe, values: Mapping[str, str]) -> Plan:
     text = recipe.fill(values)
     if not recipe.is_database:
         doubt = missing_interface(values.get("nic", ""))
-        return Plan(text, questions=(f"Check nic: {doubt}.",) if doubt else ())
+        return replace(
+            of_statements(read(target), recipe, values), questions=(f"Check nic: {doubt}.",) if doubt else ()
+        )
     cib, given = read(target), recipe.complete(values)
     names = given["servers"].replace(",", " ") or " ".join(n.name for n in state_in(cib).nodes if not n.is_remote)
     request = {"service": recipe.name, "servers": names, "ip": given["ip"], "folder": given.get("folder", "")}
@@ -91,6 +96,34 @@ def plan(target: Target, recipe: Recipe, values: Mapping[str, str]) -> Plan:
         questions.append(f"The database on {first} stops for its clients until the set-up has ended.")
     request |= {"servers": shared["servers"], "folder": shared["folder"]}
     return Plan(text, steps, tuple(questions), request, _new_secrets(cib, text))
+
+
+def of_statements(cib: _Element, recipe: Recipe, values: Mapping[str, str]) -> Plan:
+    """Return the plan of a wizard that does not ask the nodes. Raise WizardError if its address is in use."""
+    settings, service = Reader(cib), values.get("resource", "")
+    promotable = {each.get("id") for each in cib.iterfind("configuration/resources/*") if settings.is_promotable(each)}
+    is_address = (recipe.name, recipe.category) == ("virtual-ip", "Basic")
+    text = recipe.fill(values, {"resource": f"{service}:Promoted"} if is_address and service in promotable else None)
+    configuration = Configuration(cib)
+    try:
+        configuration.apply(parse(text), Mode.CREATE)
+    except (ConfigurationError, LanguageError):
+        return Plan(text)  # The commit has the place of each problem.
+    before, after = _addresses(cib), _addresses(configuration.root)
+    for name, ip in before.items():
+        if any(after[new] == ip for new in after.keys() - before):
+            raise WizardError(f"{name} already uses {ip}. To put a unit behind it:  crm protect UNIT --ip {ip}")
+    known = set(lone_addresses(cib))
+    lone = (each for each in lone_addresses(configuration.root) if each not in known)
+    warnings = [f"{each.element}: {each.message}. To keep them together:  {each.better}" for each in lone]
+    if is_address and not service and not warnings:
+        warnings = [f"this address belongs to no service. To give it one:  crm protect UNIT --ip {values['ip']}"]
+    return Plan(text, warnings=tuple(warnings))
+
+
+def _addresses(cib: _Element) -> dict[str, str]:
+    settings = Reader(cib)
+    return {each.get("id", ""): ip for each in cib.iter("primitive") if (ip := addresses.set_by(settings, each))}
 
 
 def missing_interface(nic: str) -> str:

@@ -41,6 +41,8 @@ ALLOWED: dict[str, set[str]] = {
         *("agents", "agents.durations", "crm.api"),
         *("agents.postgresql.record", "agents.postgresql.shared", "agents.postgresql.sight"),
     },
+    "agents.application.facts": set(),
+    "agents.application": {"agents", "agents.application.facts", "agents.preparation", "agents.preparation.job"},
     "agents.preparation.job": set(),
     "agents.preparation": {"agents", "agents.postgresql", "agents.preparation.job"},
     "agents": {"agents.durations", "agents.exit_codes", "agents.syscalls"},
@@ -75,7 +77,7 @@ ALLOWED: dict[str, set[str]] = {
     "crm.console": {
         "crm.fence_setup",
         "messaging.log_limit",
-        "crm.wizards",
+        *("crm.protect", "crm.wizards"),
         *CLIENT,
         *("crm.api", "crm.cib", "crm.editing", "crm.events", "crm.policy", "crm.rehearsal", "crm.verbs"),
         *("crm.why", "agents", "agents.durations"),
@@ -101,6 +103,7 @@ ALLOWED: dict[str, set[str]] = {
         *("agents", "messaging"),
     },
     "crm.daemon": {
+        "agents.application.facts",
         "agents.preparation.job",
         "crm.availability",
         *("agents.dataclass_cache", "agents.syscalls"),
@@ -164,8 +167,12 @@ ALLOWED: dict[str, set[str]] = {
         for part in REVIEW[1:]
     },
     "crm.commands": {"crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.verbs"},
+    "crm.protect": {
+        *("agents", "agents.application.facts", "agents.durations", "crm.api", "crm.cib", "crm.editing"),
+        *("crm.editing.review", "crm.policy", "crm.rehearsal", "crm.verbs", "crm.wizards"),
+    },
     "crm.wizards": {
-        *("agents.postgresql", "agents.postgresql.record", "agents.preparation.job"),
+        *("agents.postgresql", "agents.postgresql.record", "agents.preparation.job", "crm.editing.review"),
         *("crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.verbs"),
     },
     "crm.tools": {
@@ -176,7 +183,7 @@ ALLOWED: dict[str, set[str]] = {
     "crm.shell": {
         "crm.fence_setup",
         "crm.availability",
-        "crm.wizards",
+        *("crm.protect", "crm.wizards"),
         *CLIENT,
         *(
             "crm.api",

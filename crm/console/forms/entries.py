@@ -18,11 +18,12 @@ from crm.api import errors
 from crm.api.errors import ApiError
 from crm.cib import ownership, xml
 from crm.cib.settling import settle_edit
-from crm.console.forms import cluster, constraints, resources, wizards
+from crm.console.forms import cluster, constraints, protecting, resources, wizards
 from crm.console.forms.model import Changes, Control, Field, FieldError, Form, Source
 from crm.editing.configuration import Configuration
 from crm.editing.edited_text import Conflict, EditConflictError, secret_fingerprint
 from crm.editing.grammar.secrets import restore
+from crm.protect.work import Work
 from crm.verbs.secrecy import Secrets
 from crm.wizards import plans
 
@@ -78,6 +79,8 @@ def _edit(source: Source) -> Form:
 KINDS: Final[Mapping[str, Callable[[Source], Form]]] = {
     "edit": _edit,
     "wizard": wizards.form,
+    "protect": protecting.protect,
+    "unprotect": protecting.unprotect,
     "primitive": resources.new_primitive,
     "group": resources.new_group,
     "clone": resources.new_clone,
@@ -103,7 +106,7 @@ def form_for(target: Target, cib: _Element, entries: Entries) -> Form:
     return form
 
 
-def apply(target: Target, configuration: Configuration, entries: Entries) -> plans.Plan | None:
+def apply(target: Target, configuration: Configuration, entries: Entries) -> plans.Plan | Work | None:
     """Write the entries into a configuration. Return the plan of a wizard. Raise ValueError with all problems."""
     try:
         form = form_for(target, configuration.base, entries)

@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from lxml.etree import _Element
 
     from crm.editing.configuration import Configuration
+    from crm.protect.work import Work
     from crm.verbs.target import Target
     from crm.wizards.plans import Plan
 
@@ -96,7 +97,7 @@ class Form:
     title: str
     help: str
     sections: tuple[Section, ...]
-    write: Callable[[Configuration, Changes], Plan | None]
+    write: Callable[[Configuration, Changes], Plan | Work | None]
     new: bool = False
     deletes: str = ""
     secrets: Mapping[str, str] = field(default_factory=dict)

@@ -48,7 +48,7 @@ def _field(cib: _Element, parameter: recipes.Parameter) -> Field:
             return choice(name, label, "", optional | {each: each for each in plans.CHOICES[known]}, text)
         case "resource":
             ids = (each.get("id", "") for each in xml.elements(xml.section(cib, "resources"), *RESOURCE_TAGS))
-            return choice(name, label, "", optional | {each: each for each in ids}, text)
+            return choice(name, label, "", dict.fromkeys(optional, "none") | {each: each for each in ids}, text)
     example = parameter.example.strip('"')
     hint = f"default: {parameter.default}" if parameter.default else example and f"such as {example}"
     control = Control.SECRET if secrecy.is_secret(parameter.name) else Control.TEXT

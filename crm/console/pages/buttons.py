@@ -54,6 +54,13 @@ def resource_buttons(status: ClusterStatus, read: ResourceStatus) -> list[Button
     return found
 
 
+def unprotect_buttons(top: ResourceStatus) -> list[Button]:
+    """Return the button that gives a service back to systemd, if it has units."""
+    has_units = top.kind in ("group", "primitive") and any(each.agent.startswith("systemd:") for each in leaves(top))
+    address = f"/configuration/form/unprotect?resource={quote(top.id, safe='')}"
+    return [Button("Give back to systemd …", "", "quiet", address)] if has_units else []
+
+
 def delete_button(read: ResourceStatus) -> Button:
     """Return the button that deletes a resource. It is not placed among the buttons that may repair a resource."""
     return Button(f"Delete {read.id} …", "", "danger quiet", f"/review?delete={quote(read.id, safe='')}")

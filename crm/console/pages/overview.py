@@ -37,6 +37,8 @@ _TERMS: Final = {
     ): "A fence device switches off a node that is lost, so that its services can start elsewhere.",
 }
 """Terms that newcomers do not know, with their explanation."""
+MAX_WORDS: Final = 12
+"""Maximum number of words in a reason that is stressed as a whole."""
 MAX_STOPPED: Final = 3
 """Maximum number of stopped resources with a button on the overview. Others have it on their own page."""
 MAX_FINDINGS: Final = 12
@@ -108,14 +110,19 @@ def explained(*texts: str) -> tuple[str, ...]:
     return tuple(meaning for term, meaning in _TERMS.items() if any(map(term.search, texts)))
 
 
+def gist(reason: str) -> str:
+    """Return the part of a reason that the headline stresses: all of a short one, else its first statement."""
+    return reason if len(reason.split()) <= MAX_WORDS else re.split(r"(?<=[.:;]) |(?<=,) (?=and )", reason)[0]
+
+
 def ordered(steps: Sequence[str]) -> bool:
     """Return whether the steps have to be done in this order. Steps with conditions are alternatives."""
     return not any(isinstance(step, Step) and step.condition for step in steps)
 
 
 @lru_cache(grid.MAX_REMEMBERED)
-def _rendered(html: Html, service: grid.Service, *, narrow: bool) -> str:
-    return str(html.parts("overview.parts.html").service(service, narrow))
+def _rendered(html: Html, service: grid.Service, addresses: tuple[str, ...] = (), *, narrow: bool) -> str:
+    return str(html.parts("overview.parts.html").service(service, narrow, addresses))
 
 
 class Overview:
@@ -142,7 +149,7 @@ class Overview:
         findings = [each for each in findings if each.code is not Code.LAST_CHANGE]
         found = {
             "headline": view.headline(
-                head, status, may, fenced, ordered(head.steps), explained(head.reason, *head.steps)
+                head, status, may, fenced, ordered(head.steps), explained(head.reason, *head.steps), gist(head.reason)
             ),
             "notices": view.notices(findings, MAX_FINDINGS, head, may, out_of_service(status)),
             "start": view.start(not services and may.add("primitive", "resources")),
@@ -155,7 +162,10 @@ class Overview:
             "nodes": view.nodes(nodes, narrow),
             "columns": view.columns(nodes, narrow),
         }
-        found |= {each.key: _rendered(self._html, each, narrow=narrow) for each in services}
+        found |= {
+            each.key: _rendered(self._html, each, snapshot.addresses.get(each.rows[0].id, ()), narrow=narrow)
+            for each in services
+        }
         if fencing:
             found["fencing"] = view.heading("Fence devices: they switch off a node that is lost", len(nodes) + 2)
             found |= {each.key: _rendered(self._html, each, narrow=narrow) for each in fencing}

@@ -14,7 +14,7 @@ from crm.console import log_book, plain_events
 from crm.console.changes import Change, Changes
 from crm.console.concerning import Trial
 from crm.console.pages import grid, holds, lookup, parameters
-from crm.console.pages.buttons import Button, delete_button, resource_buttons
+from crm.console.pages.buttons import Button, delete_button, resource_buttons, unprotect_buttons
 from crm.console.pages.history import differences
 from crm.console.rights import Rights
 from crm.console.stories import TOGETHER_MS
@@ -161,7 +161,7 @@ class ResourcePage:
             "happened": view.happened(said(target, sorted(names), kinds=["resource", "configuration"])),
             "constraints": view.constraints(top.id, rules, may.add("rsc_location", "constraints")),
             "operations": view.operations(operations(state_in(cib), self._name)),
-            "deletion": view.deletion([delete_button(read)] if editable else []),
+            "deletion": view.deletion([*unprotect_buttons(top), delete_button(read)] if editable else []),
             "parameters": view.parameters(self._name, parameters.of_resource(element), settable),
         }
         return {name: str(text) for name, text in found.items()}

@@ -23,6 +23,7 @@ from crm.console.pages.configuration import draft_of
 from crm.console.unfinished import UNFINISHED
 from crm.console.web import Console, Visitor, redirect
 from crm.editing.same_commands import same_commands
+from crm.protect.work import Work
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -82,7 +83,7 @@ async def apply(console: Console, request: web.Request, visitor: Visitor) -> web
     except ApiError as error:
         failed = replace(reviewed, found=covered(replace(found, errors=(error.message,)), _cover(reviewed.draft)))
         return await _page(console, request, visitor, failed)
-    job.adds = bool(draft.entries and draft.entries.kind in ("wizard", "primitive"))
+    job.adds = bool(draft.entries and draft.entries.kind in ("wizard", "primitive", "protect"))
     return redirect(f"/progress/{job.id}")
 
 
@@ -112,7 +113,10 @@ async def _review(console: Console, visitor: Visitor, given: Draft) -> _Reviewed
     def ask(target: Target) -> _Reviewed:
         cib = drafts.current(target)
         draft, found = replace(given, secret=drafts.secret_names(cib, given)), drafts.examine(target, cib, given)
-        refusal, cover = drafts.refusal_of(target, cib, found.wanted) if found.possible else "", _cover(draft)
+        refusal, cover = (
+            drafts.refusal_of(target, cib, found.wanted) if found.lines and found.possible else "",
+            _cover(draft),
+        )
         return _Reviewed(draft, cib, covered(found, cover), cover.message(refusal))
 
     return await console.daemon.verb(visitor.session, ask)
@@ -162,6 +166,8 @@ def _conflicts(draft: Draft, found: Examined) -> Iterator[tuple[str, str, str]]:
 def _command(reviewed: _Reviewed) -> str:
     """Return what to type on a node for the same change."""
     draft = reviewed.draft
+    if isinstance(reviewed.found.work, Work):
+        return _cover(draft).message(reviewed.found.work.line)
     if draft.entries and draft.entries.kind == "wizard":
         given = below("p", draft.entries.typed).items()
         values = (f"{name}={secrecy.shown(name, value, draft.secret)}" for name, value in given)

@@ -14,6 +14,7 @@ from crm.console.forms.entries import Entries
 from crm.console.offers import offers
 from crm.console.pages import form, what_if
 from crm.console.rights import Rights
+from crm.editing.review.lone_addresses import lone_addresses
 from crm.verbs import fencing
 from crm.verbs.documents import DocumentTarget
 
@@ -31,7 +32,11 @@ async def start(console: Console, request: web.Request, visitor: Visitor) -> web
         cib = current(target)
         configured = len(list(cib.iter("primitive"))) > len(cluster.fence_devices(cib))
         answer = what_if.answer(target, cib) if configured else None
-        return _fencing(target, cib) | {"configured": configured, "rehearsal": answer and answer.rehearsal}
+        return _fencing(target, cib) | {
+            "configured": configured,
+            "lone": list(lone_addresses(cib)),
+            "rehearsal": answer and answer.rehearsal,
+        }
 
     body = console.html.render("start.html", **await console.daemon.verb(visitor.session, ask))
     return console.page(request, visitor, "Protect a service", body)

@@ -12,6 +12,7 @@ from collections.abc import Callable
 from typing import Any
 
 from crm.api.server import CONSOLE_CHALLENGE, CONSOLE_CLOSE, CONSOLE_OPEN, CONSOLE_START, GATEWAY_START, Call
+from crm.daemon.methods.applications import APPLICATION_STEP, ApplicationMethods
 from crm.daemon.methods.attributes import AttributeMethods
 from crm.daemon.methods.cib import CibMethods
 from crm.daemon.methods.cluster import ClusterMethods
@@ -44,6 +45,7 @@ def register(node: Node) -> None:
     fencing, secrets, console = FencingMethods(node), SecretMethods(node), ConsoleMethods(node)
     report, turn = ReportMethods(node), Turn()
     equipping, trials = EquippingMethods(node, turn), TrialMethods(node)
+    applications = ApplicationMethods(node)
     measuring = MeasuringMethods(node)
     databases = DatabaseMethods(node)
     table: dict[str, Callable[[Call], Any]] = {
@@ -56,6 +58,8 @@ def register(node: Node) -> None:
         "membership": cluster.membership,
         "events.recent": cluster.events_recent,
         "node.ping": cluster.ping,
+        "application.inspect": applications.inspect,
+        "application.prepare": applications.prepare,
         MEASURE: measuring.measure,
         "database.inspect": databases.inspect,
         "database.prepare": databases.prepare,
@@ -107,6 +111,7 @@ def register(node: Node) -> None:
     node.api.subscription("cib.changes", console.changes)
     node.peers.handler("report.files", report.peer_files)
     node.peers.handler(CURRENT, turn.current)
+    node.peers.handler(APPLICATION_STEP, applications.here)
     node.peers.handler(MEASURE, measuring.here)
     node.peers.handler(STEP, databases.here)
     node.peers.handler("wait", cluster.dc_wait)

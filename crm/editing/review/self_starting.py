@@ -40,14 +40,8 @@ _OF_SYSTEMD: Final = frozenset((Standard.SYSTEMD, Standard.SERVICE, Standard.LSB
 """Classes of resources that are units. systemd also makes a unit of each init script."""
 
 
-def find(root: etree._Element, only: Collection[str] | None = None) -> Iterator[ReportItem]:
-    """Yield a warning for each resource that this node's systemd can start without the cluster.
-
-    `only`: check only these ids. Clones are left out, because they may run on all nodes. A machine that is no node has
-    nothing to say: with `crm --host`, its units are not those of the cluster.
-    """
-    if not is_node():
-        return
+def units_of(root: etree._Element, only: Collection[str] | None = None) -> dict[str, etree._Element]:
+    """Return the primitives outside clones, by the units that run the same program."""
     settings = Reader(root)
     units: dict[str, etree._Element] = {}
     for element in root.iterfind("configuration/resources//primitive"):
@@ -60,6 +54,18 @@ def find(root: etree._Element, only: Collection[str] | None = None) -> Iterator[
             units[unit_name(name)] = element
         elif source.get("class") == Standard.OCF:
             units |= dict.fromkeys(map(unit_name, _UNITS_OF_OCF.get(name, ())), element)
+    return units
+
+
+def find(root: etree._Element, only: Collection[str] | None = None) -> Iterator[ReportItem]:
+    """Yield a warning for each resource that this node's systemd can start without the cluster.
+
+    `only`: check only these ids. Clones are left out, because they may run on all nodes. A machine that is no node has
+    nothing to say: with `crm --host`, its units are not those of the cluster.
+    """
+    if not is_node():
+        return
+    units = units_of(root, only)
     told = set()
     for unit, sources in self_starting(node_paths(), units).items():
         names = " ".join(sources)

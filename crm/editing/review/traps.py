@@ -28,6 +28,7 @@ from crm.editing.grammar import show
 from crm.editing.review.advice import Advice, some
 from crm.editing.review.data_risks import risks
 from crm.editing.review.dependencies import ORDER, Dependencies
+from crm.editing.review.lone_addresses import lone_addresses
 from crm.policy.explain import Explanation
 from crm.policy.model import Clone
 from crm.policy.reasons.facts import depends_on_circumstances
@@ -60,6 +61,7 @@ def advise(cib: etree._Element, *, tie_breaker: bool = False) -> list[Advice]:
         *_not_interleaved(state, found),
         *_nowhere(cib, found),
         *_slow(cib),
+        *lone_addresses(cib),
         *_duel(cib, state, tie_breaker=tie_breaker),
         *risks(cib),
     ]

@@ -38,7 +38,7 @@ GROUPS: Final[dict[str, dict[str, str]]] = {
         "Every day": "status why resource node database maintenance configure cluster console",
         "Checks": "verify rehearse fencing alert cib cibstatus",
         "The past": "events history availability report",
-        "New services": "script template ra options assist",
+        "New services": "protect unprotect script template ra options assist",
         "Other cluster managers": "import takeover export",
     },
     "cluster": {

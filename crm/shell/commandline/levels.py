@@ -14,6 +14,8 @@ LEVELS: Final[dict[str, str]] = {
     "maintenance": "crm.shell.commands.maintenance",
     "alert": "crm.shell.commands.alert",
     "cluster": "crm.shell.commands.cluster",
+    "protect": "crm.shell.commands.protect",
+    "unprotect": "crm.shell.commands.unprotect",
     "why": "crm.shell.commands.why",
     "events": "crm.shell.commands.events",
     "history": "crm.shell.commands.history",
@@ -43,7 +45,7 @@ ABBREVIATIONS: Final = {"st": "status", "cfg": "configure", "cf": "configure", "
 COMMANDS: Final = frozenset(
     {
         *("status", "why", "events", "availability", "verify", "report", "options", "help", "rehearse"),
-        *("import", "export", "console"),
+        *("import", "export", "console", "protect", "unprotect"),
     }
 )
 """Names that are commands, not levels. They cannot be entered."""

@@ -14,7 +14,7 @@ from crm.shell.session import ShellError, only_reading
 from crm.shell.shell import shell_of
 
 ALLOWED: Final[Mapping[str, str]] = {
-    "": "status why events availability verify rehearse",
+    "": "status why events availability verify rehearse protect unprotect",
     "configure": (
         "show load apply save edit delete rm rename modgroup erase verify simulate ptest commit refresh set "
         "get-property filter default-timeouts schema graph impact node rsc_template primitive monitor bundle group "

@@ -7,6 +7,7 @@ from typing import Final
 
 from lxml import etree
 
+from crm.cib import addresses
 from crm.cib.settings import Reader
 from crm.commands.values import SetValue
 from crm.verbs.status.remedy import Layout, Step
@@ -14,7 +15,6 @@ from crm.verbs.status.remedy import Layout, Step
 _NOT_HERE: Final = "cannot assign requested address"
 _NO_NETWORK: Final = "unable to find nic"
 _ADDRESS: Final = re.compile(r"(?<![\d.])((?:\d{1,3}\.){3}\d{1,3})(?![\d.])|\[([0-9a-f:]*:[0-9a-f:]+)\]", re.IGNORECASE)
-_PARAMETERS: Final = ("ip", "ipv6addr")
 
 
 def missing_address(entry: etree._Element) -> str:
@@ -32,8 +32,11 @@ def missing_address(entry: etree._Element) -> str:
     found = _ADDRESS.search(reason)
     address = next(filter(None, found.groups()), "") if found else ""
     cib = entry.getroottree().getroot()
+    settings = Reader(cib)
     setters = {
-        value: setter for setter in cib.iterfind("configuration/resources//primitive") if (value := _sets(setter))
+        value: setter
+        for setter in cib.iterfind("configuration/resources//primitive")
+        if (value := addresses.set_by(settings, setter))
     }
     if address not in setters:
         return _set_by_none(name, address, setters)
@@ -60,15 +63,6 @@ def _in_no_network(entry: etree._Element, name: str) -> str:
         SetValue(name, "param", "cidr_netmask", "NUMBER"),
         layout=Layout.CLOSE,
     )
-
-
-def _sets(primitive: etree._Element) -> str:
-    """Return the address that a resource sets; "" for other resources."""
-    settings = Reader(primitive)
-    if not (settings.definition(primitive).get("type") or "").startswith(("IPaddr", "IPv6addr")):
-        return ""
-    given = settings.parameters(primitive)
-    return next((value.partition("/")[0] for name, value in given.items() if name in _PARAMETERS), "")
 
 
 def _set_by_none(name: str, address: str, setters: dict[str, etree._Element]) -> str:

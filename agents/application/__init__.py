@@ -1,0 +1,11 @@
+"""The work of `crm protect` on one machine. The daemon runs each step as a process.
+
+    inspect   changes nothing, and returns the facts about some units and an address
+    ask       runs checks, and changes nothing
+    reserve   adds the address beside running units, so that the cluster finds the whole service running
+    cancel    removes that address again
+    take      ends the start of units at boot. It stops them, or keeps systemd from restarting them
+    give      lets systemd restart the running units, and start them at boot
+
+Each step can be repeated.
+"""

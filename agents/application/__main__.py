@@ -1,0 +1,32 @@
+"""Runs one step: `python -m agents.application STEP`. Order and result are JSON on the standard streams."""
+
+from __future__ import annotations
+
+import json
+import sys
+from dataclasses import asdict
+from typing import Any, Final
+
+from agents import health_check
+from agents.application import address, handover, units
+from agents.application.facts import Address, Machine, Order
+from agents.preparation.job import Obstacle
+
+_CHANGES: Final = {"reserve": handover.reserve, "cancel": handover.cancel, "take": handover.take, "give": handover.give}
+
+
+def _perform(step: str, order: Order) -> dict[str, Any]:
+    if step == "inspect":
+        found = {name: units.inspect(name) for name in order.units}
+        return asdict(Machine(found, address.inspect(order.ip) if order.ip else Address()))
+    if step == "ask":
+        return {each: health_check.problem(each) for each in order.checks}
+    _CHANGES[step](order)
+    return {}
+
+
+if __name__ == "__main__":
+    try:
+        json.dump(_perform(sys.argv[1], Order(**json.load(sys.stdin))), sys.stdout)
+    except (Obstacle, OSError, ValueError) as error:
+        raise SystemExit(str(error)) from None

@@ -1,0 +1,73 @@
+"""Finds out whether this machine can hold a service's address, and who has it now."""
+
+from __future__ import annotations
+
+import ipaddress
+import json
+import re
+import socket
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from agents import garp
+from agents.application.facts import Address
+from agents.preparation.machine import run
+from agents.preparation.network import own_addresses
+
+PATIENCE_MS: Final = 500
+"""Time for the owner of an address to answer."""
+_DISCARD_PORT: Final = 9
+_SETTERS: Final = (
+    *("network/interfaces", "network/interfaces.d/*", "systemd/network/*.network", "netplan/*.yaml"),
+    *(
+        "NetworkManager/system-connections/*",
+        "sysconfig/network-scripts/ifcfg-*",
+        "keepalived/keepalived.conf",
+        "rc.local",
+    ),
+)
+"""Files below /etc from which other programs set addresses."""
+
+
+def inspect(ip: str) -> Address:
+    wanted, own = ipaddress.ip_address(ip), own_addresses()
+    held = next((each for each in own if each.ip == wanted), None)
+    others = [each for each in own if wanted in each.network and each.ip != wanted]
+    # The kernel lists the first IPv4 address of a network before those that were added to it.
+    first = wanted.version == 4 and held == next((each for each in own if wanted in each.network), None)
+    if held and (first or not others):
+        return Address((f"{ip} is its own address; expected an unused one, which can move between the nodes",))
+    if not others:
+        networks = ", ".join(dict.fromkeys(str(each.network) for each in own))
+        return Address((f"{ip} is in none of its networks ({networks})",))
+    beside = max(others, key=lambda each: each.network.prefixlen)
+    if wanted in (beside.network.network_address, beside.network.broadcast_address):
+        return Address((f"{ip} is reserved in the network {beside.network}; expected the address of a host",))
+    found = held or beside
+    return Address(
+        (), own[found], found.network.prefixlen, bool(held), _owner(own[found], ip), tuple(named_in(Path("/etc"), ip))
+    )
+
+
+def _owner(nic: str, ip: str) -> str:
+    if ":" not in ip:
+        return garp.owner_of(nic, ip, PATIENCE_MS) or ""
+    run("ip", "neighbour", "flush", "to", ip, "dev", nic)
+    with suppress(OSError):  # Any packet makes the kernel look for the neighbour.
+        socket.create_connection((ip, _DISCARD_PORT), PATIENCE_MS / 1000).close()
+    return "".join(
+        each.get("lladdr", "") for each in json.loads(run("ip", "-json", "neighbour", "show", ip, "dev", nic))
+    )
+
+
+def named_in(etc: Path, ip: str) -> Iterator[str]:
+    """Yield the files that seem to set an address."""
+    line = re.compile(
+        rf"^(?!.*(dns|gateway|via ))[^#!\n]*(?<![\w.:]){re.escape(ip)}(?![\w.:])", re.MULTILINE | re.IGNORECASE
+    )
+    for path in (path for pattern in _SETTERS for path in sorted(etc.glob(pattern))):
+        with suppress(OSError):
+            if line.search(path.read_text(encoding="utf-8", errors="replace")):
+                yield str(path)

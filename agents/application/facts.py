@@ -1,0 +1,79 @@
+"""The values that `crm protect`, the daemon and a machine exchange."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, Final
+
+UNIT_NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9:_.@\\-]{0,254}")
+"""The characters of systemd.unit(5). They exclude the patterns and options of systemctl."""
+ENDLESS_S: Final = 3600
+"""Time for a start or stop on which systemd sets no limit."""
+
+
+@dataclass(frozen=True, slots=True)
+class Order:
+    """The parameters of a step. `stop`: those of the `units` that must not run on this machine."""
+
+    units: Sequence[str] = ()
+    ip: str = ""
+    checks: Sequence[str] = ()
+    stop: Sequence[str] = ()
+
+
+@dataclass(frozen=True, slots=True)
+class Unit:
+    """A unit on one machine. `name` is its true name, also if an alias was asked for."""
+
+    name: str
+    problems: Sequence[str] = ()
+    running: bool = False
+    enabled: bool = False
+    start_s: int = 0
+    stop_s: int = 0
+    """The longest time that systemd allows for all phases of a stop."""
+    triggers: Sequence[str] = ()
+    """The sockets, timers and paths that are in use to start it."""
+    wanted_by: Sequence[str] = ()
+    """The units that start it even if it is disabled."""
+    definition: str = ""
+    """A digest of its unit file and drop-ins."""
+    files: Mapping[str, str] = field(default_factory=dict)
+    """Digests of the scripts and settings that it names, by path. "": the file is missing."""
+    listens: Sequence[tuple[str, int]] = ()
+    """Address and port of its TCP sockets. The address "" stands for all."""
+
+
+@dataclass(frozen=True, slots=True)
+class Address:
+    """The service's address, seen from one machine. `nic` and `prefix` belong to its network there."""
+
+    problems: Sequence[str] = ()
+    nic: str = ""
+    prefix: int = 0
+    here: bool = False
+    owner: str = ""
+    """The hardware address of another machine that answers for it."""
+    named_in: Sequence[str] = ()
+    """Files of other programs that may set it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Machine:
+    """The result of an inspection. `units` are under the names that were asked for."""
+
+    units: Mapping[str, Unit]
+    address: Address = field(default_factory=Address)
+
+    @classmethod
+    def of(cls, answer: Mapping[str, Any]) -> Machine:
+        return cls(
+            {name: _known(Unit, each) for name, each in answer["units"].items()}, _known(Address, answer["address"])
+        )
+
+
+def _known(kind: Any, values: Mapping[str, Any]) -> Any:
+    """Leave out the facts that only a newer node knows."""
+    return kind(**{name: value for name, value in values.items() if name in kind.__dataclass_fields__})

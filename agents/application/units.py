@@ -1,0 +1,174 @@
+"""Finds out whether a systemd unit can run on this machine, and what else starts it."""
+
+from __future__ import annotations
+
+import grp
+import hashlib
+import math
+import pwd
+import re
+import shutil
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from agents.application.facts import ENDLESS_S, Unit
+from agents.preparation.machine import has_systemd, run
+from agents.systemd import DROP_IN
+from agents.unit_triggers import WANTS
+
+Properties = Mapping[str, str]
+_SECONDS: Final = {"us": 1e-6, "ms": 1e-3, "s": 1, "min": 60, "h": 3600, "d": 86_400, "w": 604_800}
+_COMMAND: Final = re.compile(r"\{ path=(.*?) ; argv\[\]=(.*?) ; ignore_errors=(yes|no)", re.DOTALL)
+_SCRIPT: Final = re.compile(r"[\w./+-]+\.(py|sh|js|mjs|jar|rb|pl|php|dll)")
+_INTERPRETER: Final = re.compile(r"(python|node|nodejs|java|ruby|perl|php|dotnet|sh|bash|env)[\d.]*")
+_MADE_AT_START: Final = ("StateDirectory", "RuntimeDirectory", "CacheDirectory", "LogsDirectory")
+
+
+def show(name: str) -> Properties:
+    """Return all properties of a unit. A repeated one, such as `ExecStartPre`, has a line for each value."""
+    found: dict[str, str] = {}
+    for line in run("systemctl", "show", "--", name).splitlines():
+        key, _, value = line.partition("=")
+        found[key] = f"{found[key]}\n{value}" if key in found else value
+    return found
+
+
+def is_running(unit: Properties) -> bool:
+    return unit.get("ActiveState") not in ("inactive", "failed")
+
+
+def is_enabled(unit: Properties) -> bool:
+    if unit.get("SourcePath", "").startswith("/etc/init.d/"):
+        return "multi-user.target" in unit.get("WantedBy", "").split()
+    return unit.get("UnitFileState", "").startswith("enabled")
+
+
+def inspect(name: str) -> Unit:
+    if not has_systemd():
+        return Unit(name, ("systemd does not run on it",))
+    unit = show(name)
+    if (state := unit.get("LoadState")) != "loaded":
+        texts = {"not-found": "is not installed", "masked": f"is masked; see:  systemctl unmask {name}"}
+        return Unit(
+            name,
+            (f"{name} {texts.get(state or '', f'has an error; see:  systemctl status {name}')}",),
+            is_running(unit),
+        )
+    triggers = {each: show(each) for each in unit.get("TriggeredBy", "").split()}
+    drop_ins = [each for each in unit.get("DropInPaths", "").split() if Path(each).name not in (DROP_IN, WANTS)]
+    start_s, stop_s = limits_s(unit)
+    return Unit(
+        name=unit["Id"],
+        problems=tuple(f"{name} {each}" for each in dict.fromkeys(problems(unit))),
+        running=is_running(unit),
+        enabled=is_enabled(unit),
+        start_s=start_s,
+        stop_s=stop_s,
+        triggers=sorted(name for name, each in triggers.items() if is_running(each) or is_enabled(each)),
+        wanted_by=_wanted_by(unit),
+        definition=" ".join(map(_digest, (unit.get("FragmentPath", ""), *drop_ins))),
+        files={path: _digest(path) for path in (*_needed_files(unit), *_settings(unit))},
+        listens=sorted(set(_listens(unit))),
+    )
+
+
+def limits_s(unit: Properties) -> tuple[int, int]:
+    """Return the longest start and stop that systemd permits.
+
+    `TimeoutStopSec=` applies anew to each stop command, and to the wait after SIGTERM (systemd.service(5)). The limit
+    of the start is likewise renewed for each command.
+    """
+
+    def limit(name: str, *commands: str) -> int:
+        text = unit.get(name) or unit.get("TimeoutUSec", "90s")
+        seconds = sum(
+            float(number) * _SECONDS.get(word, ENDLESS_S) for number, word in re.findall(r"([\d.]+)([a-z]+)", text)
+        )
+        return math.ceil(seconds) * (1 + len(_commands(unit, *commands))) or ENDLESS_S
+
+    return limit("TimeoutStartUSec", "ExecStartPre", "ExecStartPost"), limit(
+        "TimeoutStopUSec", "ExecStop", "ExecStopPost"
+    )
+
+
+def problems(unit: Properties) -> Iterator[str]:
+    """Yield what keeps a loaded unit from being a resource here, each as the rest of a sentence about the unit."""
+    if unit.get("Type") == "oneshot" and unit.get("RemainAfterExit") != "yes":
+        yield "ends after its work (Type=oneshot); protect its timer, or set RemainAfterExit=yes"
+    if unit.get("Transient") == "yes":
+        yield "is transient, so it is gone after a stop; write a unit file"
+    if unit.get("RefuseManualStart") == "yes":
+        yield "has RefuseManualStart=yes, so the cluster cannot start it"
+    if unit.get("SubState") == "auto-restart":
+        yield f"has failed, and systemd is restarting it; repair or stop it:  systemctl status {unit['Id']}"
+    if unit.get("DynamicUser") != "yes":
+        groups = f"{unit.get('Group', '')} {unit.get('SupplementaryGroups', '')}"
+        for kind, names, find in (("user", unit.get("User", ""), pwd.getpwnam), ("group", groups, grp.getgrnam)):
+            for name in (each for each in names.split() if not each.isdecimal()):
+                try:
+                    find(name)
+                except KeyError:
+                    yield f"needs the {kind} {name}, which does not exist"
+    for name in unit.get("Requires", "").split():
+        if name.endswith((".service", ".socket")) and show(name).get("LoadState") != "loaded":
+            yield f"requires {name}, which is missing or masked"
+    if any(map(unit.get, ("RootDirectory", "RootImage", "BindPaths", "BindReadOnlyPaths"))):
+        return  # It sees other files than this process.
+    for program, _, optional in _commands(unit, "ExecStartPre", "ExecStart", "ExecStartPost", "ExecStop"):
+        if optional == "no" and not shutil.which(program, path=unit.get("ExecSearchPath") or None):
+            yield f"needs the program {program}, which is {'not executable' if Path(program).exists() else 'missing'}"
+    folder = unit.get("WorkingDirectory", "")
+    made = tuple(f"/{name}" for key in _MADE_AT_START for name in unit.get(key, "").split())
+    if folder.startswith("/") and not Path(folder).is_dir() and not folder.endswith(made):
+        yield f"needs the folder {folder}, which is missing"
+    yield from (f"needs the file {path}, which is missing" for path in _needed_files(unit) if not Path(path).exists())
+
+
+def _commands(unit: Properties, *names: str) -> list[tuple[str, str, str]]:
+    return [found for name in names for found in _COMMAND.findall(unit.get(name, ""))]
+
+
+def _needed_files(unit: Properties) -> Iterator[str]:
+    """Yield the environment files, and the script that an interpreter runs."""
+    yield from re.findall(r"^(/[^*?\n]*) \(ignore_errors=no\)$", unit.get("EnvironmentFiles", ""), re.MULTILINE)
+    folder = unit.get("WorkingDirectory", "/")
+    for program, line, _ in _commands(unit, "ExecStart"):
+        words = line.split()[1:]
+        script = next(filter(_SCRIPT.fullmatch, words), "")
+        is_file = script and not {"-c", "-m", "-e"} & set(words[: words.index(script)])
+        if is_file and _INTERPRETER.fullmatch(Path(program).name) and Path(folder, script).is_absolute():
+            yield str(Path(folder, script))
+
+
+def _settings(unit: Properties) -> list[str]:
+    texts = (unit.get(name, "") for name in ("ExecStart", "Environment", "EnvironmentFiles"))
+    return re.findall(r"(?<![\w/])/etc/[\w./@+-]+", " ".join(texts))
+
+
+def _digest(path: str) -> str:
+    if not Path(path).is_file():
+        return ""
+    with Path(path).open("rb") as file:
+        return hashlib.file_digest(file, "sha256").hexdigest()[:16]
+
+
+def _wanted_by(unit: Properties) -> list[str]:
+    names = {name for key in ("WantedBy", "RequiredBy", "BoundBy", "UpheldBy") for name in unit.get(key, "").split()}
+    # `systemctl disable` removes the links from targets.
+    return sorted(name for name in names if not (is_enabled(unit) and name.endswith(".target")))
+
+
+def _listens(unit: Properties) -> Iterator[tuple[str, int]]:
+    places = re.findall(r"^(\S+:\d+) \(Stream\)$", unit.get("Listen", ""), re.MULTILINE)
+    group = unit.get("ControlGroup")
+    for line in run("ss", "-Hltnp").splitlines() if group else ():
+        for pid in re.findall(r"pid=(\d+)", line):
+            with suppress(OSError):
+                if re.search(rf":{re.escape(group or '')}(/|\n)", Path(f"/proc/{pid}/cgroup").read_text()):
+                    places.append(line.split()[3])
+    for place in places:
+        host, _, port = place.rpartition(":")
+        host = host.partition("%")[0].strip("[]").removeprefix("::ffff:")
+        yield "" if host in ("*", "0.0.0.0", "::") else host, int(port)

@@ -1,0 +1,38 @@
+"""Says which IP address a resource sets."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from crm.cib.settings import Reader
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+AGENTS: Final = ("IPaddr", "IPv6addr")
+"""The beginnings of the names of the agents for addresses."""
+NAMES: Final = ("ip", "ipv6addr")
+"""Their parameters with the address."""
+
+
+def set_by(settings: Reader, primitive: _Element) -> str:
+    """Return the address that a resource sets; "" for other resources."""
+    if not (settings.definition(primitive).get("type") or "").startswith(AGENTS):
+        return ""
+    return next(
+        (value.partition("/")[0] for name, value in settings.parameters(primitive).items() if name in NAMES), ""
+    )
+
+
+def of_services(cib: _Element) -> dict[str, tuple[str, ...]]:
+    """Return the addresses of the top-level resources: their own, and those of lone addresses that are tied to them."""
+    settings, tops = Reader(cib), cib.findall("configuration/resources/*")
+    own = {top.get("id", ""): [set_by(settings, each) for each in top.iter("primitive")] for top in tops}
+    found = {name: dict.fromkeys(filter(None, ips)) for name, ips in own.items()}
+    for each in cib.iterfind("configuration/constraints/rsc_colocation"):
+        pair = each.get("rsc", ""), each.get("with-rsc", "")
+        if each.get("score", "").lstrip("+") == "INFINITY" and own.keys() >= set(pair):
+            for address, service in (pair, pair[::-1]):
+                if all(own[address]) and not all(own[service]):
+                    found[service] |= dict.fromkeys(own[address])
+    return {name: tuple(ips) for name, ips in found.items() if ips}

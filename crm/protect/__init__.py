@@ -1,0 +1,14 @@
+"""`crm protect` and `crm unprotect`, for shell and console.
+
+Theory of operation. A protected service is an ordinary group: its address, its units, its checks. Nothing else is
+stored. Each call reads the configuration, asks the nodes, and does what is missing. So it can be repeated after an
+interruption, and after edits by hand.
+
+    wish       what the user asks for
+    service    finds its resources in the configuration
+    nodes      asks the nodes
+    obstacles  judges their answers
+    resources  writes the resources
+    taking     plans and carries out `crm protect`; `proof` ends it
+    giving     plans and carries out `crm unprotect`
+"""

@@ -1,0 +1,163 @@
+"""Gives units back to systemd without a stop.
+
+Theory of operation. The cluster stops a deleted resource that it remembers as running. So the order is:
+
+1. The resources go into maintenance. A constraint (`LEAVING`) forbids their start on any node.
+2. systemd takes care of the units again, and enables them on the node where they run.
+3. The cluster probes them again. The probes answer "not running" (`agents.types.RELEASED`).
+4. The resources are deleted.
+
+After an interruption, `crm unprotect` goes on, and `crm protect` goes back.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from agents.application.facts import Order
+from agents.systemd import unit_name
+from crm.api.errors import ApiError
+from crm.editing import elements
+from crm.editing.configuration import Configuration
+from crm.editing.review.dependencies import GROUP, Dependencies
+from crm.protect import nodes, obstacles, resources
+from crm.protect.nodes import Survey
+from crm.protect.service import Service, ids, services
+from crm.protect.work import Report, Work
+from crm.verbs.lifecycle import forget, resource_in, settle
+from crm.verbs.resources import find, places, state_in, state_of
+from crm.verbs.target import edit
+from crm.wizards.recipes import WizardError
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+    from crm.verbs.target import Target
+
+
+@dataclass(frozen=True, slots=True)
+class Return:
+    """`leaving`: the ids of the primitives. `staying`: those of the service's other units, by unit."""
+
+    line: str
+    units: tuple[str, ...]
+    ips: tuple[str, ...]
+    leaving: tuple[str, ...]
+    staying: Mapping[str, str]
+    checks: tuple[str, ...]
+    """The ids of the checks that end. They stop like any deleted resource."""
+
+    def set_aside(self, cib: _Element) -> None:
+        Configuration(cib, cib).delete(self.checks)
+        for name in self.leaving:
+            element = resource_in(cib, name)
+            resources.begin_leaving(Configuration(cib, cib), element)
+            if self.staying and (group := elements.top(element)) is not element:
+                elements.move_after(element, group)
+        for service in services(cib):
+            for check in service.checks.values() if service.units.keys() & self.staying else ():
+                resources.attach(cib, check, self.staying)
+
+    def perform(self, target: Target, client: str) -> Report:
+        edit(target, self.set_aside, client)
+        try:
+            found = self._hand_over(target)
+            for name in self.leaving:
+                forget(target, name, everything=True, alone=True)
+            settle(target)
+            edit(target, self._delete, client)
+        except ApiError as error:
+            raise WizardError(f"{error.message}. The resources are in maintenance. To go on:  {self.line}") from None
+        return Report(tuple(self._done(found)), remaining=tuple(self._remaining(found)))
+
+    def _hand_over(self, target: Target) -> Survey:
+        settle(target)  # A move that was under way decides where the units run.
+        state = state_of(target)
+        found = nodes.survey(target, state, self.units)
+        for node in found.machines:
+            elsewhere = [unit for unit in self.units if found.running(unit) != [node]]
+            nodes.change(target, node, "give", Order(self.units, stop=elsewhere))
+        return nodes.survey(target, state, self.units, next(iter(self.ips), ""))
+
+    def _delete(self, cib: _Element) -> None:
+        state = state_in(cib)
+        if known := [name for name in self.leaving if places(find(state, name))]:
+            raise WizardError(f"the cluster has found {', '.join(known)} again, and would stop it")
+        Configuration(cib, cib).delete(self.leaving)
+
+    def _done(self, found: Survey) -> Iterator[str]:
+        for unit in self.units:
+            for node in found.running(unit):
+                boot = "starts" if found.of(unit)[node].enabled else "does not start"
+                yield f"{unit} runs on {node} under systemd, and {boot} there at boot."
+            if not found.running(unit):
+                yield f"{unit} is stopped and disabled. To start it, on one node:  systemctl enable --now {unit}"
+
+    def _remaining(self, found: Survey) -> Iterator[str]:
+        for node in found.with_address:
+            held = found.machines[node].address
+            yield (
+                f"{node} keeps {', '.join(self.ips)} until its next boot. Make that permanent, or remove it "
+                f"there:  ip address del {self.ips[0]}/{held.prefix} dev {held.nic}"
+            )
+
+
+def plan(target: Target, configuration: Configuration, name: str) -> Work:
+    """Remove a service, or one of its units, from `configuration` and its status. Raise WizardError."""
+    cib, state = configuration.base, state_in(configuration.base)
+    service = _named(cib, name)
+    found = nodes.survey(target, state, service.units)
+    units = tuple(service.units)
+    if name != service.name:
+        triggers = {trigger for each in found.of(unit_name(name)).values() for trigger in each.triggers}
+        units = tuple(unit for unit in units if unit == unit_name(name) or unit in triggers)
+    staying = {unit: element.get("id", "") for unit, element in service.units.items() if unit not in units}
+    checks = () if staying else tuple(ids(service.checks.values()))
+    leaving = tuple(ids([*(() if staying else service.addresses.values()), *(service.units[unit] for unit in units)]))
+    problems = [*obstacles.unsettled(state), *_ties(cib, service, {*leaving, *(() if staying else (service.name,))})]
+    problems += [f"{unit} runs on {' and '.join(on)}; stop one" for unit in units if len(on := found.running(unit)) > 1]
+    if problems:
+        raise WizardError(f"{name} cannot go back to systemd yet; nothing was changed", problems)
+
+    work = Return(
+        shlex.join(("crm", "unprotect", name)),
+        units,
+        () if staying else tuple(service.addresses),
+        leaving,
+        staying,
+        checks,
+    )
+    work.set_aside(configuration.root)
+    configuration.delete(leaving)
+    for history in configuration.root.findall("status/node_state/lrm/lrm_resources/lrm_resource"):
+        if history.get("id") in (*leaving, *checks):
+            elements.remove(history)
+    steps = tuple(
+        f"systemd takes {unit} back{''.join(f', still running on {node}' for node in found.running(unit))}."
+        for unit in units
+    )
+    alone = (
+        f"{service.name} will move without {', '.join(units)}. If its check needs that unit, it fails on other nodes."
+    )
+    return Work(service.name, work.line, steps, (alone,) if staying and service.checks else (), work.perform)
+
+
+def _named(cib: _Element, name: str) -> Service:
+    known = [each for each in services(cib) if each.units and not each.is_cloned]
+    for each in sorted(known, key=lambda each: each.name != name):
+        if each.name == name or unit_name(name) in each.units:
+            return each
+    others = f"; the services with units are {', '.join(each.name for each in known)}" if known else ""
+    raise WizardError(f"{name} is not protected, so nothing was changed{others}")
+
+
+def _ties(cib: _Element, service: Service, leaving: set[str]) -> Iterator[str]:
+    """Yield the dependencies that only the cluster can keep."""
+    for name in ids(service.others):
+        yield f"its member {name} is no unit; see:  crm configure modgroup {service.name} remove {name}"
+    for need in Dependencies(cib).needs:
+        if need.firm and need.kind != GROUP and (need.first in leaving) != (need.second in leaving):
+            yield f"{need.second} needs {need.first}; to end that:  crm configure delete {need.reason.split()[-1]}"

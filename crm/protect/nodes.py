@@ -1,0 +1,68 @@
+"""Lets the nodes run the steps of `agents.application`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+from agents.application.facts import Machine, Order, Unit
+from crm.api import errors
+from crm.api.errors import ApiError
+from crm.wizards.recipes import WizardError
+
+if TYPE_CHECKING:
+    from crm.policy.model import ClusterState
+    from crm.verbs.target import Target
+
+
+@dataclass(frozen=True, slots=True)
+class Survey:
+    """The answers of the members that are online, and the names of the others."""
+
+    machines: Mapping[str, Machine]
+    absent: tuple[str, ...] = ()
+
+    def of(self, unit: str) -> dict[str, Unit]:
+        return {node: each.units[unit] for node, each in self.machines.items()}
+
+    def running(self, unit: str) -> list[str]:
+        return [node for node, each in self.of(unit).items() if each.running]
+
+    @property
+    def with_address(self) -> list[str]:
+        return [node for node, each in self.machines.items() if each.address.here]
+
+    def only(self, nodes: Sequence[str]) -> Survey:
+        machines = {node: each for node, each in self.machines.items() if node in nodes}
+        return Survey(machines, tuple(node for node in self.absent if node in nodes))
+
+
+def survey(target: Target, state: ClusterState, units: Iterable[str], ip: str = "") -> Survey:
+    """Inspect all members. Raise ApiError if one that is online cannot answer."""
+    members, order = [node for node in state.nodes if not node.is_remote], Order(tuple(units), ip)
+    online = [node.name for node in members if node.online and not node.unclean]
+    machines = {node: Machine.of(_call(target, "application.inspect", node, "inspect", order)) for node in online}
+    return Survey(machines, tuple(node.name for node in members if node.name not in online))
+
+
+def ask(target: Target, node: str, checks: Iterable[str]) -> dict[str, str]:
+    """Run checks on a node. Return those that fail, with their reasons."""
+    found = {each: _call(target, "application.inspect", node, "ask", Order(checks=(each,)))[each] for each in checks}
+    return {check: problem for check, problem in found.items() if problem}
+
+
+def change(target: Target, node: str, step: str, order: Order) -> None:
+    _call(target, "application.prepare", node, step, order)
+
+
+def _call(target: Target, method: str, node: str, step: str, order: Order) -> Any:
+    lists = {"units": order.units, "stop": order.stop, "checks": order.checks}
+    try:
+        return target.call(
+            method, node=node, step=step, ip=order.ip, **{name: "\n".join(each) for name, each in lists.items()}
+        )
+    except ApiError as error:
+        if error.code == errors.UNKNOWN_METHOD:
+            raise WizardError(f"{node} cannot be asked: this command needs Vigil 0.3 on all nodes") from None
+        raise ApiError(error.code, f"{node}: {error.message}") from None

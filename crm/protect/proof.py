@@ -1,0 +1,115 @@
+"""Asks a protected service at its address, and finds what is still unprotected. It changes nothing."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING, Final
+
+from agents.health_check import port_of, url_of
+from crm.cib.settings import Reader
+from crm.protect import nodes, obstacles
+from crm.protect.service import Service, allowed
+from crm.protect.work import Report
+from crm.rehearsal.question import of_cluster
+from crm.rehearsal.run import Rehearser
+from crm.verbs import catching_up, hands_off
+from crm.verbs.lifecycle import resource_in, settle
+from crm.verbs.resources import find, places, state_in
+from crm.verbs.target import read
+
+if TYPE_CHECKING:
+    from crm.policy.model import ClusterState
+    from crm.protect.nodes import Survey
+    from crm.protect.resources import Design
+    from crm.verbs.target import Target
+
+OPEN_PORT_S: Final = 5
+"""Time for a service without a check to open its port after its start."""
+MAX_PORTS: Final = 4
+"""Maximum number of ports that are asked. Each one behind a firewall costs a timeout."""
+
+
+def report(target: Target, design: Design, *, fresh: bool) -> Report:
+    """Wait for the cluster, and try the service. `fresh`: it has only just been started."""
+    settle(target)
+    cib, name = read(target), design.name
+    state, service = state_in(cib), Service.of(Reader(cib), resource_in(cib, name))
+    if down := [each for each in find(state, name).leaves() if each.failed or not each.active_nodes]:
+        if Reader(cib).meta(resource_in(cib, down[0].id), "target-role").text.lower() == "stopped":
+            return Report((f"{name} is stopped on purpose. To start it:  crm resource start {name}",))
+        return Report((), (f"{name} is configured, but does not run. See:  crm why {name}",))
+    home = places(find(state, name))[0].node
+    if fresh and design.ip and not design.checks:
+        catching_up.wait(lambda: "" if _listens(nodes.survey(target, state, design.units), home) else name, OPEN_PORT_S)
+    found = nodes.survey(target, state, design.units, design.ip)
+    hosts = found.only(allowed(cib, name, (*found.machines, *found.absent)))
+    asked = _from_outside(target, design, hosts, home) if design.ip else Report(())
+    remaining = (*asked.remaining, *_in_faults(target, state, name), *_remaining(state, design, service, found, hosts))
+    return Report((f"{name} runs on {home}.", *asked.done), asked.failures, remaining)
+
+
+def _listens(found: Survey, node: str) -> list[tuple[str, int]]:
+    units = found.machines[node].units.values() if node in found.machines else ()
+    return sorted({(host, port) for unit in units for host, port in unit.listens})
+
+
+def public_checks(ip: str, checks: Sequence[str], listens: Sequence[tuple[str, int]]) -> list[str]:
+    """Return how a client would ask the service. Behind a proxy, the port of a check is not open to clients."""
+    urls = {port_of(url): url for url in map(url_of, checks) if url}
+    # The ports of a container belong to no process of its unit.
+    ports = {port for host, port in listens if host in ("", ip)} or {*urls} or {port for _, port in listens}
+    host = f"[{ip}]" if ":" in ip else ip
+    return [
+        urls[port]._replace(netloc=f"{host}:{port}").geturl() if port in urls else f"tcp://{host}:{port}"
+        for port in sorted(ports, key=lambda port: (port not in urls, port))[:MAX_PORTS]
+    ]
+
+
+def _from_outside(target: Target, design: Design, hosts: Survey, home: str) -> Report:
+    ip, listens = design.ip, _listens(hosts, home)
+    other = next((node for node in hosts.machines if node != home), "")
+    if not other:
+        return Report((), remaining=(f"No other node is online, so nobody has asked {ip} from outside.",))
+    checks = public_checks(ip, design.checks, listens)
+    if not checks and not hosts.machines[other].address.owner:
+        return Report((), (f"{other} does not find {ip} in its network.",))
+    if not checks:
+        return Report((f"{other} finds {ip} in its network. The service has no TCP port, so it was not asked.",))
+    failed = nodes.ask(target, other, checks)
+    lines = tuple(f"{other} gets no good answer from {check}: {why}." for check, why in failed.items())
+    if answered := [check for check in checks if check not in failed]:
+        return Report((f"{other} gets an answer from {', '.join(answered)}.",), remaining=lines)
+    hint = f"Check the firewall of {home}, and the application's settings."
+    if listens and not any(host in ("", ip) for host, _ in listens):
+        where = ", ".join(f"{host} port {port}" for host, port in listens)
+        hint = f"The service listens only on {where}. Let it listen on {ip}, or on all addresses."
+    return Report((), (*lines, hint))
+
+
+def _in_faults(target: Target, state: ClusterState, name: str) -> Iterator[str]:
+    if reason := hands_off.reason(state.cib, name):
+        yield f"The cluster does not recover {name} now: {reason}."
+    if not state.options.fencing_enabled:
+        yield f"Fencing is off, so {name} can run twice if a node hangs or is cut off:  crm fencing setup"
+    rehearser = Rehearser(of_cluster(target, read(target)))
+    faults = [(number, each) for number, each in enumerate(rehearser.faults) if each.kind != "resource"]
+    if fatal := [str(fault) for number, fault in faults if name in rehearser.from_first(number)[0].down()]:
+        yield f"{name} stays down after these faults: {'; '.join(fatal)}. See:  crm rehearse"
+
+
+def _remaining(state: ClusterState, design: Design, service: Service, found: Survey, hosts: Survey) -> Iterator[str]:
+    units = list(design.units)
+    again = f"crm protect {units[-1]}"
+    if found.absent:
+        yield f"{', '.join(found.absent)} is offline and was not checked. When it is back:  {again}"
+    for unit in units:
+        if len(running := found.running(unit)) > 1:
+            yield f"{unit} runs on {' and '.join(running)}. To end that:  crm resource refresh {design.name}"
+    yield from obstacles.hazards(found, units, units, design.ip)
+    yield from obstacles.differences(hosts, units)
+    if not design.checks:
+        yield f"A crash is noticed, but a hang is not:  {again} --check URL"
+    if not service.others:
+        yield f"Files are not copied. After a move, {design.name} has only the files of its new node."
+    if state.cib.find("configuration/alerts/alert") is None:
+        yield "Nobody is told about a failure. See:  crm help alert"

@@ -1,0 +1,100 @@
+"""Finds the resources of a service by their agents and parameters, because users may rename and regroup them."""
+
+from __future__ import annotations
+
+import ipaddress
+from collections.abc import Iterable
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Final
+
+from agents.systemd import unit_name
+from crm.cib import addresses
+from crm.cib.settings import Reader
+from crm.policy.model import INFINITY
+from crm.policy.values import parse_score
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+CHECK: Final = "ServiceCheck"
+ONLY_ON: Final = "{}-nodes"
+"""Id of the constraint that keeps a service on some nodes."""
+LEAVING: Final = "{}-unprotect"
+"""Id of the constraint that a primitive has during `crm unprotect`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Service:
+    """A resource at the top level. Its primitives are in their order, by their unit, address or check."""
+
+    element: _Element
+    units: dict[str, _Element]
+    addresses: dict[str, _Element]
+    checks: dict[str, _Element]
+    others: tuple[_Element, ...]
+
+    @classmethod
+    def of(cls, settings: Reader, element: _Element) -> Service:
+        units, ips, checks, others = {}, {}, {}, []
+        for each in element.iter("primitive"):
+            agent = settings.definition(each)
+            if agent.get("class") in ("systemd", "service"):
+                units[unit_name(agent.get("type", ""))] = each
+            elif ip := addresses.set_by(settings, each):
+                with suppress(ValueError):
+                    ip = str(ipaddress.ip_address(ip))
+                ips[ip] = each
+            elif (agent.get("provider"), agent.get("type")) == ("vigil", CHECK):
+                checks[settings.parameter(each, "check").text] = each
+            else:
+                others.append(each)
+        return cls(element, units, ips, checks, tuple(others))
+
+    @property
+    def name(self) -> str:
+        return self.element.get("id", "")
+
+    @property
+    def is_cloned(self) -> bool:
+        return self.element.tag not in ("group", "primitive")
+
+    @property
+    def members(self) -> list[str]:
+        return ids(self.element.iter("primitive"))
+
+
+def ids(elements: Iterable[_Element]) -> list[str]:
+    return [each.get("id", "") for each in elements]
+
+
+def services(cib: _Element) -> list[Service]:
+    settings = Reader(cib)
+    return [Service.of(settings, each) for each in cib.iterfind("configuration/resources/*") if each.tag != "template"]
+
+
+def constraint(cib: _Element, identity: str) -> _Element | None:
+    return next((each for each in cib.iterfind("configuration/constraints/*") if each.get("id") == identity), None)
+
+
+def only_on(cib: _Element, name: str) -> _Element | None:
+    """Return the constraint of `--node`. It keeps its id when the service is renamed."""
+    own = (each for each in cib.iterfind("configuration/constraints/rsc_location") if each.get("rsc") == name)
+    named = (each for each in own if each.get("id", "").endswith(ONLY_ON.format("")))
+    return next((each for each in named if each.find("rule/expression[@operation='ne']") is not None), None)
+
+
+def allowed(cib: _Element, name: str, nodes: Iterable[str]) -> list[str]:
+    """Return the nodes that are meant to run a service. A move or a ban by command is temporary, and does not count."""
+    only = only_on(cib, name)
+    named = (
+        [] if only is None else [each.get("value") for each in only.iterfind("rule/expression[@attribute='#uname']")]
+    )
+    banned = {
+        each.get("node")
+        for each in cib.iterfind("configuration/constraints/rsc_location")
+        if each.get("rsc") == name
+        and not each.get("id", "").startswith("cli-")
+        and (parse_score(each.get("score")) or 0) <= -INFINITY
+    }
+    return [node for node in nodes if node not in banned and (not named or node in named)]

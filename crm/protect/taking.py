@@ -1,0 +1,313 @@
+"""Gives units to the cluster without a restart.
+
+Theory of operation. The cluster probes new resources, and leaves them alone if it finds them running on one node. A
+group restarts its units if their address has yet to start. So the order is:
+
+1. The node where the units run (`home`) gets the address, and the new checks must succeed there.
+2. The other nodes stop the units. All nodes disable them, `home` last.
+3. One transaction writes the resources.
+
+After an error, `home` gets its units back. After a kill at any point, no more copies run than before.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from agents.application.facts import Order
+from agents.health_check import url_of
+from crm.api import errors
+from crm.api.errors import ApiError
+from crm.api.node_names import spelled
+from crm.cib import difference
+from crm.cib.nvpairs import free_id
+from crm.editing.configuration import Configuration
+from crm.editing.review import plan as planning
+from crm.editing.review.dependencies import Dependencies
+from crm.editing.review.self_starting import units_of
+from crm.policy import inject
+from crm.policy.digests import DigestStore
+from crm.protect import nodes, obstacles, proof, resources
+from crm.protect.nodes import Survey
+from crm.protect.resources import Design
+from crm.protect.service import LEAVING, Service, allowed, constraint, ids, services
+from crm.protect.wish import Wish
+from crm.protect.work import Report, Work
+from crm.verbs.lifecycle import ended_as_interrupted, uninterrupted
+from crm.verbs.resources import find, find_node, places, state_in
+from crm.verbs.target import edit, local_node
+from crm.wizards.recipes import WizardError
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+    from crm.policy.model import ClusterState
+    from crm.verbs.target import Target
+
+
+@dataclass(frozen=True, slots=True)
+class Takeover:
+    """All that was decided for one call. `home`: the node that keeps the service; "" if nothing of it runs."""
+
+    design: Design
+    found: Survey
+    home: str
+    new_units: tuple[str, ...]
+    new_checks: tuple[str, ...]
+    new_ip: str
+    """The address, unless a resource sets it already."""
+    replaces_ip: bool
+
+    @property
+    def reserves(self) -> bool:
+        return bool(self.home and self.new_ip) and not (self.replaces_ip or self.found.with_address)
+
+    @property
+    def runs(self) -> bool:
+        return all(self.home in self.found.running(unit) for unit in self.design.units)
+
+    def order_for(self, node: str) -> Order:
+        units = self.found.machines[node].units
+        running = [name for name in self.new_units if units[name].running]
+        due = [name for name in self.design.units if units[name].enabled or name in running]
+        return Order(due, stop=() if node == self.home else running)
+
+    def steps(self) -> Iterator[str]:
+        if self.reserves:
+            yield f"{self.home} gets the address {self.new_ip}."
+        elif self.new_ip and self.found.with_address:
+            yield f"The cluster takes over the address {self.new_ip}, which {self.home} has already."
+        for unit in self.design.units:
+            if unit in self.new_units and self.home in self.found.running(unit):
+                yield f"The cluster takes over {unit}, which runs on {self.home}."
+            if enabled := [node for node, each in self.found.of(unit).items() if each.enabled]:
+                yield f"systemd no longer starts {unit} at boot on {', '.join(enabled)}."
+
+    def questions(self) -> Iterator[str]:
+        for node in self.found.machines:
+            if stop := self.order_for(node).stop:
+                yield f"{', '.join(stop)} will stop on {node}, because the service runs on {self.home} alone."
+        if self.new_units and self.found.absent:
+            yield (
+                f"{', '.join(self.found.absent)} is offline and cannot be checked. If {', '.join(self.new_units)} is "
+                "running or enabled there, it runs twice until that node joins."
+            )
+        yield from obstacles.hazards(self.found, self.new_units, self.design.units, self.new_ip)
+
+    def failing_checks(self, target: Target, *, with_address: bool) -> list[str]:
+        """Return the new checks that the running service fails. They would stop it on every node."""
+        checks = [each for each in self.new_checks if with_address or not _may_use(each, self.new_ip)]
+        failed = nodes.ask(target, self.home, checks) if self.runs else {}
+        return [f"{self.home}: the service runs, but fails the check {check}: {why}" for check, why in failed.items()]
+
+    def perform(self, target: Target, client: str) -> Report:
+        with ended_as_interrupted(), ExitStack() as undo:
+            if self.reserves:
+                undo.callback(self._undo, target, "cancel", Order(ip=self.new_ip))
+                nodes.change(target, self.home, "reserve", Order(ip=self.new_ip))
+                if problems := self.failing_checks(target, with_address=True):
+                    raise _refusal(self.design.name, problems)
+            for node in self.found.machines:
+                if node != self.home and (order := self.order_for(node)).units:
+                    nodes.change(target, node, "take", order)
+            with uninterrupted():
+                if self.home and (order := self.order_for(self.home)).units:
+                    disabled = [name for name in self.new_units if not self.found.of(name)[self.home].enabled]
+                    undo.callback(self._undo, target, "give", Order(self.new_units, stop=disabled))
+                    nodes.change(target, self.home, "take", order)
+                # A commit without an answer may have taken effect. Only a refusal is undone.
+                refused = undo.pop_all()
+                try:
+                    edit(target, lambda cib: resources.write(Configuration(cib, cib), self.design), client)
+                except ApiError as error:
+                    if error.code in (errors.INVALID, errors.CONFLICT, errors.PERMISSION_DENIED):
+                        refused.close()
+                    raise
+        return proof.report(target, self.design, fresh=not self.runs or self.replaces_ip)
+
+    def _undo(self, target: Target, step: str, order: Order) -> None:
+        with uninterrupted(), suppress(ApiError):  # The first error says more.
+            nodes.change(target, self.home, step, order)
+
+
+def plan(target: Target, configuration: Configuration, wish: Wish) -> Work:
+    """Check all nodes, and write the service into `configuration`. Raise WizardError with all problems.
+
+    The status section of `configuration` gets what the probes will find, so that a review shows the true steps.
+    """
+    cib, state = configuration.base, state_in(configuration.base)
+    members = [node.name for node in state.nodes if not node.is_remote]
+    wish = replace(wish, nodes=tuple(spelled(name, members) for name in wish.nodes))
+    first = nodes.survey(target, state, wish.units, wish.ip)
+    meant = replace(wish, units=_with_triggers(first, wish.units))
+    present = _present(cib, meant)
+    units = resources.in_order([unit for each in present for unit in each.units], meant.units)
+    ip = wish.ip or next((ip for each in present for ip in each.addresses), "")
+    found = first if (tuple(units), ip) == (wish.units, wish.ip) else nodes.survey(target, state, units, ip)
+    name = _name(cib, wish, present)
+    hosts = found.only(wish.nodes or allowed(cib, name, members))
+    checks = tuple(check for each in present for check in each.checks)
+    # Remote nodes cannot be inspected.
+    only = wish.nodes or (tuple(members) if not present and len(members) < len(state.nodes) else ())
+    design = Design(
+        name, {unit: _limits(hosts, unit) for unit in units}, ip, checks if wish.checks is None else wish.checks, only
+    )
+    takeover = _decide(target, state, design, found, present)
+
+    problems = [
+        f"there is no node {node}; there are {', '.join(members)}" for node in wish.nodes if node not in members
+    ]
+    problems += _problems(target, state, takeover, hosts, present)
+    if problems:
+        raise _refusal(name, dict.fromkeys(problems))
+    service = resources.write(configuration, design)
+    if steps := difference.steps(cib, configuration.root):
+        target.call("cib.check", steps=steps)
+    _assume_probes(configuration.root, service, takeover, state.now)
+    joining = [f"{unit} joins the service {name}." for unit in units if present and unit not in present[0].units]
+    questions = (*takeover.questions(), *_disturbance(configuration, service, takeover))
+    return Work(name, wish.line, (*joining, *takeover.steps()), questions, takeover.perform)
+
+
+def _refusal(name: str, problems: Iterable[str]) -> WizardError:
+    return WizardError(f"{name} is not ready for this; nothing was changed", problems)
+
+
+def _with_triggers(found: Survey, units: Sequence[str]) -> tuple[str, ...]:
+    """Return the true names of units, each after its sockets and timers. These would start it on every node."""
+    names: list[str] = []
+    for unit in units:
+        installed = [each for each in found.of(unit).values() if each.definition]
+        names += [*(name for each in installed for name in each.triggers), installed[0].name if installed else unit]
+    return tuple(dict.fromkeys(names))
+
+
+def _present(cib: _Element, wish: Wish) -> list[Service]:
+    """Return the resources that become the service, a group first. Raise WizardError if they cannot."""
+    found = [
+        each
+        for each in services(cib)
+        if each.units.keys() & wish.units or wish.ip in each.addresses or each.name == wish.name
+    ]
+    found.sort(key=lambda each: each.element.tag != "group")
+    needs = Dependencies(cib).needs
+    bound = {name for need in needs for name in (need.first, need.second)}
+    problems = [
+        f"{element.get('id')} already runs the program of {unit}, with the agent {element.get('type')}"
+        for unit, element in units_of(cib).items()
+        if unit in wish.units and not any(unit in each.units for each in found)
+    ]
+    for each in found:
+        if each.is_cloned:
+            problems.append(
+                f"{each.name} runs on several nodes already; change it with:  crm configure edit {each.name}"
+            )
+        elif not each.units and each.name != wish.name and (each.others or each.name in bound):
+            problems.append(f"{wish.ip} belongs to {each.name}; expected an unused address")
+        elif each.element.tag == "group" and each is not found[0]:
+            problems.append(
+                f"{found[0].name} and {each.name} are two services; to join them, first:  crm unprotect {each.name}"
+            )
+        elif len(each.addresses) > 1 and wish.ip not in ("", *each.addresses):
+            problems.append(f"{each.name} has several addresses; change one with:  crm configure edit")
+    if problems:
+        raise _refusal(wish.name or wish.units[-1], problems)
+    return found
+
+
+def _name(cib: _Element, wish: Wish, present: Sequence[Service]) -> str:
+    if present and present[0].element.tag == "group":
+        name = present[0].name
+        if wish.name not in ("", name):
+            raise WizardError(f"the service is called {name}; see:  crm configure rename {name} {wish.name}")
+        return name
+    if wish.name and (free_id(cib, wish.name) != wish.name or wish.name in map(resources.id_for, wish.units)):
+        raise WizardError(f"the name {wish.name} is in use; expected another one")
+    name = wish.name or resources.id_for(wish.units[0].rpartition(".")[0])
+    return name if free_id(cib, name) == name else free_id(cib, f"{name}-service")
+
+
+def _limits(hosts: Survey, unit: str) -> tuple[int, int]:
+    found = hosts.of(unit).values()
+    return max((each.start_s for each in found), default=0), max((each.stop_s for each in found), default=0)
+
+
+def _decide(target: Target, state: ClusterState, design: Design, found: Survey, present: Sequence[Service]) -> Takeover:
+    managed = {
+        unit: element.get("id", "")
+        for each in present
+        for unit, element in each.units.items()
+        if constraint(state.cib, LEAVING.format(element.get("id"))) is None
+    }
+    placed = {place.node for name in managed.values() for place in places(find(state, name))}
+    here, resting = local_node(target), {node.name for node in state.nodes if node.standby}
+
+    def claim(node: str) -> tuple[int, ...]:
+        running = sum(node in found.running(unit) for unit in design.units)
+        fit = node not in resting and node in (design.nodes or (node,))
+        return node in placed, running > 0, fit, node in found.with_address, running, node == here
+
+    active = [*(node for unit in design.units for node in found.running(unit)), *found.with_address]
+    ips = [ip for each in present for ip in each.addresses]
+    return Takeover(
+        design,
+        found,
+        home=max(active, key=claim, default=""),
+        new_units=tuple(unit for unit in design.units if unit not in managed),
+        new_checks=tuple(check for check in design.checks if not any(check in each.checks for each in present)),
+        new_ip="" if design.ip in ips else design.ip,
+        replaces_ip=bool(ips) and design.ip not in ips,
+    )
+
+
+def _problems(
+    target: Target, state: ClusterState, takeover: Takeover, hosts: Survey, present: Sequence[Service]
+) -> Iterator[str]:
+    design = takeover.design
+    if takeover.new_units or takeover.new_ip:
+        yield from obstacles.of_cluster(state)
+        if any(node.maintenance for node in state.nodes if node.name == takeover.home):
+            yield f"{takeover.home}: it is in maintenance; see:  crm node ready {takeover.home}"
+    if not hosts.machines:
+        yield "none of its nodes is online; see:  crm status"
+    yield from obstacles.of_units(hosts, list(design.units), files=not any(each.others for each in present))
+    yield from (f"{node}: {text}" for node, each in hosts.machines.items() for text in each.address.problems)
+    if takeover.new_ip:
+        yield from obstacles.of_new_address(takeover.found, design.ip, takeover.home)
+    for old in (ip for each in present for ip in each.addresses if takeover.replaces_ip):
+        for check in design.checks:
+            if re.search(rf"(?<![\w.]){re.escape(old)}(?![\w.])", check):
+                yield f"the check {check} has the old address; expected a new --check"
+    yield from takeover.failing_checks(target, with_address=bool(takeover.found.with_address) or not design.ip)
+
+
+def _may_use(check: str, ip: str) -> bool:
+    """Return whether a check may need the service's address."""
+    url = url_of(check)
+    return ip in check or (url is not None and url.hostname not in ("localhost", "127.0.0.1", "::1"))
+
+
+def _assume_probes(root: _Element, service: Service, takeover: Takeover, now_s: int) -> None:
+    running = [service.units[unit] for unit in takeover.new_units if takeover.home in takeover.found.running(unit)]
+    if takeover.reserves or (takeover.home in takeover.found.with_address and not takeover.replaces_ip):
+        running.append(service.addresses[takeover.design.ip])
+    state = state_in(root)
+    for leaf in find(state, service.name).leaves():
+        if leaf.id in ids(running) and not leaf.active_nodes:
+            inject.operation(root, leaf.id, inject.OperationSpec(leaf.id, "monitor", 0, takeover.home, 0), now_s)
+            digest = DigestStore(state).of(leaf, find_node(state, takeover.home), "monitor", 0).main
+            for entry in inject.node_state(root, takeover.home).iterfind(f".//lrm_rsc_op[@id='{leaf.id}_last_0']"):
+                entry.set("op-digest", digest.text)
+
+
+def _disturbance(configuration: Configuration, service: Service, takeover: Takeover) -> Iterator[str]:
+    """Yield a sentence for each unit that the cluster would interrupt. The restart for a new address is expected."""
+    found = planning.of(configuration.base, configuration.root, limit=None) if configuration.changed else None
+    units = {element.get("id"): unit for unit, element in service.units.items()}
+    for step in found.steps if found else ():
+        if step.what in units and step.change != "Start" and not (takeover.replaces_ip and step.change == "Restart"):
+            yield f"The cluster will {step.change.lower()} {units[step.what]} ({step.where})."

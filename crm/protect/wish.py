@@ -1,0 +1,74 @@
+"""What a user asks of `crm protect`."""
+
+from __future__ import annotations
+
+import ipaddress
+import re
+import shlex
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from agents.application.facts import UNIT_NAME
+from agents.health_check import url_of
+from agents.systemd import unit_name
+from crm.cib.values import ID
+from crm.wizards.recipes import WizardError
+
+
+@dataclass(frozen=True, slots=True)
+class Wish:
+    """Units in the order of their start. A value that is left out keeps what the service has. `checks` (): none."""
+
+    units: tuple[str, ...]
+    ip: str = ""
+    checks: tuple[str, ...] | None = None
+    name: str = ""
+    nodes: tuple[str, ...] = ()
+
+    @classmethod
+    def of(
+        cls,
+        units: Sequence[str],
+        ip: str = "",
+        checks: Sequence[str] | None = None,
+        name: str = "",
+        nodes: Sequence[str] = (),
+    ) -> Wish:
+        """Return the wish for what a user has typed. Raise WizardError with all mistakes."""
+        problems = [text for each in units or [""] if (text := _mistake(each))]
+        try:
+            # The prefix length is always that of the node's network.
+            ip = ip and str(ipaddress.ip_interface(ip).ip)
+        except ValueError:
+            problems.append(f"the address is {ip!r}; expected one such as 192.0.2.10")
+        for check in checks or ():
+            try:
+                url_of(check)
+            except ValueError as error:
+                problems.append(str(error))
+        if name and not ID.accepts(name):
+            problems.append(f"the name is {name!r}; expected {ID.expected}")
+        if problems:
+            raise WizardError("nothing was changed", problems)
+        asked = None if checks is None else tuple(dict.fromkeys(checks))
+        return cls(tuple(dict.fromkeys(map(unit_name, units))), ip, asked, name, tuple(dict.fromkeys(nodes)))
+
+    @property
+    def line(self) -> str:
+        """The command as people type it."""
+        options = {"--ip": [self.ip], "--check": self.checks or (), "--name": [self.name], "--node": self.nodes}
+        words = [word for option, values in options.items() for value in values if value for word in (option, value)]
+        return shlex.join(("crm", "protect", *self.units, *words, *(["--no-check"] if self.checks == () else [])))
+
+
+def _mistake(unit: str) -> str:
+    if not UNIT_NAME.fullmatch(unit):
+        return f"the unit is {unit!r}; expected a name such as shop.service"
+    if re.search(r"@(\.\w+)?$", unit):
+        return f"{unit} is a template; expected an instance such as {unit.replace('@', '@main')}"
+    if re.fullmatch(
+        r"(vigild|vigil-.*|corosync|dbus|networking|NetworkManager|systemd-(networkd|journald|udevd))\.\w+",
+        unit_name(unit),
+    ):
+        return f"each node needs its own {unit}; expected the unit of an application"
+    return ""

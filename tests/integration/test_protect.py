@@ -1,0 +1,173 @@
+"""`crm protect` and `crm unprotect` on two machines with systemd. Each test has its own units, port and address."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import pytest
+from conftest import LabCluster, make_labs
+
+from crm.editing.configuration import Configuration
+from crm.lab import cluster
+from crm.protect import giving
+from crm.verbs.target import read
+
+pytestmark = [pytest.mark.integration, pytest.mark.needs("namespaces", "systemd")]
+SERVER = "/usr/bin/python3 -m http.server --directory /usr/share/doc"
+AT_BOOT = "[Install]\nWantedBy=multi-user.target\n"
+
+
+class Site(LabCluster):
+    def sh(self, node: str, line: str, code: int | None = 0, text: str = "") -> str:
+        ended = cluster.run(
+            self.lab, node, ["sh", "-c", f"exec 2>&1; {line}"], input=text, text=True, capture_output=True
+        )
+        assert code in (None, ended.returncode), f"{line}: {ended.stdout}"
+        return str(ended.stdout).strip()
+
+    def install(self, path: str, text: str, *nodes: str) -> None:
+        for node in nodes or self.lab.nodes:
+            self.sh(node, f"cd /etc/systemd/system && cat > {path} && systemctl daemon-reload", text=text)
+
+    def shows(self, node: str, unit: str, *names: str) -> list[str]:
+        return self.sh(node, "; ".join(f"systemctl show -P {name} {unit}" for name in names)).split()
+
+    def serve(self, node: str, unit: str, port: int) -> list[str]:
+        self.sh(node, f"systemctl enable --now {unit}")
+        self.wait(lambda: bool(self.sh(node, f"ss -Hltn sport = {port}")), f"{unit} does not listen")
+        return self.shows(node, unit, "MainPID")
+
+    def ip(self, number: int) -> str:
+        return f"{self.lab.service_address.rpartition('.')[0]}.{number}"
+
+
+@pytest.fixture(scope="module")
+def site() -> Iterator[Site]:
+    with make_labs() as make:
+        made = make("protect", systemd=True, kind=Site)
+        assert isinstance(made, Site)
+        lab = made.lab
+        made.configure(
+            f"property stonith-enabled=true\nprimitive power stonith:fence_vigil_lab params ip={lab.power_address} "
+            f'ipport={lab.power_port()} pcmk_host_list="n1 n2" op monitor interval=60s\n'
+        )
+        made.wait_idle("n1")
+        yield made
+
+
+def test_a_running_unit_goes_to_the_cluster_and_back_without_a_restart(site: Site) -> None:
+    site.install("shop.service", f"[Service]\nExecStart={SERVER} 8080\nRestart=always\nTimeoutStopSec=3min\n{AT_BOOT}")
+    site.sh("n1", "systemctl enable shop")
+    pid, ip = site.serve("n2", "shop", 8080), site.ip(150)
+    command = f"crm protect shop.service --ip {ip} --check http://localhost:8080/"
+    assert "timeout=210s" in site.sh("n1", f"{command} --preview")
+    assert site.shows("n2", "shop", "UnitFileState") == ["enabled"]
+
+    assert f"n1 gets an answer from http://{ip}:8080/" in site.sh("n1", command)
+    assert site.shows("n2", "shop", "MainPID", "UnitFileState", "Restart") == [*pid, "disabled", "no"]
+    assert site.shows("n1", "shop", "ActiveEnterTimestampMonotonic", "UnitFileState") == ["0", "disabled"]
+    assert "shop: unchanged" in site.sh("n2", command)
+    assert "unchanged" not in site.sh("n1", "crm protect shop --check tcp://localhost:8080")
+
+    site.sh("n1", "crm -w resource refresh shop")
+    assert site.place("shop-check") == "n2"
+
+    assert f"n2 keeps {ip}" in site.sh("n1", "crm unprotect shop")
+    site.wait_idle("n1")
+    assert "shop" not in site.sh("n1", "cibadmin -Q")
+    assert site.shows("n2", "shop", "MainPID", "UnitFileState", "Restart") == [*pid, "enabled", "always"]
+    assert site.shows("n1", "shop", "ActiveEnterTimestampMonotonic", "UnitFileState") == ["0", "disabled"]
+
+
+def test_a_return_that_was_interrupted_before_its_end_can_be_taken_back(site: Site) -> None:
+    site.install("half.service", f"[Service]\nExecStart={SERVER} 8085\n{AT_BOOT}")
+    pid = site.serve("n2", "half", 8085)
+    site.sh("n1", f"crm protect half --ip {site.ip(154)}")
+    before = site.sh("n1", "crm configure show")
+    with cluster.api(site.lab, "n1") as client:
+        commits = iter((True, False))
+
+        class Interrupted:
+            def call(self, method: str, /, **params: object) -> object:
+                if method == "cib.apply" and not next(commits):
+                    raise InterruptedError
+                return client.call(method, **params)
+
+        with pytest.raises(InterruptedError):
+            giving.plan(client, Configuration(read(client)), "half").perform(Interrupted(), "crm")
+    assert "half runs on n2" in site.sh("n1", "crm protect half")
+    assert site.shows("n2", "half", "MainPID", "UnitFileState") == [*pid, "disabled"]
+    assert site.sh("n1", "crm configure show") == before
+    site.sh("n1", "crm unprotect half")
+
+
+def test_all_that_is_missing_is_listed_at_once(site: Site) -> None:
+    unit = (
+        "[Service]\nUser=ghost\nExecStartPre=/opt/prepare\nExecStart=/usr/bin/python3 app.py\nWorkingDirectory=/opt/x\n"
+    )
+    site.install("broken.service", f"{unit}EnvironmentFile=/etc/broken\nEnvironmentFile=-/etc/optional\n", "n1")
+    said = site.sh("n1", "crm protect broken --ip 192.0.2.1", 1)
+    for part in ("user ghost", "/opt/prepare", "/opt/x/app.py", "/etc/broken", "n2: broken.service is not installed"):
+        assert part in said
+    assert said.count("in none of its networks") == 2 and "optional" not in said
+    assert "in use by another machine" in site.sh("n1", f"crm protect broken --ip {site.lab.power_address}", 1)
+    own = site.sh("n2", "hostname -I").split()[0]
+    assert f"n2: {own} is its own address" in site.sh("n1", f"crm protect broken --ip {own}", 1)
+
+
+def test_a_hang_restarts_the_unit(site: Site) -> None:
+    site.install("hang.service", f"[Service]\nExecStart={SERVER} 8081\n{AT_BOOT}")
+    pid, ip = site.serve("n1", "hang", 8081), site.ip(151)
+    assert "404" in site.sh("n1", f"crm protect hang --ip {ip} --check http://{ip}:8081/typo", 1)
+    assert ip not in site.sh("n1", "ip address") and site.shows("n1", "hang", "UnitFileState") == ["enabled"]
+    site.sh("n1", f"crm protect hang --ip {ip} --check http://{ip}:8081/")
+    site.sh("n1", "crm resource param hang-check set fall 1 && crm -w resource param hang-check set answer_timeout 2")
+    site.sh("n1", f"kill -STOP {pid[0]}")
+    site.wait(lambda: site.shows("n1", "hang", "MainPID") not in (pid, ["0"]), "it was not restarted")
+    site.wait_idle("n1")
+    assert "no answer in 2 s" in site.sh("n1", "crm status; crm why hang", None)
+    site.sh("n1", "crm unprotect hang")
+
+
+def test_linked_template_with_socket_on_both_nodes_and_a_second_unit(site: Site) -> None:
+    site.install("/opt/app@.service", f"[Service]\nExecStart=/bin/sleep 9999\n{AT_BOOT}")
+    site.install("app@.socket", "[Socket]\nListenStream=8082\n[Install]\nWantedBy=sockets.target\n")
+    site.install("proxy.service", f"[Service]\nExecStart={SERVER} 8083\n{AT_BOOT}")
+    for node in site.lab.nodes:
+        site.sh(node, "systemctl link /opt/app@.service && systemctl enable --now app@a.socket app@a.service")
+    pid, ip = site.shows("n2", "app@a", "MainPID"), site.ip(152)
+    site.sh("n2", f"ip address add {ip}/24 dev $(ip -o route get {ip} | cut -d' ' -f3)")
+    assert "will stop on n1" in site.sh("n1", f"crm protect app@a --ip {ip}", 1)
+    assert f"tcp://{ip}:8082" in site.sh("n1", f"crm protect app@a --ip {ip} --force")
+    assert site.shows("n1", "app@a.socket", "ActiveState", "UnitFileState") == ["inactive", "disabled"]
+    said = site.sh("n1", f"crm protect proxy --ip {ip}")
+    assert "proxy.service joins" in said and "at boot" not in said
+    assert site.shows("n2", "app@a", "MainPID") == pid
+
+    site.sh("n1", "crm resource move app-a n1 --wait")
+    assert site.shows("n2", "app@a.socket app@a proxy", "ActiveState") in (
+        ["inactive"] * 3,
+        ["failed", "inactive", "inactive"],
+    )
+    pids = site.shows("n1", "app@a proxy", "MainPID")
+    site.sh("n1", "crm unprotect app@a.service")
+    assert site.place("proxy.service") == "n1"
+    site.sh("n1", "crm unprotect proxy")
+    assert site.shows("n1", "app@a proxy", "MainPID") == pids and "0" not in pids
+    assert site.shows("n1", "app@a.socket app@a proxy", "UnitFileState") == ["enabled"] * 3
+
+
+def test_a_node_that_was_off_is_prepared_by_the_next_call(site: Site) -> None:
+    site.install("late.service", f"[Service]\nExecStart={SERVER} --bind 127.0.0.1 8084\n{AT_BOOT}")
+    site.sh("n2", "systemctl enable late")
+    site.ask("power-off", node="n2")
+    site.wait_idle("n1")
+    command = f"crm protect late --ip {site.ip(153)}"
+    assert "n2 is offline" in site.sh("n1", command, 1)
+    assert "When it is back" in site.sh("n1", f"{command} --force")
+    site.ask("power-on", node="n2")
+    site.wait_formed()
+    site.wait_idle("n1")
+    assert "listens only on 127.0.0.1 port 8084" in site.sh("n1", command, 1)
+    assert site.shows("n2", "late", "UnitFileState") == ["disabled"]
+    site.sh("n1", "crm unprotect late")
