@@ -75,10 +75,11 @@ class Corrections:
         return not self._may_ban
 
     def _find_unreachable_remotes(self, plan: Plan, writer: GraphWriter) -> bool:
-        """Find the spared remote nodes whose connection gets no node, or whose container stops or moves first."""
+        """Find the spared remote nodes whose connection gets no node, or whose container ends first."""
         spared = [node for node in plan.state.spared_remotes if node.name not in self.given_up]
         actions = writer.synapses if spared else []
         stopping = {action.rsc for action in actions if action.task == "stop" and not action.cleans_up}
+        stopping -= {action.rsc for action in actions if action.task == "migrate_from"}
         found = {
             node.name
             for node in spared

@@ -4,12 +4,14 @@ Theory of operation. In maintenance nothing restores a connection. Afterwards th
 resources, for which Pacemaker restarts its container. The DC first connects again. Until then the guest counts as
 in maintenance, so its resources stay and start nowhere else. If the connection fails, the container restarts after all.
 While the container itself is unmanaged, nothing can restart the guest. So it stays in maintenance while it is offline.
+
+A guest also has no connection while it migrates live, unless that connection migrates, too.
 """
 
 from __future__ import annotations
 
 from crm.policy.history.fencing import container_of
-from crm.policy.model import ClusterState, HistoryEntry, Node, Primitive
+from crm.policy.model import ClusterState, HistoryEntry, Node, Primitive, Resource
 
 
 def await_connection(state: ClusterState, guest: Node) -> bool:
@@ -17,9 +19,8 @@ def await_connection(state: ClusterState, guest: Node) -> bool:
     connection, container = guest.connection, container_of(guest)
     if guest.remote_reset:
         return False
-    if container is None or container.failed or len(container.active_nodes) != 1:
+    if container is None or container.failed or (host := _host_of(container)) is None:
         return False
-    host = container.active_nodes[0]
     if not host.online or host.unclean or not isinstance(connection, Primitive):
         return False
     if container.managed:
@@ -30,6 +31,13 @@ def await_connection(state: ClusterState, guest: Node) -> bool:
         state.spared_remotes.append(guest)
     guest.maintenance = True
     return True
+
+
+def _host_of(container: Resource) -> Node | None:
+    """Return the one node that runs a container. In the middle of a live migration, that is the target."""
+    source = container.partial_migration_source if isinstance(container, Primitive) else None
+    hosts = [node for node in container.active_nodes if node is not source]
+    return hosts[0] if len(hosts) == 1 else None
 
 
 def _is_given_up(entries: list[HistoryEntry]) -> bool:
