@@ -25,6 +25,7 @@ After an abort, the transition waits for the actions that are in progress, becau
 results. Stops, fencing and connections to remote nodes may take minutes, and fencing may wait for a person. So the DC
 waits for these only `SLOW_STOP_MS`, and then continues with everything that does not depend on them. A new view ends
 a transition at once. In both cases the next graph contains the running operations (`crm.policy.actions.unfinished`).
+Other slow operations, such as a live migration, go on as they were planned (`crm.controller.leftover`).
 """
 
 from __future__ import annotations
@@ -43,6 +44,7 @@ from crm.controller.expected_members import ExpectedMembers
 from crm.controller.foresight import probes_after_boots
 from crm.controller.graph import INFINITY, ActionKind, Graph
 from crm.controller.guard import Guard
+from crm.controller.leftover import independent
 from crm.controller.limits import Limits
 from crm.controller.memory import Memory
 from crm.controller.messages import Changes, Orders, Refusal
@@ -361,7 +363,7 @@ class Coordinator:
         """Begin the transition that the policy engine has decided on, or note why there is none."""
         if number != self._deciding:
             return []
-        invariant(self.transition is None, "the DC has decided during a transition")
+        invariant(self.transition is None or self._only_leftover, "the DC has decided during a transition")
         self._deciding = None
         self._decision_ms = now_ms - self._asked_ms
         causes, self._deciding_causes = self._deciding_causes, ()
@@ -382,6 +384,8 @@ class Coordinator:
             self._need_causes = causal.joined(causes, self._need_causes)
             return self.pump(now_ms)
         self._overtaken = 0
+        if self.transition is not None:
+            graph = independent(graph, self.transition.leftover())
         if never_met := self.memory.newcomers.fenced_needlessly(self.cib.document, graph):
             # The next decision follows when these changes are delivered.
             return self.hands.publish(replace(remote.changes_when_never_met(never_met), causes=causes))
@@ -398,15 +402,22 @@ class Coordinator:
             return [Record("transition_dropped", fields, causal.name_of(causes)), *self.pump(now_ms)]
         return self._begin_transition(number, graph, causes, now_ms)
 
-    def _begin_transition(self, number: int, graph: Graph, causes: Causes, now_ms: int) -> list[Effect]:
+    def _next_transition(self, number: int, graph: Graph, causes: Causes) -> Transition:
+        """Return the transition of a graph. It takes over what the present one has not finished."""
+        leftover = None if self.transition is None else self.transition.leftover()
+        if leftover is not None:
+            self._dispatch.renumber(leftover.renumbered)
+        self._waits_since_ms = None
         limits = self._limits(graph)
         absent = frozenset(self._expected.restarting_names(self.cib.document))
         staying = self._staying(absent)
         failing = frozenset(self.memory.pace.failing)
         rivals = not self.view.member_ids.issuperset(self._expected.restarting)
-        self.transition = Transition(
-            graph, number, self.memory.uuid, limits, causes, absent, self._node_limits(), staying, failing, rivals
-        )
+        uuid, node_limits = self.memory.uuid, self._node_limits()
+        return Transition(graph, number, uuid, limits, causes, absent, node_limits, staying, failing, rivals, leftover)
+
+    def _begin_transition(self, number: int, graph: Graph, causes: Causes, now_ms: int) -> list[Effect]:
+        self.transition = self._next_transition(number, graph, causes)
         fields = {"number": number, "actions": len(graph.synapses), "plan": plan(graph), "after": list(causes[1:])}
         record = Record("transition", fields, causal.name_of(causes))
         effects: list[Effect] = [record] if graph.synapses else []
@@ -567,6 +578,8 @@ class Coordinator:
             times += [] if deadline is None else [deadline]
             if self._waits_since_ms is not None and not self._held:
                 times.append(self._waits_since_ms + SLOW_STOP_MS)
+            if (stalls_ms := self._goes_on_at_ms(self.transition)) is not None:
+                times.append(max(stalls_ms, self._not_before_ms) if self._only_leftover else stalls_ms)
         return min(times, default=None)
 
     # --- deciding and acting -----------------------------------------------------------------------------------------
@@ -574,6 +587,10 @@ class Coordinator:
     def pump(self, now_ms: int) -> list[Effect]:
         """Continue with everything that is possible now: the transition, or the next decision."""
         self._begin_ms = None
+        if self.transition is not None and self.transition.leftover_ended:
+            self.transition.leftover_ended = False
+            self._overtaken = 0  # A decision that has not seen this result must not be used.
+            self.need("a slow operation has ended", self.transition.causes)
         return [*self._act(now_ms), *self._open(now_ms)]
 
     def _open(self, now_ms: int) -> list[Effect]:
@@ -607,7 +624,9 @@ class Coordinator:
             effects += self._walk(self.transition, now_ms)
         if self.transition is not None:
             effects += self._leave_slow_stops(self.transition, now_ms)
-        if self.transition is None and self._need is not None and self._deciding is None:
+        if self.transition is not None and not self._only_leftover and self._goes_on(now_ms):
+            effects += self._keep_leftover(self.transition, now_ms)
+        if (self.transition is None or self._goes_on(now_ms)) and self._need is not None and self._deciding is None:
             if now_ms < self._not_before_ms or self._gathers(now_ms):
                 return effects
             self._not_before_ms, self._gathering_ms = 0, None
@@ -636,23 +655,45 @@ class Coordinator:
         wait there. A live migration ends first: until its source has stopped, the resource could leave its target only
         by a stop and a start.
         """
-        under_way = transition.in_flight
-        waits = transition.aborted is not None and self._need is not None and bool(under_way)
-        waits = waits and not transition.finishes_migration
-        if not waits or not all(action.task in ("stop", "stonith") or action.is_of_connection for action in under_way):
+        if transition.aborted is None or self._need is None or not _only_stops(transition):
             self._waits_since_ms = None
             return []
         if self._waits_since_ms is None:
             self._waits_since_ms = now_ms
         if now_ms < self._waits_since_ms + SLOW_STOP_MS:
             return []
-        slow = [f"{action.key} on {action.node}" for action in under_way]
+        slow = [f"{action.key} on {action.node}" for action in transition.in_flight]
         self.transition = None
         self._waits_since_ms = None
         self._dispatch.forget_all()
         self._need_causes = causal.joined(transition.causes, self._need_causes)
         fields = {"number": transition.number, "reason": self._need or "", "under_way": slow}
         return [Record("transition_left", fields, causal.name_of(transition.causes))]
+
+    @property
+    def _only_leftover(self) -> bool:
+        return self.transition is not None and not self.transition.decided.synapses
+
+    def _goes_on_at_ms(self, transition: Transition) -> int | None:
+        """Return when the DC stops waiting for the actions in flight. None if it has no reason to."""
+        if self._held or self._dispatch.busy or self._deciding is not None:
+            return None
+        if (self._only_leftover and self._need is None) or (transition.aborted is not None and _only_stops(transition)):
+            return None
+        return transition.stalls_at_ms
+
+    def _goes_on(self, now_ms: int) -> bool:
+        at_ms = None if self.transition is None else self._goes_on_at_ms(self.transition)
+        return at_ms is not None and at_ms <= now_ms
+
+    def _keep_leftover(self, transition: Transition, now_ms: int) -> list[Effect]:
+        """End a transition, and go on with its slow operations in one that has no graph of its own."""
+        effects = self._conclude(transition, now_ms)
+        self.memory.transitions += 1
+        self._setback = 0
+        empty = replace(transition.decided, synapses=())
+        self.transition = self._next_transition(self.memory.transitions, empty, transition.causes)
+        return effects + self._walk(self.transition, now_ms)
 
     def _walk(self, transition: Transition, now_ms: int) -> list[Effect]:
         effects: list[Effect] = []
@@ -665,13 +706,19 @@ class Coordinator:
         self.transition = None
         self._waits_since_ms = None
         self._dispatch.forget_all()
+        return effects + self._conclude(transition, now_ms)
+
+    def _conclude(self, transition: Transition, now_ms: int) -> list[Effect]:
+        """Record how the graph of a decision has ended, and ask for the next decision if one is due."""
+        effects: list[Effect] = []
         outcome = transition.outcome
-        self.memory.pace.ended(transition.graph, now_ms, self._setback)
+        if transition.decided.synapses:
+            self.memory.pace.ended(transition.decided, now_ms, self._setback)
         if outcome is Outcome.COMPLETE and not self._setback:
             self.memory.refused.clear()
         cause = causal.name_of(transition.causes)
         reason = transition.aborted.reason if transition.aborted else next(iter(transition.given_up), "")
-        if transition.graph.synapses:
+        if transition.decided.synapses:
             counts = {str(state): count for state, count in transition.counts.items() if count}
             fields = {"number": transition.number, "outcome": str(outcome), "reason": reason, "counts": counts}
             effects.append(Record("transition_end", fields, cause))
@@ -700,3 +747,10 @@ class Coordinator:
             else:
                 reachable.append(run)
         return reachable
+
+
+def _only_stops(transition: Transition) -> bool:
+    """Return whether all actions in flight are stops, fencing or those of connections, and none ends a migration."""
+    under_way = transition.in_flight
+    joinable = all(action.task in ("stop", "stonith") or action.is_of_connection for action in under_way)
+    return bool(under_way) and joinable and not transition.finishes_migration

@@ -11,7 +11,7 @@ next one.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final, Protocol
 
@@ -69,6 +69,10 @@ class Dispatch:
     def forget_all(self) -> None:
         """Forget the actions that have begun, because their transition has ended."""
         self._bound.clear()
+
+    def renumber(self, ids: Mapping[int, int]) -> None:
+        """Keep the actions that go on in the next transition under new ids, and forget the others."""
+        self._bound = {key: [ids[each] for each in numbers if each in ids] for key, numbers in self._bound.items()}
 
     def carry_out(self, transition: Transition, runs: Iterable[Run]) -> list[Effect]:
         """Carry out actions that are ready. `transition` is the one that they belong to."""

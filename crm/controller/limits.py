@@ -70,6 +70,11 @@ class Pools:
             self._taken[pool] += 1
         return True, self._next_in(pools, action)
 
+    def occupy(self, action: Action) -> None:
+        """Take the places for an action that runs already, even if a pool is full."""
+        for pool in self._pools_of(action):
+            self._taken[pool] += 1
+
     def leave(self, action: Action) -> list[Waiting]:
         """Free the places of an action that has ended. Return the actions that may try again."""
         pools = self._pools_of(action)

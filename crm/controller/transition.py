@@ -26,12 +26,13 @@ from __future__ import annotations
 
 import heapq
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 from typing import Final
 
 from crm.controller.graph import INFINITY, Action, Graph, Synapse
 from crm.controller.held_actions import held_actions
+from crm.controller.leftover import SLOW_MS, Leftover
 from crm.controller.limits import Limits, Pools, Waiting
 from crm.events.causes import Causes
 
@@ -86,7 +87,7 @@ class Transition:
 
     `causes`: the events that led to the decision, for the event log. `absent`: nodes that get no orders. `staying`:
     nodes that must not leave yet. `failing`: the keys of the operations that failed at their last attempt.
-    `rivals`: some absent nodes are outside the view.
+    `rivals`: some absent nodes are outside the view. `leftover`: what earlier transitions have not finished.
     """
 
     def __init__(
@@ -101,8 +102,15 @@ class Transition:
         staying: frozenset[str] = frozenset(),
         failing: frozenset[str] = frozenset(),
         rivals: bool = False,
+        leftover: Leftover | None = None,
     ) -> None:
+        self.decided = graph
+        """The graph without the leftover."""
+        if leftover is not None:
+            graph = replace(graph, synapses=(*graph.synapses, *leftover.synapses))
         self.graph = graph
+        self.leftover_ended = False
+        """Whether an action of the leftover has ended. The DC resets it."""
         self.causes = causes
         self.number = number
         self.uuid = uuid
@@ -128,9 +136,21 @@ class Transition:
         self._deadlines: dict[int, int] = {}
         self._counts = dict.fromkeys(State, 0)
         self._counts[State.WAITING] = len(synapses)
+        if leftover is not None:
+            self._take_over(leftover)
         for i, missing in enumerate(self._missing):
-            if missing == 0:
+            if missing == 0 and self._state[i] is State.WAITING:
                 self._push(i)
+
+    def _take_over(self, leftover: Leftover) -> None:
+        for synapse in leftover.synapses:
+            action, i = synapse.action, self._index[synapse.action.id]
+            self._missing[i] -= sum(each in leftover.confirmed for each in synapse.inputs)
+            if action.id in leftover.confirmed:
+                self._move(i, State.CONFIRMED)
+            elif action.id in leftover.begun_ms:
+                self.pools.occupy(action)
+                self._fly(i, leftover.begun_ms[action.id])
 
     # --- what there is to know ---------------------------------------------------------------------------------------
 
@@ -156,7 +176,7 @@ class Transition:
         """Whether a real action has succeeded. The result of one for which nobody waits is a later event."""
         return any(
             state is State.CONFIRMED and not (synapse.action.is_mark or synapse.action.no_wait)
-            for state, synapse in zip(self._state, self.graph.synapses, strict=True)
+            for state, synapse in zip(self._state, self.decided.synapses, strict=False)
         )
 
     @property
@@ -173,10 +193,42 @@ class Transition:
         )
 
     @property
+    def stalls_at_ms(self) -> int | None:
+        """From when on only slow actions keep the transition from ending. None while it has other work."""
+        own = len(self.decided.synapses)
+        if self.aborted is None and (self._held or self._ready or self.pools.anything_waits) and own:
+            return None
+        if self.aborted is None and any(i < own for i in self._deadlines):
+            return None
+        return max((self._begun_ms(i) + SLOW_MS for i in self._deadlines), default=None)
+
+    def leftover(self) -> Leftover:
+        """Return the actions in flight, and those that would still follow."""
+        synapses = self.graph.synapses
+        missing = list(self._missing)
+        may_fire = {
+            i for i, each in enumerate(synapses) if self._state[i] is State.WAITING and not self._forbidden(each)
+        }
+        unfinished = [*self._deadlines, *(i for i in sorted(may_fire) if not missing[i])]
+        for index in unfinished:  # The list grows meanwhile.
+            for dependent in self._dependents.get(synapses[index].action.id, ()):
+                missing[dependent] -= 1
+                if not missing[dependent] and dependent in may_fire:
+                    unfinished.append(dependent)
+        inputs = {self._index[trigger] for i in unfinished for trigger in synapses[i].inputs}
+        confirmed = [replace(synapses[i], inputs=()) for i in sorted(inputs.difference(unfinished))]
+        return Leftover.of(
+            [synapses[i] for i in unfinished],
+            confirmed,
+            {synapses[i].action.id: self._begun_ms(i) for i in self._deadlines},
+        )
+
+    @property
     def outcome(self) -> Outcome:
         if self.aborted is not None or self.given_up:
             return Outcome.ABORTED
-        return Outcome.INCOMPLETE if self._counts[State.WAITING] else Outcome.COMPLETE
+        stuck = self._counts[State.WAITING] and State.WAITING in self._state[: len(self.decided.synapses)]
+        return Outcome.INCOMPLETE if stuck else Outcome.COMPLETE
 
     @property
     def counts(self) -> Mapping[State, int]:
@@ -222,8 +274,7 @@ class Transition:
             self._wake(woken)
             if not entered:
                 continue
-            self._move(i, State.FLYING)
-            self._deadlines[i] = now_ms + self._patience_ms(action)
+            self._fly(i, now_ms)
             fired.append(Run(action, self.key_of(action)))
             if action.no_wait:
                 self._land(i, State.CONFIRMED)
@@ -284,6 +335,13 @@ class Transition:
         synapse = self.graph.synapses[index]
         heapq.heappush(self._ready, (-URGENCIES * synapse.priority - self._urgency(synapse.action), index))
 
+    def _fly(self, index: int, begun_ms: int) -> None:
+        self._move(index, State.FLYING)
+        self._deadlines[index] = begun_ms + self._patience_ms(self.graph.synapses[index].action)
+
+    def _begun_ms(self, index: int) -> int:
+        return self._deadlines[index] - self._patience_ms(self.graph.synapses[index].action)
+
     def _urgency(self, action: Action) -> int:
         """Return the rank of an action among those of equal priority. It is less than `URGENCIES`."""
         if action.task == "stonith":
@@ -339,6 +397,7 @@ class Transition:
     def _land(self, index: int, state: State) -> None:
         action = self.graph.synapses[index].action
         del self._deadlines[index]
+        self.leftover_ended |= index >= len(self.decided.synapses)
         self._wake(self.pools.leave(action))
         self._settle(index, state)
 

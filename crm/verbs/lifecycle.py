@@ -47,6 +47,7 @@ Setting one removes the other. Otherwise the resource would stay unmanaged after
 LIMIT_S: Final = 3600.0
 """Default time limit in seconds for a restart or a wait."""
 _LOOK_AGAIN_S: Final = 0.1
+_BUSY_S: Final = 2.0
 RESTART: Final = "-restart"
 """End of the id of the ban that restarts a resource. `ended_restarts` finds the ban by it."""
 BAN_S: Final = 20.0
@@ -289,7 +290,7 @@ def restart(
     deadline = time.monotonic() + limit_s
     ban = _Stop(target, owner.id, ban_for_restart(target, resource, node), whole=node is None)
     with ended_as_interrupted(), _held(ban.renew, ban.remove):
-        while not _idle_by(target, min(deadline, ban.renewal)) or _active(target, owner.id, node):
+        while not _has_stopped(target, owner.id, node, min(deadline, ban.renewal)):
             if time.monotonic() >= deadline:
                 raise VerbError(errors.TIMEOUT, "the cluster is still busy")
             if time.monotonic() >= ban.renewal:
@@ -298,6 +299,12 @@ def restart(
                 time.sleep(_LOOK_AGAIN_S)
     _settle(target, deadline)
     return _active(target, owner.id, node)
+
+
+def _has_stopped(target: Target, resource: str, node: str | None, deadline: float) -> bool:
+    """Wait a moment for a stop. The cluster may stay busy for much longer, with a slow operation of another service."""
+    _idle_by(target, min(deadline, time.monotonic() + _BUSY_S))
+    return not _active(target, resource, node)
 
 
 def _restarted(target: Target, resource: str) -> values.Owner:
