@@ -36,7 +36,7 @@ from crm.daemon.tasks import Tasks
 from crm.remote.link import effects, events, frames
 from crm.remote.link.connection import TRY_MS, Connection, State
 from crm.remote.link.events import Obstacle
-from crm.remote.link.silence import next_frame
+from crm.remote.link.silence import SILENT, next_frame
 from messaging.errors import InvariantBroken
 
 if TYPE_CHECKING:
@@ -307,7 +307,7 @@ class Remotes:
                 orders = rest.get("open")
                 self._handle(line, events.TakenOver(orders if isinstance(orders, list) else None))
             case None | {"do": "over" | "left"}:
-                self._handle(line, events.Closed(stream.problem))
+                self._handle(line, events.Closed(stream.problem, silent=stream.problem == SILENT))
             case {"do": "report"}:
                 try:
                     report = frames.read_report(frame)

@@ -9,9 +9,9 @@ releases the machine, unless the connection only restarts while resources run th
 wanted and nothing runs on the machine, a start that is still trying gives up.
 
 A broken connection is resumed if possible: the machine keeps its results, and orders that never reached it are sent
-again. If the machine does not answer at all, this ends soon. If the machine answers while its vigil-remote is starting,
-it gets the time-out of the connection's monitor. Then that monitor runs at once and fails, and the policy engine
-decides what follows.
+again. The machine gets the time-out of the connection's monitor for that, because it may only be paused, or its
+vigil-remote may be starting. Then that monitor runs at once and fails, and the policy engine decides what follows. The
+attempts end sooner if a stop waits, or if the machine has closed the stream and vanished, like a killed container.
 
 An order that a restart of vigil-remote has interrupted is not sent again, because it may have had its effect. A second
 live migration, for example, would fail. The machine probes the resource, and the DC decides again.
@@ -66,13 +66,12 @@ PAUSE_MS: Final = 300
 MARGIN_MS: Final = 500
 """How long before its time-out an operation ends, so that its result has the reason of the failure."""
 SILENT_MS: Final = TRY_MS
-"""Time without any answer to attempts to connect, after which a machine counts as lost.
+"""Time without any answer to attempts to connect, after which a machine counts as lost unless it may be paused.
 
-One attempt to a machine without power takes that long. The machine was silent for `frames.SILENCE_S` before.
+One attempt to a machine without power takes that long.
 """
 PATIENCE_MS: Final = 20_000
-"""How long a broken connection is tried again while the machine answers. After the first monitor of the connection, the
-monitor's time-out is used instead."""
+"""How long a broken connection is tried again. After its first monitor, that monitor's time-out is used instead."""
 ACTIVATING: Final = frozenset(("start", "promote", "migrate_to", "migrate_from"))
 
 _OK: Final = Finish(OperationResult(OcfCode.OK))
@@ -117,6 +116,7 @@ class Connection:
         """When the attempts end."""
         self._heard_ms = 0
         """When the machine has last answered an attempt."""
+        self._may_be_paused = False
         self._stop_waits = False
 
     def handle(self, event: Event, now_ms: int) -> list[Effect]:
@@ -165,10 +165,11 @@ class Connection:
 
     def _resume(self, event: Joined | Closed, now_ms: int) -> list[Effect]:
         self.state, self._heard_ms, self._until_ms = State.RESUMING, now_ms, now_ms + self._patience_ms
+        self._may_be_paused = isinstance(event, Closed) and event.silent
         return [Connect(resume=True)]
 
     def _retry_resume(self, event: AttemptFailed, now_ms: int) -> list[Effect]:
-        if event.obstacle is Obstacle.NOT_SERVING:
+        if event.obstacle is Obstacle.NOT_SERVING or (self._may_be_paused and not self._stop_waits):
             self._heard_ms = now_ms
         if event.obstacle is not Obstacle.REFUSED and now_ms < min(self._until_ms, self._heard_ms + SILENT_MS):
             return [Connect(resume=True, after_ms=PAUSE_MS)]

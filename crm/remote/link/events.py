@@ -103,9 +103,10 @@ class TakenOver:
 
 @dataclass(frozen=True, slots=True)
 class Closed:
-    """No more messages will arrive: the machine has sent its last one, or is silent."""
+    """No more messages will arrive: the machine has sent its last one, or is `silent`."""
 
     problem: str
+    silent: bool = False
 
 
 Event = (

@@ -39,7 +39,7 @@ Frame = dict[str, Any]
 PING_S: Final = 2.0
 """Time between two pings. Two of them fit into `SILENCE_S`, so a late answer does not end the connection."""
 SILENCE_S: Final = 5.0
-"""Time without a message after which either end treats the other as lost."""
+"""Time without a message after which either end gives the stream up."""
 ANSWER_S: Final = 60.0
 """Time for the cluster's answer to a `call` without a time-out of its own."""
 ANSWER_MARGIN_S: Final = 5.0

@@ -1,7 +1,7 @@
 """Detects that the other end of a connection is silent.
 
-Theory of operation. Either end sends something every `PING_S`. If an end hears nothing for `SILENCE_S`, the other end
-counts as lost, and a lost remote node is fenced. Every byte counts, because a large object can take longer than that.
+Theory of operation. Either end sends something every `PING_S`. If an end hears nothing for `SILENCE_S`, it closes the
+stream, and the member tries to connect again. Every byte counts, because a large object can take longer than that.
 The end that receives it gives signs of life meanwhile (`channel.Stream`), because it gets no pings.
 
 On a busy machine, this process itself may be suspended for that long, and it reads waiting messages only afterwards. So
@@ -20,6 +20,8 @@ from crm.remote.link.frames import SILENCE_S
 if TYPE_CHECKING:
     from crm.remote.link.channel import Stream
 
+SILENT: Final = f"silent for {SILENCE_S:g} s"
+"""The problem of a stream whose other end has not closed it."""
 STEPS_S: Final = (SILENCE_S / 2, *(SILENCE_S / 10,) * 5, 0.0)
 """The steps in which silence is counted. The last one only takes what has arrived during a pause before it."""
 
@@ -36,5 +38,5 @@ async def next_frame(stream: Stream) -> dict[str, Any] | None:
             except TimeoutError:
                 if stream.arrivals != arrivals:
                     break
-    stream.problem = f"silent for {SILENCE_S:g} s"
+    stream.problem = SILENT
     return None

@@ -136,6 +136,19 @@ def test_a_machine_that_answers_gets_the_timeout_of_the_monitor(obstacle: Obstac
     assert effects.Lost("no") in connection.handle(failed(obstacle), lost_at_ms)
 
 
+@pytest.mark.parametrize(
+    ("silent", "stop_waits", "lost_at_ms"), [(True, False, 59_500), (True, True, SILENT_MS), (False, False, SILENT_MS)]
+)
+def test_a_machine_that_may_be_paused_gets_the_timeout_of_the_monitor(
+    silent: bool, stop_waits: bool, lost_at_ms: int
+) -> None:
+    connection = connection_in(State.CONNECTED)
+    for event in (events.Monitor(60_000), events.Closed("no", silent), *[events.StopOrdered()] * stop_waits):
+        connection.handle(event, 0)
+    assert effects.Lost("no") not in connection.handle(failed(Obstacle.SILENT), lost_at_ms - 1)
+    assert effects.Lost("no") in connection.handle(failed(Obstacle.SILENT), lost_at_ms)
+
+
 @pytest.mark.parametrize("state", [State.RESUMING, State.LOST])
 @pytest.mark.parametrize("fencing", [True, False])
 def test_a_lost_machine_counts_as_empty_only_without_fencing(state: State, fencing: bool) -> None:
