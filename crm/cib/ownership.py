@@ -7,6 +7,7 @@ present, which no such copy can know:
   gives nor takes them.
 - Records: what the daemons and the agents write, such as the name of the present primary. A copy neither changes nor
   removes them. A file may bring a record that the cluster lacks, because that is how a cluster is moved.
+- Sizes: the utilization that the agent of a virtual machine measures. It stays unless the copy names it.
 
 `take` removes these parts from a document, and `put_back` returns them to their places. In between, the rest can be
 replaced in any way. A part ends with its node or resource.
@@ -21,7 +22,9 @@ from dataclasses import dataclass
 from enum import Enum, auto
 from typing import TYPE_CHECKING, Final
 
-from crm.cib import certificates, updates, windows, xml
+from crm.cib import certificates, nvpairs, updates, windows, xml
+from crm.cib.lenient import truthy
+from crm.cib.settings import UTILIZATION, Reader
 
 if TYPE_CHECKING:
     from lxml.etree import _Element
@@ -46,6 +49,7 @@ _OF_AGENTS: Final = re.compile(
 """Cluster properties and permanent node attributes that agents write. The CIB does not record the author of a value."""
 _OWNERS: Final = ("node", "primitive", "group", "clone", "master", "bundle")
 _SETS: Final = ("cluster_property_set", "instance_attributes", "meta_attributes")
+_SIZES: Final = ("cpu", "host_memory", "hv_memory")
 
 _Owner = tuple[bool, str]
 """Whether it is a node, and its name. The cluster itself has no name."""
@@ -56,6 +60,7 @@ class Kind(Enum):
     WINDOW = auto()
     RECORD = auto()
     UPDATE = auto()
+    SIZE = auto()
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +95,8 @@ def strip(given: _Element, taken: Sequence[Part], kinds: Collection[Kind] = tupl
     """
     left = True
     for kind, part in list(_parts(given)):
+        if kind is Kind.SIZE:
+            continue
         if kind in kinds and (kind is not Kind.RECORD or any(_name(part) == _name(each) for each in taken)):
             _remove(part)
             left = part.holder is not given or (part.pair is not None and len(given) > 0)
@@ -120,6 +127,8 @@ def put_back(root: _Element, taken: Sequence[Part]) -> None:
             continue
         if part.pair is not None and updates.is_standby(part.pair):
             updates.hold_again(root, owner)
+            continue
+        if tag == UTILIZATION and not _lacks_size(owner, str(_name(part)[1])):
             continue
         holder = next((each for each in owner.iterchildren(tag) if each.get("id") == part.holder.get("id")), None)
         if holder is None:
@@ -153,6 +162,24 @@ def _parts(top: _Element) -> Iterator[tuple[Kind, Part]]:
             for number, pair in enumerate(holder):
                 if pair.tag == "nvpair" and (kind := _kind(holder, pair)):
                     yield kind, Part(owner, holder, position, pair, number)
+    for holder in top.iter(UTILIZATION):
+        above = holder.getparent()
+        for number, pair in enumerate(holder) if holder.find("rule") is None else ():
+            if above is not None and _is_measured(above, pair.get("name", "")):
+                yield Kind.SIZE, Part(_owner(above), holder, above.index(holder), pair, number)
+
+
+def _is_measured(resource: _Element, name: str) -> bool:
+    """Return whether a resource's own agent writes this utilization, as `VirtualDomain` does by default."""
+    if resource.tag != "primitive" or name not in _SIZES:
+        return False
+    reader = Reader(resource)
+    is_machine = reader.definition(resource).get("type") == "VirtualDomain"
+    return is_machine and truthy(reader.parameter(resource, f"autoset_utilization_{name}").given or "true")
+
+
+def _lacks_size(resource: _Element, name: str) -> bool:
+    return _is_measured(resource, name) and not nvpairs.pairs(resource, UTILIZATION, name)
 
 
 def _kind(holder: _Element, pair: _Element) -> Kind | None:

@@ -118,3 +118,22 @@ def test_records_that_a_file_cannot_change_are_named() -> None:
     text = "node n1 attributes master-db=6 master-site=west db-data-status=DISCONNECT\nproperty dc-version=0"
     assert ownership.overruled((each.element for each in parse(text)), now) == ["master-db"]
     assert "west" in xml.to_text(loaded(now, text, Mode.UPDATE))
+
+
+@pytest.mark.parametrize("mode", [Mode.REPLACE, Mode.UPDATE])
+@pytest.mark.parametrize(
+    ("written", "sizes"),
+    [
+        ("", {"cpu": "2", "hv_memory": "4096"}),
+        ("utilization cpu=8 gpu=1", {"cpu": "8", "gpu": "1", "hv_memory": "4096"}),
+        ("params autoset_utilization_cpu=false", {"hv_memory": "4096"}),
+    ],
+)
+def test_the_size_that_an_agent_has_measured_stays_unless_a_file_names_it(
+    mode: Mode, written: str, sizes: dict[str, str]
+) -> None:
+    machine = "primitive vm ocf:heartbeat:VirtualDomain"
+    measured = loaded(xml.empty(), f"{machine} utilization cpu=2 hv_memory=4096 disks=3")
+    once = loaded(measured, f"{machine} {written}", mode)
+    assert {pair.get("name"): pair.get("value") for pair in once.iterfind(".//utilization/nvpair")} == sizes
+    assert xml.to_text(loaded(once, f"{machine} {written}", mode)) == xml.to_text(once)
