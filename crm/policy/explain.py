@@ -380,8 +380,8 @@ class Explanation:
                 said += self._planned.sentences(leaf)
 
     def changes(self, rsc: Resource) -> bool:
-        """Return whether the transition does anything to a resource."""
-        return any(self._planned.of(leaf) for leaf in rsc.leaves())
+        """Return whether the transition does anything to a resource, or puts its restart off."""
+        return any(self._planned.of(leaf) or leaf in self._planned.awaits_rollout for leaf in rsc.leaves())
 
     def starts_elsewhere(self, rsc: Resource) -> tuple[str, ...]:
         """Return the nodes on which a part of a resource will run, but does not run now."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 import sys
 
 from crm.tools import exits
-from crm.tools.cluster import connect, local_node, milliseconds
+from crm.tools.cluster import attribute_node, connect, milliseconds
 from crm.tools.command import Failure, Given, only_command, run, usage
 from crm.verbs import attributes
 from crm.verbs.xmltext import element
@@ -69,7 +69,7 @@ def work(given: Given) -> int:
     value = given.text(command) if command in ("update", "update-both") else None
     cluster.call(
         "attribute.update",
-        node=given.get("node") or local_node(cluster),
+        node=given.get("node") or attribute_node(cluster),
         name=name or None,
         pattern=pattern,
         value=value,
@@ -82,7 +82,7 @@ def work(given: Given) -> int:
 
 
 def _utilization(cluster: Cluster, command: str, name: str, given: Given) -> int:
-    node = given.get("node") or local_node(cluster)
+    node = given.get("node") or attribute_node(cluster)
     place = attributes.utilization(node, name)
     if command == "query":
         value = attributes.get(cluster, place)
@@ -95,7 +95,7 @@ def _utilization(cluster: Cluster, command: str, name: str, given: Given) -> int
 
 
 def _query(cluster: Cluster, name: str, given: Given) -> int:
-    node = None if given.has("all") else given.get("node") or local_node(cluster)
+    node = None if given.has("all") else given.get("node") or attribute_node(cluster)
     answer = cluster.call("attribute.query", node=node, name=name, lifetime="reboot", held=True)
     found = {host: values[name] for host, values in answer["values"].items() if name in values}
     return _show(found, name, given)

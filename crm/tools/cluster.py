@@ -6,6 +6,7 @@ import sys
 
 from crm.tools import exits
 from crm.tools.command import Failure, usage
+from crm.verbs.target import attribute_node as attribute_node
 from crm.verbs.target import cib_file as cib_file
 from crm.verbs.target import local_node as local_node
 from crm.verbs.target import open_target as connect
@@ -15,7 +16,17 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from crm.verbs.target import Target as Cluster
 
-__all__ = ("Cluster", "cib_file", "connect", "local_node", "milliseconds", "query", "schema_named", "standard_input")
+__all__ = (
+    "Cluster",
+    "attribute_node",
+    "cib_file",
+    "connect",
+    "local_node",
+    "milliseconds",
+    "query",
+    "schema_named",
+    "standard_input",
+)
 
 
 def standard_input() -> bytes:

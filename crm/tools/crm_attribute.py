@@ -13,7 +13,7 @@ import os
 import sys
 
 from crm.tools import asking, exits
-from crm.tools.cluster import connect, local_node
+from crm.tools.cluster import attribute_node, connect
 from crm.tools.command import Failure, Given, only_command, run, usage
 from crm.verbs import attributes
 from crm.verbs.attributes import Place
@@ -86,7 +86,7 @@ def place_of(given: Given, cluster: Cluster) -> Place:
     if section is None:
         section = "nodes" if node or given.has("utilization") else "crm_config"
     if section in ("nodes", "status") and not node:
-        node = local_node(cluster)
+        node = attribute_node(cluster)
     place = Place(section, name, node if section in ("nodes", "status") else "")
     if given.has("utilization"):
         place.scope, place.set_tag = "nodes", "utilization"

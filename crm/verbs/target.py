@@ -38,6 +38,8 @@ if TYPE_CHECKING:
 
 
 ENV_FILE: Final = "CIB_file"
+_ATTRIBUTE_TARGET: Final = "OCF_RESKEY_CRM_meta_container_attribute_target"
+_PHYSICAL_HOST: Final = "OCF_RESKEY_CRM_meta_physical_host"
 ON_NODE: Final = "OCF_RESKEY_CRM_meta_on_node"
 """Environment variable in which an agent gets the name of its node."""
 WAIT_S: Final = 60.0
@@ -112,6 +114,13 @@ def local_node(target: Target) -> str:
     """Return the name of this node in the cluster. Agents get it from their environment."""
     known = os.environ.get(ON_NODE)
     return known if known else str(target.call("membership")["node"])
+
+
+def attribute_node(target: Target) -> str:
+    """Return the node whose attributes a tool means by default. A resource in a bundle may keep them on its host."""
+    on_host = os.environ.get(_ATTRIBUTE_TARGET, "").lower() == "host"
+    host = os.environ.get(_PHYSICAL_HOST)
+    return host if on_host and host else local_node(target)
 
 
 def query(target: Target, **where: str) -> str | None:

@@ -24,7 +24,7 @@ from crm.editing.review import power_cuts, unwatched
 from crm.editing.review.following import following
 from crm.policy.agent_values import doubts
 from crm.policy.forecast import LOST_QUORUM, agent_decides, fencing_decides, left_to_agents, until_idle
-from crm.policy.model import Clone, Primitive, Role
+from crm.policy.model import Bundle, Clone, Primitive, Role
 from crm.policy.numbering import Numbering
 from crm.policy.reasons.held_up import HeldUp, held_up
 from crm.policy.render.summary import Change
@@ -257,8 +257,14 @@ def _roles_after(last: Transition) -> dict[str, Role]:
     found: dict[str, Role] = {}
     for rsc in last.state.all_resources:
         if isinstance(rsc, Primitive) and last.plan.node[rsc.index] is not None:
-            found[rsc.config_id] = max(found.get(rsc.config_id, Role.STARTED), last.plan.next_role[rsc.index])
+            name = _service_of(rsc)
+            found[name] = max(found.get(name, Role.STARTED), last.plan.next_role[rsc.index])
     return found
+
+
+def _service_of(rsc: Primitive) -> str:
+    """Return the id in the configuration. The containers, addresses and connections of a bundle count as the bundle."""
+    return rsc.parent.id if isinstance(rsc.parent, Bundle) else rsc.config_id
 
 
 def _disturbed(change: Change, roles: Mapping[str, Role], *, back: bool) -> Disturbed:
@@ -268,14 +274,14 @@ def _disturbed(change: Change, roles: Mapping[str, Role], *, back: bool) -> Dist
     parent, cloned = rsc.parent, False
     while parent is not None:
         within |= {parent.id, parent.id.partition(":")[0]}
-        cloned = cloned or isinstance(parent, Clone)
+        cloned = cloned or isinstance(parent, Clone | Bundle)
         parent = parent.parent
     leaves = {node.name for node in rsc.active_nodes} if cloned or change.change in _LEAVING else set()
     target = rsc.meta.get("target-role", "").lower()
     meant = rsc.removed or target == "stopped"
-    role = roles.get(rsc.config_id)
+    role = roles.get(_service_of(rsc))
     deposed = role is not None and role is not Role.PROMOTED and rsc.role is Role.PROMOTED
     meant = meant or (deposed and target in ("unpromoted", "slave"))
     ends = deposed or (change.change == "Stop" and (role is None or not (cloned or back)))
-    name = f"{rsc.config_id} as primary" if deposed else rsc.config_id
+    name = f"{rsc.config_id} as primary" if deposed else _service_of(rsc)
     return Disturbed(rsc.id, frozenset(within), frozenset(() if ends else leaves), ends, name, meant)

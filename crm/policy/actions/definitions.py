@@ -11,6 +11,7 @@ from crm.policy.actions import recurring, unfencing
 from crm.policy.actions.model import CANCEL, ORD, RESCHEDULE
 from crm.policy.actions.plan import Plan
 from crm.policy.actions.requested import clear_failcount
+from crm.policy.actions.rollout import waiting_containers
 from crm.policy.digests import Change, DigestStore
 from crm.policy.model import Assignment, CheckDefinition, Clone, HistoryEntry, LrmResource, Node, Primitive, Resource
 
@@ -35,6 +36,7 @@ class DefinitionCheck:
         ]
 
     def run(self) -> None:
+        self.plan.awaits_rollout = waiting_containers(self.plan.state, self._assignment, self._is_outdated)
         by_name: dict[str, list[Primitive]] = {}
         for rsc in self.plan.state.all_resources:
             if isinstance(rsc, Primitive):
@@ -71,13 +73,24 @@ class DefinitionCheck:
 
     def _check_leaving(self, rsc: Primitive, lrm: LrmResource) -> None:
         """Check a resource that has to leave its node anyway. A live migration would not apply a new definition."""
-        entries = lrm.entries[max(lrm.start_index, 0) :]
-        begun = (entry for entry in entries if not entry.interval_ms and entry.operation in _CHECKED)
-        changes = [(self.digests.compare(rsc, lrm.node, entry), entry) for entry in begun]
+        changes = self._changes_since_start(rsc, lrm)
         if _is_replaced(rsc, lrm) or any(_restarts(change, entry) for change, entry in changes):
             self.plan.redefined.add(rsc)
         elif any(change not in (Change.NONE, Change.PRIVATE) for change, _ in changes):
             self._reload(rsc, lrm.node)
+
+    def _changes_since_start(
+        self, rsc: Primitive, lrm: LrmResource, host: Node | None = None
+    ) -> list[tuple[Change, HistoryEntry]]:
+        entries = lrm.entries[max(lrm.start_index, 0) :]
+        begun = (entry for entry in entries if not entry.interval_ms and entry.operation in _CHECKED)
+        return [(self.digests.compare(rsc, lrm.node, entry, host), entry) for entry in begun]
+
+    def _is_outdated(self, rsc: Primitive) -> bool:
+        """Return whether a resource runs with parameters that only a restart can change."""
+        host = None if rsc.launcher is None else self.plan.current_node(rsc.launcher)
+        histories = (rsc.history[node] for node in rsc.active_nodes if node in rsc.history)
+        return any(_restarts(*each) for lrm in histories for each in self._changes_since_start(rsc, lrm, host))
 
     def run_deferred(self) -> None:
         """Check the connections whose address is known only after the assignment (`#uname`)."""
@@ -127,6 +140,8 @@ class DefinitionCheck:
         return self._assignment.managed[removed.index] and self._assignment.node[removed.index] is node
 
     def _check_active(self, rsc: Primitive, node: Node, entry: HistoryEntry) -> None:
+        if rsc in self.plan.awaits_rollout:
+            return
         if self._check_entry(rsc, node, entry) and rsc.fail_counts.get(node):
             clear_failcount(self.plan, rsc, node, "action definition changed")
 

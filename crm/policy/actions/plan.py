@@ -73,6 +73,7 @@ class Plan(ActionStore):
         }
         self.start_pending: set[Resource] = {r for r in everything if isinstance(r, Primitive) and r.start_pending}
         self.unfinished: dict[Resource, tuple[str, Node]] = {}  # see `actions.unfinished`
+        self.awaits_rollout: dict[Primitive, Primitive] = {}  # outdated containers, with the one that goes first
         self.redefined: set[Resource] = set()  # resources that must restart because their definition has changed
         self.deletes: dict[Action, str] = {}  # for each `delete`, the name of the history that it removes
         self.reloads_first: set[Resource] = set()  # resources that reload before they migrate live

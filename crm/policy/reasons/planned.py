@@ -84,6 +84,7 @@ class PlannedActions:
         self.state = transition.state
         self._constraints = constraints
         self._not_live, self._redefined = transition.plan.not_live, transition.plan.redefined
+        self.awaits_rollout = transition.plan.awaits_rollout
         self._online = {node.name: transition.plan.online[node.index] for node in self.state.nodes}
         self._fenced = {  # nodes that will be fenced, and why
             action.node.name: action.reason
@@ -156,6 +157,8 @@ class PlannedActions:
             found.append(f"{leaf.id} {verb} on {action.node}{how}{self._because(leaf, action)}.")
         found += self._other(leaf, "demote", hidden=stop is not None)
         found += self._other(leaf, "promote", hidden=False)
+        if stop is None and (first := self.awaits_rollout.get(leaf)) is not None:
+            found.append(f"{leaf.id} keeps its former definition until {first.id} runs without a failure.")
         reload = self._first(leaf, "reload-agent")
         if reload is not None:
             found.append(f"{leaf.id} reloads its parameters on {reload.node}: they have changed since it was started.")
