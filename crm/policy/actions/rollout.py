@@ -22,6 +22,8 @@ def waiting_containers(
 ) -> dict[Primitive, Primitive]:
     """Return the containers that keep their old definition for now, each with the container that it waits for."""
     waiting: dict[Primitive, Primitive] = {}
+    if not state.quorate and state.options.no_quorum_policy == "stop":
+        return waiting
     for bundle in (each for each in state.resources if isinstance(each, Bundle)):
         replicas = [each for each in bundle.replicas if all(part.managed for part in _parts(each))]
         outdated = [each for each in replicas if is_outdated(each.container)]
@@ -32,7 +34,8 @@ def waiting_containers(
         broken = [each for each in bundle.replicas if each not in outdated and not failed.isdisjoint(_parts(each))]
         changing = [each for each in replicas if any(_changes(part, assignment) for part in _parts(each))]
         first = (broken or changing or sorted(outdated, key=_is_promoted))[0]
-        later = (each for each in outdated if each is not first and not _changes(each.container, assignment))
+        serving = (each for each in outdated if all(part.active_nodes for part in _parts(each)))
+        later = (each for each in serving if each is not first and not _changes(each.container, assignment))
         waiting.update((each.container, first.container) for each in later)
         if not broken and 2 * len(replicas) > MAX_ROUNDS:
             state.config.changes.append(state.now + RECHECK_S)
