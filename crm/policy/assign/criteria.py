@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from crm.policy.assign.crash_loops import prefer_calm_nodes
 from crm.policy.constraints.model import Location
 from crm.policy.model import (
     INFINITY,
@@ -40,6 +41,7 @@ def apply_criteria(run: Run) -> None:
         _apply_location(run, record)
     for leaf in leaves:
         _stick(run, leaf)
+        prefer_calm_nodes(run, leaf)
     _ban_past_threshold(run, leaves)
     for top in run.state.resources:
         if run.result.exclusive[top.index] or any(run.result.exclusive[rsc.index] for rsc in _below(top)):
