@@ -34,7 +34,7 @@ EXTENDED: tuple[str, ...] = (
     *_labs("database_wizards replicated_databases paf"),
     *_labs("hosting"),
     *_labs("ansible installed pacemakers_place beside_keepalived"),
-    *_labs("fencing_setup_ways"),
+    *_labs("fencing_setup_ways console_fencing"),
     *(
         f"integration/test_earlier_version.py::test_nodes_are_upgraded_one_by_one_and_the_service_goes_on[{old}"
         for old in ("9a968e5", "ef6e803d")

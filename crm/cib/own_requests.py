@@ -41,8 +41,8 @@ TOO_FEW: Final = ReportItem(
     Severity.WARNING,
     "no-quorum",
     "configuration",
-    "the cluster has quorum, but too few nodes have a running crm and a disk that keeps up. If the other nodes change "
-    "the configuration, too, their changes count, and this one goes to a file that crm status names",
+    "the change is in force, but too few nodes have stored it yet; the others are starting, stopping or have a slow "
+    "disk. It is lost only if they change the configuration meanwhile; crm status then names a file with it",
 )
 """The same warning in a quorate view whose changes rank like those of a minority."""
 QUORUM_LOST: Final = "this node has lost its quorum meanwhile, so the others may lack it: check it when they are back"

@@ -89,6 +89,6 @@ def offer_of(text: str) -> Offer:
     words = text.split()
     if words[:2] == ["crm", "why"] and len(words) == 3:
         return Offer(text, address=f"/resource/{quote(words[2], safe='')}")
-    if text.startswith(("crm configure primitive NAME stonith:", "crm script show ipmi")):
-        return Offer(text, address="/configuration/fencing", label="Set up fencing")
+    if text.startswith("crm fencing setup"):
+        return Offer(text, address="/configuration/fencing/setup", label="Set up fencing")
     return Offer(text, understood(text))

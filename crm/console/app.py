@@ -109,6 +109,7 @@ def application(console: Console) -> web.Application:
             web.get("/", for_users(console, pages.show)),
             web.get("/resource/{name}", for_users(console, pages.show)),
             web.get("/node/{name}", for_users(console, pages.show)),
+            web.get("/node/{name}/{machine:old|new}", for_users(console, pages.show)),
             web.get("/ticket/{name}", for_users(console, pages.show)),
             web.get("/progress/{id}", for_users(console, pages.show)),
             web.get("/do", for_users(console, pages.show)),
@@ -265,6 +266,10 @@ class Pages:
                 from crm.console.pages.node import NodePage
 
                 return NodePage(html, unquote(name)), unquote(name)
+            case ["node", name, "old" | "new" as machine]:
+                from crm.console.pages.replacement import ReplacementPage
+
+                return ReplacementPage(html, unquote(name), machine), f"Replace {unquote(name)}"
             case ["ticket", name]:
                 from crm.console.pages.ticket import TicketPage
 

@@ -74,7 +74,7 @@ class Cover:
 def sealed(draft: Draft, cover: Cover, session: str) -> str:
     """Return a draft and its secrets in encrypted form. Only this console can read it, and only in this session."""
     plain = json.dumps({"draft": asdict(draft), "marks": cover.values})
-    return f"{_encrypted(_PROCESS_KEY, session)}.{_encrypted(_key(session), plain)}"
+    return f"{_encrypted(_PROCESS_KEY, session)}.{sealed_text(plain, session)}"
 
 
 def sealed_in(text: str) -> str:
@@ -87,13 +87,23 @@ def opened(text: str, session: str) -> tuple[Draft, Mapping[str, str]]:
 
     Raise ApiError if the form is damaged or from another login.
     """
-    plain = _decrypted(_key(session), text.rpartition(".")[2])
-    if not plain:
-        raise ApiError(errors.BAD_REQUEST, "this form is from an earlier login: begin the change again")
-    found = json.loads(plain)
+    found = json.loads(opened_text(text.rpartition(".")[2], session))
     draft = found["draft"]
     draft |= {"parameters": tuple(map(tuple, draft["parameters"])), "secret": tuple(draft["secret"])}
     return Draft(**draft | {"entries": draft.get("entries") and Entries(**draft["entries"])}), found["marks"]
+
+
+def sealed_text(plain: str, session: str) -> str:
+    """Return a text in a form that only this session can read."""
+    return _encrypted(_key(session), plain)
+
+
+def opened_text(text: str, session: str) -> str:
+    """Undo `sealed_text`. Raise ApiError if the text is damaged or from another login."""
+    plain = _decrypted(_key(session), text)
+    if not plain:
+        raise ApiError(errors.BAD_REQUEST, "this form is from an earlier login: begin the change again")
+    return plain
 
 
 def _encrypted(key: bytes, text: str) -> str:

@@ -8,7 +8,7 @@ import logging
 import re
 import secrets
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
@@ -57,6 +57,8 @@ class Job:
     report: Report | None = None
     form: str = ""
     """The random id of the plan's form that has begun it."""
+    lines: Sequence[str] = ()
+    """What a long action has reported so far."""
 
 
 @dataclass(slots=True)
@@ -92,6 +94,7 @@ class Jobs:
         about: str = "",
         reason: str = "",
         form: str = "",
+        lines: Sequence[str] = (),
     ) -> Job:
         """Run a verb, and return its job when it is accepted. Raise ApiError if it is refused at once.
 
@@ -103,7 +106,7 @@ class Jobs:
         if len(reason) > MAX_REASON or not reason.isprintable():
             raise ApiError(errors.BAD_REQUEST, f"reason: expected at most {MAX_REASON} printable characters")
         identity = f"{secrets.token_hex(8)}-{now_ms}-{about.encode().hex()}"
-        job = Job(identity, user, title, about, now_ms, reason=reason, form=form)
+        job = Job(identity, user, title, about, now_ms, reason=reason, form=form, lines=lines)
         self._known[job.id] = job
         while len(self._known) > MAX_JOBS:
             self._known.pop(next(iter(self._known)))

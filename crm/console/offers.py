@@ -19,6 +19,7 @@ from urllib.parse import quote
 from agents.paths import first_existing
 from agents.types import AgentId
 from crm.api.errors import ApiError
+from crm.fence_setup.ways import WAYS
 from crm.verbs import agents
 from crm.wizards import recipes
 
@@ -69,7 +70,12 @@ def offers(*, fencing: bool) -> dict[str, list[Offer]]:
         kinds |= {title: (standard, "") for standard, title in _CLASSES.items()}
     found = {title: dict(_of_class(*kind)) for title, kind in kinds.items()}
     common = [some.pop(name) for name in COMMON for some in found.values() if name in some]
-    return {"Wizards": wizards, "Common agents": common} | {title: list(some.values()) for title, some in found.items()}
+    ways = [
+        Offer(f"{name} set-up", "", way.title, f"/configuration/fencing/setup?way={name}") for name, way in WAYS.items()
+    ]
+    first = {"For all nodes, with a test": ways} if fencing else {}
+    first |= {"Wizards": wizards, "Common agents": common}
+    return first | {title: list(some.values()) for title, some in found.items()}
 
 
 def _of_class(standard: str, provider: str) -> Iterator[tuple[str, Offer]]:

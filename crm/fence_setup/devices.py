@@ -7,7 +7,7 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING, Any, Final
 
-from crm.fence_setup.plan import HEAD_START_S, Plan, Statement, Trial, device
+from crm.fence_setup.plan import HEAD_START_S, Plan, Statement, Trial, device, free_id
 from crm.fence_setup.survey import NOT_YET, Site
 from crm.fence_setup.ways import CONTROLLERS, PLUG, NotPossible, Request, Way
 from crm.verbs import secrets
@@ -16,6 +16,7 @@ from fencing.cluster.review import out_of_reach
 from fencing.core import STATUS_OFF
 from fencing.devices import Device
 from fencing.plug.agent import POWER_WAIT_S
+from fencing.plug.firmware import plain_mac
 
 if TYPE_CHECKING:
     from crm.verbs.target import Target
@@ -52,16 +53,16 @@ def plan(
         warnings += (f"the plug of {node} {doubt}" for doubt in about.get("doubts", ()))
         if about.get("watts") == 0:
             warnings.append(f"the plug of {node} measures 0 W, so {node} probably gets its power elsewhere")
-        if failed := _probe(target, way, node, parameters, "last-trial")["text"]:
-            advice = "" if retry else ". Correct the addresses or the cables. To test the same again, add --test"
-            (warnings if retry else problems).append(f"in the last test, {failed}{advice}")
+        for text in _suspicions(target, way, node, parameters, _own(present, way, node)):
+            advice = "" if retry else ". Correct the addresses or the cables. If they are right, add --test"
+            (warnings if retry else problems).append(text + advice)
     others = {node: own.parameters for node in site.machines if (own := _own(present, way, node))}
     if problems := [*problems, *_shared({**others, **wanted})]:
         raise NotPossible(NOT_YET, problems)
     statements = []
     for node, parameters in wanted.items():
         own = _own(present, way, node)
-        identity = own.id if own else _new_id(way, node, taken)
+        identity = own.id if own else free_id(taken, f"fence-{node}", f"fence-{node}-{way.name}")
         if own is None or _revealed(target, own) != parameters:
             text = f"{'Change' if own else 'Add'} the device {identity}: {request.places[node]} switches {node} off."
             statements.append(Statement(text, device(identity, way.agent, _keeping_secrets(target, own, parameters))))
@@ -73,6 +74,16 @@ def plan(
     trials = tuple(Trial(node, way.agent, parameters) for node, parameters in wanted.items())
     usual = way is PLUG and all("power_wait" not in each for each in wanted.values())
     return Plan((), trials, tuple(statements), tuple(warnings), POWER_WAIT_S if usual else None)
+
+
+def _suspicions(target: Target, way: Way, node: str, parameters: Parameters, own: Device | None) -> Iterator[str]:
+    """Yield the signs that a device switches another machine. Only a test can refute them."""
+    if failed := _probe(target, way, node, parameters, "last-trial")["text"]:
+        yield f"in the last test, {failed}"
+    before = own.parameters if own else {}
+    same_address = all(before.get(name) == parameters.get(name) for name in ("ip", "ipport"))
+    if same_address and before.get("mac") and plain_mac(before["mac"]) != parameters.get("mac"):
+        yield f"another plug than that of {node} answers at {parameters['ip']} now"
 
 
 def _of_request(site: Site, request: Request, present: FenceConfiguration) -> Iterator[str]:
@@ -93,13 +104,6 @@ def _own(present: FenceConfiguration, way: Way, node: str) -> Device | None:
     return next(
         (each for each in present.devices if each.agent.type == way.agent and each.hosts == {node.lower()}), None
     )
-
-
-def _new_id(way: Way, node: str, taken: Collection[str]) -> str:
-    for identity in (f"fence-{node}", f"fence-{node}-{way.name}"):
-        if identity not in taken:
-            return identity
-    raise NotPossible(NOT_YET, [f"{identity} exists, and is no active device for {node}; rename or delete it"])
 
 
 def _parameters(

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Final
 
 from crm.editing.grammar.words import quote
+from crm.fence_setup.ways import NotPossible
 
 if TYPE_CHECKING:
     from crm.verbs.target import Target
@@ -68,3 +69,11 @@ def device(identity: str, agent: str, parameters: Mapping[str, str]) -> str:
         f"primitive {identity} stonith:{agent} params {words} "
         "meta failure-timeout=120s op monitor interval=60s timeout=60s"
     )
+
+
+def free_id(taken: Collection[str], *candidates: str) -> str:
+    """Return the first id that nothing has. A statement with another one would replace somebody's resource."""
+    for identity in candidates:
+        if identity not in taken:
+            return identity
+    raise NotPossible(f"{' and '.join(candidates)} exist, and are something else or disabled; rename or delete one")

@@ -43,11 +43,13 @@ def plan(target: Target, request: Request, *, retry: bool = False) -> Plan:
     if problems := [*_of_request(site, request), *site.obstacles(way)]:
         raise NotPossible(NOT_YET, problems)
     present = read_configuration(cib, {}, int(time.time()))
+    taken = {each.get("id", "") for each in cib.iterfind("configuration//*[@id]")}
     if way.has_devices:
-        taken = {each.get("id", "") for each in cib.iterfind("configuration//*[@id]")}
         found = devices.plan(target, site, request, present, taken, retry=retry)
+    elif way is DISK:
+        found = watchdogs.by_pills(target, site, request, present, taken)
     else:
-        found = (watchdogs.by_pills if way is DISK else watchdogs.by_quorum)(target, site, request, present)
+        found = watchdogs.by_quorum(target, site, request, present)
     enable = () if present.enabled else (Statement("Enable fencing.", "property fencing-enabled=true"),)
     found = replace(
         found,

@@ -6,14 +6,14 @@ The timeouts are a matter of availability, not of safety. The others always wait
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final
 
 from crm.api.errors import ApiError
 from crm.config.tables import TIE_BREAKER, WATCHDOG
 from crm.config.watchdog import LEAST_TIMEOUT_MS
-from crm.fence_setup.plan import HEAD_START_S, Plan, Statement, Step, Trial, device
+from crm.fence_setup.plan import Plan, Statement, Step, Trial, device, free_id
 from crm.fence_setup.survey import EXCLUSIVE, NOT_YET, Site
 from crm.fence_setup.ways import DISK, NotPossible, Request
 from crm.verbs import catching_up, quorum
@@ -27,11 +27,12 @@ if TYPE_CHECKING:
 LEAST_TIMEOUT_S: Final = LEAST_TIMEOUT_MS // 1000
 MAX_TIMEOUT_S: Final = 45
 """With more, the test of a poison pill would exceed the daemon's limit for a device."""
-PILL_TIMEOUT_S: Final = 8
-"""The longest timeout with which deadtime and a pill take less than 20 s. Storage may be silent for about so long."""
+PILL_TIMEOUT_S: Final = 7
+"""The longest timeout with which deadtime, head start and pill take less than 20 s. Storage must answer within it."""
+PILL_HEAD_START_S: Final = 3
+"""A node reads its pill within a second."""
 VOTE_S: Final = 30.0
 """Time for a new tie-breaker to answer."""
-PILL: Final = "fence-disk"
 
 
 def by_quorum(target: Target, site: Site, request: Request, present: FenceConfiguration) -> Plan:
@@ -129,8 +130,8 @@ def _vote_trouble(target: Target) -> str:
     return "" if works else "the tie-breaker does not answer all nodes; see:  crm cluster quorum"
 
 
-def by_pills(target: Target, site: Site, request: Request, present: FenceConfiguration) -> Plan:
-    """Plan poison pills on a shared disk."""
+def by_pills(target: Target, site: Site, request: Request, present: FenceConfiguration, taken: Collection[str]) -> Plan:
+    """Plan poison pills on a shared disk. `taken`: the ids of the configuration."""
     path, machines = request.disk, site.machines
     if not path:
         raise NotPossible(NOT_YET, ["the disk is missing; expected --disk /dev/disk/by-id/..."])
@@ -151,11 +152,11 @@ def by_pills(target: Target, site: Site, request: Request, present: FenceConfigu
         if not each.pill_disks
     )
     own = next((each for each in present.devices if each.agent.type == DISK.agent), None)
-    wanted = {"pcmk_delay_base": f"{next(iter(machines))}:{HEAD_START_S}s"} if site.duel and own is None else {}
+    wanted = {"pcmk_delay_base": f"{next(iter(machines))}:{PILL_HEAD_START_S}s"} if site.duel and own is None else {}
     if timing.needed_s * 1000 > (present.timeout_ms or DEFAULT_TIMEOUT_MS):
         wanted |= dict.fromkeys(("pcmk_reboot_timeout", "pcmk_off_timeout"), f"{timing.needed_s}s")
     wanted |= {**(own.parameters if own else {}), "devices": path, "pcmk_host_list": " ".join(machines)}
-    identity = own.id if own else PILL
+    identity = own.id if own else free_id(taken, "fence-disk", "fence-pill")
     statement = Statement(f"{'Change' if own else 'Add'} the device {identity}.", device(identity, DISK.agent, wanted))
     return Plan(
         tuple(steps),

@@ -44,7 +44,7 @@ def warning(target: Target, plan: Plan) -> str:
     devices = {each.get("id") for each in read(target).iterfind("configuration//primitive[@class='stonith']")}
     running = sorted({name for node in nodes for name in fencing.affected(target, node)} - devices)
     texts = [f"The test restarts {', then '.join(nodes)} as a power cut does."]
-    texts += [f"That interrupts {', '.join(running)}."] if running else []
+    texts += [f"That interrupts {', '.join(running)}, at worst until the node is back."] if running else []
     if any("ip" in each.parameters for each in plan.trials):
         texts.append("If the devices are swapped, it hits another node, perhaps this one; then repeat the set-up.")
     return " ".join(texts)
@@ -52,19 +52,14 @@ def warning(target: Target, plan: Plan) -> str:
 
 def carry_out(target: Target, plan: Plan, tell: Tell, *, test: bool, accepted: Collection[Cost] = ()) -> None:
     """Do all that the plan says. Raise ApiError unless each node can be fenced in the end."""
-    trials = plan.trials if test else ()
     for step in plan.steps:
         step.run(target)
         tell(f"done: {step.text}")
-    for trial in trials:
+    for trial in plan.trials if test else ():
         _try(target, trial, GRAVE - ({each.kind for each in accepted} - NEVER), tell)
-        if trial is not trials[-1]:
-            _await_return(target, trial.node, tell, "Then repeat the set-up")
     if plan.statements:
         edit(target, lambda cib: _write(cib, plan))
         tell("Fencing is configured.")
-    if trials:
-        _await_return(target, trials[-1].node, tell, "Fencing itself works")
     _report(target, plan, tell)
     untested = [each.node for each in plan.trials if not test] + ([plan.untestable] if plan.untestable else [])
     if test and untested:
@@ -83,21 +78,32 @@ def _try(target: Target, trial: Trial, refused: frozenset[Kind], tell: Tell) -> 
     if cost := catching_up.wait(lambda: sentences(review(Fence(node), target).costs(refused)), CALM_S, tell):
         raise NotPossible(f"{node} was not tested, and the set-up has stopped", [cost])
     tell(f"Testing {node} ...")
+    before, failed = _incarnation(target, node), f"the test of {node} has failed, so the set-up has stopped"
     try:
         target.call("fencing.trial", node=node, agent=trial.agent, parameters=dict(trial.parameters))
     except ApiError as error:
-        raise NotPossible(f"the test of {node} has failed, so the set-up has stopped", [error.message]) from None
+        raise NotPossible(failed, [error.message]) from None
     tell(f"ok: {node} went down, and no other node.")
+    _await_return(target, node, tell)
+    if _incarnation(target, node) in (before, None):
+        raise NotPossible(
+            failed, [f"{node} was silent, but has not restarted. Does the device power its network switch?"]
+        )
+    tell(f"ok: {node} is back.")
 
 
-def _await_return(target: Target, node: str, tell: Tell, then: str) -> None:
+def _incarnation(target: Target, node: str) -> int | None:
+    members = (target.call("status")["view"] or {}).get("members", ())
+    return next((int(each["incarnation"]) for each in members if each["name"] == node), None)
+
+
+def _await_return(target: Target, node: str, tell: Tell) -> None:
     def absent() -> str:
         back = any(each["name"] == node and each["state"] == "online" for each in target.call("status")["nodes"])
         return "" if back else f"{node} starts again. If it stays off, set its BIOS to start when the power returns."
 
     if catching_up.wait(absent, fencing.RETURN_S, tell):
-        raise NotPossible(f"{node} has not come back, so start it. {then}")
-    tell(f"ok: {node} is back.")
+        raise NotPossible(f"{node} has not come back. Start it, and repeat the set-up")
 
 
 def _report(target: Target, plan: Plan, tell: Tell) -> None:

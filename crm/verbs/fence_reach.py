@@ -11,6 +11,7 @@ import time
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any, Final
 
+from agents.stonith import SELF_FENCING
 from crm.policy.model import ClusterState, Primitive
 from crm.policy.reasons.words import listed
 from fencing.cluster.configuration import read_configuration
@@ -192,7 +193,10 @@ def _whom(device: Device) -> str:
     hosts = sorted(device.hosts | device.plugs.keys())
     whom = f"{device.id} is for {', '.join(hosts)}" if hosts else device.id
     barred = f"location constraints keep it off {', '.join(sorted(device.barred))}" if device.barred else ""
-    return "; ".join(filter(None, (whom, barred)))
+    idle = "" if device.fences else "it switches nothing off by itself"
+    if device.agent.type == SELF_FENCING:
+        idle = "it only names nodes with a watchdog, and needs the property fencing-watchdog-timeout"
+    return "; ".join(filter(None, (whom, idle, barred)))
 
 
 def _has_means(configuration: FenceConfiguration) -> bool:

@@ -135,7 +135,7 @@ def missing_interface(nic: str) -> str:
 def _of_cluster(cib: _Element, servers: Mapping[str, Found]) -> Iterator[str]:
     state = state_in(cib)
     if not state.options.fencing_enabled or fence_reach.without_device(cib):
-        yield "the cluster has no fencing, so two primaries could accept writes; see:  crm script show ipmi"
+        yield "the cluster has no fencing, so two primaries could accept writes; see:  crm fencing setup"
     beyond = fence_reach.not_fenceable(cib, int(time.time()))
     for node in (each for each in state.nodes if each.name in servers):
         if node.name in beyond:

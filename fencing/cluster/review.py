@@ -249,7 +249,7 @@ def _cluster(configuration: FenceConfiguration, facts: Facts, nodes: Collection[
         yield Finding("error", "disabled", "", text)
         return
     if not configuration.devices and not configuration.watchdog:
-        text = "there is no fence device: when a node is lost, its resources stay away (docs/guide/fencing.md)"
+        text = "there is no fence device: when a node is lost, its resources stay away; see:  crm fencing setup"
         yield Finding("error", "no-devices", "", text)
     if facts.registered:
         text = (
@@ -264,9 +264,9 @@ def _cluster(configuration: FenceConfiguration, facts: Facts, nodes: Collection[
         and not _one_waits(configuration, facts, nodes)
     ):
         text = (
-            "when the two nodes cannot hear each other, both shoot at once: "
-            "set pcmk_delay_base on the device that fences the preferred node, or "
-            "priority-fencing-delay, or use a tie-breaker"
+            "when the two nodes cannot hear each other, both may switch the other off at once. A ping node does not "
+            "prevent that. Give one a head start: set pcmk_delay_base=5s on the device that fences it, or set "
+            "priority-fencing-delay"
         )
         yield Finding("warning", "duel", "", text)
     if len(configuration.members) == 2 and facts.duel and facts.returns and configuration.devices:

@@ -4,6 +4,8 @@ MiB.
 
 from __future__ import annotations
 
+import importlib
+import sys
 from collections.abc import Callable
 
 from messaging.config import MessagingConfig, TieBreakerType
@@ -28,7 +30,16 @@ def make(
 
             return QuorumDisk(config, me, lambda: surroundings(frozenset()), on_evicted)
         case TieBreakerType.ARBITER:
+            allow_tls()
             from messaging.tiebreak.arbiter import NetworkArbiter
 
             return NetworkArbiter(config, me, surroundings)
     return None
+
+
+def allow_tls() -> None:
+    """Let a daemon use TLS that has started without an arbiter, and so has hidden the module `ssl` from asyncio."""
+    if "ssl" in sys.modules and not sys.modules["ssl"]:
+        del sys.modules["ssl"]
+        # This part of asyncio looks for `ssl` only when it is loaded. None of its objects can exist yet.
+        importlib.reload(importlib.import_module("asyncio.sslproto"))

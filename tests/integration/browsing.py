@@ -71,7 +71,7 @@ class Site:
 
     def start_console(self, node: str, *options: str) -> None:
         prefix, environment = cluster.enter(self.lab.lab, node)
-        prefix.remove("--net")
+        prefix = [word for word in prefix if word != "--net"]
         user = pwd.getpwnam(SERVICE_USER)
         command = [
             *("setpriv", f"--reuid={user.pw_uid}", f"--regid={user.pw_gid}", "--clear-groups", "--no-new-privs"),

@@ -24,7 +24,10 @@ def test_plugs_are_checked_tested_and_configured_and_then_recover_a_service(
         assert "n2 went down, and no other node" in said and "crm fencing test n1" in said
         assert "If n2 fails, its services start elsewhere after about 4 s" in said
         assert devices(made) == ["fence-n1", "fence-n2"]
+        assert "fail" not in made.crm("n1", "status").stdout.lower()
         assert setup(made, *right).startswith("unchanged")
+        plugs["n1"].mac = "0200000000FF"
+        assert "another plug than that of n1" in refusal(made, *right, "--no-test")
 
         made.configure(SERVICE)
         made.wait(lambda: made.places("shop") == ["n2"], "shop has not started")

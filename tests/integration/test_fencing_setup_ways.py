@@ -49,7 +49,19 @@ def test_swapped_plugs_and_a_plug_of_something_else_are_never_configured(make_la
         assert "the device for n2 switched off n1" in refusal(made, *swapped, "--no-test")
         plugs["n2"].wired = lambda _: None
         assert "but n2 ran on" in refusal(made, "plug", f"n1={at['n1']}", f"n2={at['n2']}", "--test")
+        plugs["n2"].wired = lambda state: made.ask("partition", nodes=["n2"]) if state == "off" else made.ask("heal")
+        assert "has not restarted" in refusal(made, "plug", f"n1={at['n1']}", f"n2={at['n2']}", "--test")
         assert not devices(made) and all(each.on for each in plugs.values())
+
+
+def test_configured_plugs_are_tested_again_and_the_node_comes_back(make_lab: MakeLab) -> None:
+    made = make_lab(isolation_wanted=Isolation.PROCESS)
+    with plugged(made) as (_, at):
+        words = ("plug", f"n1={at['n1']}", f"n2={at['n2']}", "--option", "on_delay=0")
+        setup(made, *words, "--no-test")
+        made.configure(f"property fencing-action=off\n{SERVICE}")
+        assert "n1 is back" in made.crm("n2", "fencing", "setup", *words, "--test").stdout
+        assert made.online() == {"n1", "n2"}
 
 
 def test_a_person_is_asked_for_everything_and_may_decline_the_test(make_lab: MakeLab) -> None:
@@ -83,6 +95,7 @@ def test_an_arbiter_replaces_the_ping_node_while_a_service_runs(make_lab: MakeLa
         assert "If n2 fails, its services start elsewhere after 19.8 s" in setup(made, *words, "--no-test")
         assert cluster.view_at(made.lab, "n1") == view and made.places("shop") == ["n2"]
         assert setup(made, *words).startswith("unchanged")
+        assert "spare-check-default" in made.crm("n1", "configure", "show").stdout, "other properties stay"
         assert "after 22.8 s" in setup(made, "watchdog", "--timeout", "6", "--no-test")
         made.ask("partition", nodes=["n2"])
         made.wait(lambda: "n1" in made.crm("n1", "resource", "locate", "shop").stdout, "shop was not recovered")
@@ -118,7 +131,7 @@ def test_poison_pills_are_set_up_and_survive_the_boot(make_lab: MakeLab) -> None
         assert cluster.run(made.lab, node, ["sh", "-c", install], input=unit, text=True).returncode == 0
     assert "not the same disk" in refusal(made, "disk", *watchdogs, "--disk", "/root/own", "--test")
     words = ("disk", *watchdogs, "--disk", empty_disk(made.lab.shared / "disk"))
-    assert "If n2 fails, its services start elsewhere after about 18 s" in setup(made, *words, "--test")
+    assert "If n2 fails, its services start elsewhere after about 16 s" in setup(made, *words, "--test")
     assert setup(made, *words).startswith("unchanged")
 
 

@@ -31,9 +31,7 @@ NOW = 1_700_000_000
 ASKED = 3
 SWITCHES = ("maintenance-mode", "stop-all-resources")
 """Options that an operator sets for a while. Everything else in `crm_config` is a limit or a protection."""
-ONLY_LIVE = re.compile(
-    r"crm (resource cleanup|cluster start|site ticket activate|configure primitive NAME stonith:AGENT)\b"
-)
+ONLY_LIVE = re.compile(r"crm (resource cleanup|cluster start|site ticket activate|fencing setup)\b")
 """Commands that need a running cluster, or have a placeholder, and remove no protection."""
 ASSUMING = re.compile(
     r"crm (node clearstate|site ticket grant|node status-attr \S+ delete '#health|cluster quorum unblock)"

@@ -9,7 +9,7 @@ from agents import secrecy
 from crm.cib.nvpairs import PARAMETERS
 from crm.cib.settings import UTILIZATION, Reader
 from crm.console.pages import grid, holds, lookup
-from crm.console.pages.buttons import node_buttons
+from crm.console.pages.buttons import Button, node_buttons
 from crm.console.pages.resource import said
 from crm.console.rights import Rights
 from crm.verbs.target import read
@@ -51,8 +51,11 @@ class NodePage:
         fenced = [each for each in status.fencing if each.target == self._name]
         view = self._html.parts("node.parts.html")
         may, daily = Rights(snapshot, target), self._html.parts("daily.parts.html")
+        buttons = [*may.only(node_buttons(node))]
+        if snapshot.may_change_all and node.kind in ("", "member"):
+            buttons.append(Button("Replace the machine …", "", address=f"{self.address}/old"))
         found = {
-            "state": view.state(node, grid.node_look(node), may.only(node_buttons(node))),
+            "state": view.state(node, grid.node_look(node), buttons),
             "holds": daily.holds(holds.in_effect(snapshot, target, [node.name]), may),
             "maintenance": daily.maintenance(node.name, may),
             "running": view.running(here),

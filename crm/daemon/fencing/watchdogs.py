@@ -139,9 +139,8 @@ class SelfFencing:
         needed_ms = int(own["presumed_ms"])
         if needed_ms == 0:
             return (
-                "fencing-watchdog-timeout is set, but nothing may be presumed of a lost node: "
-                "both sides of a split could have "
-                "quorum, or its watchdog ignores a loss"
+                "the watchdogs cannot fence yet. They need a third vote (an arbiter, a quorum disk or a third node, "
+                "but no ping node), and must reset a node without quorum or crm:  crm fencing setup watchdog"
             )
         if 0 < allowed_ms < needed_ms:
             return f"fencing-watchdog-timeout is {allowed_ms} ms, and {needed_ms} ms may be needed"

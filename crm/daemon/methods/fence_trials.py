@@ -1,7 +1,8 @@
 """API methods that try a fence device or a watchdog before the cluster relies on it.
 
 Theory of operation. A device reports "off" also if it has switched the wrong machine. So a trial looks at the members:
-it succeeds if its target has ended, and nobody else. Only then is the target confirmed as off.
+it succeeds if its target has fallen silent, and nobody else. That confirms no fencing, because the device may power
+the target's network switch. The caller learns that from the target's incarnation when it is back.
 
 The wrong machine may be the one that leads the trial. So the target watches, too. If it outlives the leader, it
 switches the device on again. It remembers the result until it restarts, which it must do for a change of its cable.
@@ -21,7 +22,8 @@ from crm.api import errors
 from crm.api.errors import ApiError
 from crm.api.server import Call
 from crm.daemon.access import name_of
-from crm.daemon.methods.fencing import LOOK_S, FencingMethods
+from crm.daemon.methods.base import NodeMethods
+from crm.daemon.methods.fencing import LOOK_S
 from crm.daemon.node import Node
 from crm.daemon.tasks import Tasks
 from fencing import power
@@ -39,7 +41,7 @@ PLACE: Final = ("ip", "ipport", "plug", "outlet", "mac", "devices")
 Trial = dict[str, Any]
 
 
-class TrialMethods(FencingMethods):
+class TrialMethods(NodeMethods):
     def __init__(self, node: Node) -> None:
         super().__init__(node)
         self._tasks = Tasks(node.broken)
@@ -95,23 +97,23 @@ class TrialMethods(FencingMethods):
             except ApiError as error:
                 return error.message
             problem = await self._end(trial, before, reset_ms)
-            with contextlib.suppress(ApiError):  # The target is off, or is back already.
-                if problem:
+            if problem:
+                with contextlib.suppress(ApiError):  # The target may be off.
                     await self.ask_member(target, WATCH, {**trial, "result": problem}, self._watch, QUESTION_S)
-                else:
-                    await self.confirm_off(target, trial["by"])
+            elif _switches(trial):  # The cluster's own fencing must not hit the target while it boots.
+                await _until(lambda: not self.node.fencing.core.past.pending(), QUESTION_S)
             return "; ".join(filter(None, (problem, await self._switch_on(trial))))
 
     async def _end(self, trial: Trial, before: frozenset[Member], reset_ms: int) -> str:
         """End the target, and return what has gone wrong."""
         target = trial["target"]
         if not trial["agent"]:
-            await _until(lambda: any(each.name == target for each in self._members() - before), reset_ms / 1000)
+            await _until(lambda: bool(self._lost(before)), reset_ms / 1000)
         elif not (result := await self._run(trial, "off" if _switches(trial) else "reboot")).ok:
             return result.exit_reason or f"{trial['agent']} has failed"
         if await _until(lambda: bool(self._lost(before)), self._silent_s):
             # A second machine on the same outlet may be missed a moment later.
-            await _until(lambda: len(self._lost(before)) == len(before) - 1, self.node.settings.deadtime_ms / 1000)
+            await asyncio.sleep(self.node.settings.deadtime_ms / 1000)
             return _wrong_machine(target, self._lost(before))
         if not trial["agent"]:
             return f"the watchdog has not reset {target}. It is not fed any more, so restart that machine"
@@ -140,7 +142,7 @@ class TrialMethods(FencingMethods):
             return {"reset_ms": 0}
         own = (await self.ask_messaging("watchdog", {}))["own"]
         await self.ask_messaging("watchdog.starve", {"reason": f"{trial['by']} tests the watchdog"})
-        return {"reset_ms": own["presumed_ms"] or 2 * own["timeout_ms"]}
+        return {"reset_ms": 2 * own["timeout_ms"]}
 
     async def _outlive(self, trial: Trial, before: frozenset[Member]) -> None:
         if await _until(lambda: trial["leader"] in self._lost(before), SWITCH_S + self._silent_s):

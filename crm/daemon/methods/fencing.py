@@ -132,19 +132,17 @@ class FencingMethods(NodeMethods):
 
     async def node_confirm_fenced(self, call: Call) -> dict[str, Any]:
         call.only("node")
-        await self.confirm_off(self.known_node(call.need_text("node")), name_of(call.peer))
-        return {}
-
-    async def confirm_off(self, target: str, who: str) -> None:
-        """Tell the cluster that a node is off. Raise ApiError if it is a member."""
+        target = self.known_node(call.need_text("node"))
         view = self.node.controller.view
         if view is not None and any(member.name == target for member in view.members):
             raise ApiError(errors.CONFLICT, f"{target} is a member of the cluster, so it is not off")
         if holder := await self.node.remotes.holder(target):
             raise ApiError(errors.CONFLICT, f"{holder} is connected to {target}, so it is not off")
+        who = name_of(call.peer)
         await self.node.fencing.confirm_everywhere(target, who)
         self.node.perform(self.node.controller.confirmed_off(target, "off"))
         self.node.journal.record("confirmed_off", {"target": target, "by": who})
+        return {}
 
     async def history(self, call: Call) -> dict[str, Any]:
         """Return the fencing history, oldest first, with current requests at the end.

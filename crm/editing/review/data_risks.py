@@ -95,7 +95,7 @@ def _not_fenced(cib: etree._Element) -> Iterator[Advice]:
             "node-not-fenced",
             f"node {node}",
             f"no device can fence {node} ({devices}): if it dies, what it ran starts nowhere else; "
-            f"add it to a device's pcmk_host_list, or add a device",
+            "to choose a way to fence it:  crm fencing setup",
         )
 
 

@@ -32,7 +32,7 @@ from crm.api import errors
 from crm.api.errors import ApiError
 from crm.cib import updates
 from crm.shell.cluster import rolling_state
-from crm.shell.cluster.level import CONFIG, ConfigPath, Force, app, program
+from crm.shell.cluster.level import CONFIG, ConfigPath, app, program
 from crm.shell.cluster.rolling_steps import Progress, Step, ordered, resumed, take
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of, wait_idle
@@ -70,7 +70,10 @@ def update(
     resume: Annotated[bool, typer.Option("--resume", help="Continue an update that has stopped, on any node.")] = False,
     timeout_s: Annotated[int, typer.Option("--timeout", help="Seconds until a node must be back.")] = 1800,
     config: ConfigPath = CONFIG,
-    force: Force = False,
+    force: Annotated[
+        bool,
+        typer.Option("--force", "-F", help="Discard a stopped update, and accept a standby that may lack data."),
+    ] = False,
     cancel: Annotated[bool, typer.Option("--cancel", help="Give up an update that has stopped.")] = False,
 ) -> None:
     """Update one node after the other: move its services away, run a command or reboot, and wait until it is back.

@@ -169,7 +169,7 @@ def _fencing(state: ClusterState) -> list[Notice]:
         Notice(
             Level.ERROR,
             "Nothing is started: fencing-enabled is true, and no fencing device is configured.",
-            Step("Add a device", ADD_FENCE_DEVICE),
+            Step("Choose a plug, a watchdog, IPMI or another way", ADD_FENCE_DEVICE),
             Effect.NOTHING_STARTS,
             code=Code.NO_FENCE_DEVICE,
         )

@@ -9,7 +9,7 @@ from crm.commands.resources import Cleanup
 from crm.verbs.status.remedy import Step
 
 CHECK_FENCING: Final = Step("The devices, and what is wrong", "crm fencing check")
-ADD_FENCE_DEVICE: Final = "crm configure primitive NAME stonith:AGENT params ..."
+ADD_FENCE_DEVICE: Final = "crm fencing setup"
 """Only the owner of the machines knows the agent and its parameters."""
 LOG: Final = "journalctl -u vigild"
 LATER: Final = re.compile(r",? then: crm resource cleanup \S+$")

@@ -442,7 +442,7 @@ def test_a_client_is_warned_that_a_change_without_quorum_may_be_lost(quorate: bo
     assert [item.code for item in reply.items] == ([] if quorate else ["no-quorum"])
 
 
-@pytest.mark.parametrize(("quorate", "begin"), [(True, "the cluster has quorum, but too few"), (False, "this side")])
+@pytest.mark.parametrize(("quorate", "begin"), [(True, "the change is in force, but too"), (False, "this side")])
 def test_the_warning_denies_the_quorum_only_if_it_is_missing(quorate: bool, begin: str) -> None:
     one = _replica(1, 1)
     one.on_view(GroupView(2, 1, frozenset({1}), quorate))

@@ -119,7 +119,7 @@ def test_a_target_without_crm_may_stay_a_member_but_any_return_cancels_the_wait(
         ("0", {}, ""),
         ("-1", {"presumed_ms": NEEDED_MS}, ""),
         ("-1", {}, "has no watchdog"),
-        ("-1", {"presumed_ms": 0}, "nothing may be presumed"),
+        ("-1", {"presumed_ms": 0}, "need a third vote"),
         ("3s", {"presumed_ms": NEEDED_MS}, "3000 ms, and 3700 ms may be needed"),
     ],
 )

@@ -301,11 +301,11 @@ class Pair(Cluster):
 @pytest.mark.parametrize(
     ("rules", "parameters", "expected"),
     [
-        ({"two_node": True, "wait_for_all": True}, {}, ["both shoot at once"]),
+        ({"two_node": True, "wait_for_all": True}, {}, ["switch the other off at once"]),
         ({"two_node": True}, {"pcmk_delay_base": "n1:5s"}, ["fences the other one back"]),
         ({"two_node": True, "wait_for_all": True}, {"pcmk_delay_max": "5s"}, []),
         ({"two_node": True, "tie_breaker": "arbiter"}, {}, []),
-        ({"tie_breaker": "ping", "tie_shared": True, "wait_for_all": True}, {}, ["both shoot at once"]),
+        ({"tie_breaker": "ping", "tie_shared": True, "wait_for_all": True}, {}, ["switch the other off at once"]),
     ],
 )
 def test_a_commit_warns_of_two_nodes_that_would_fence_each_other(

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import random
+import subprocess
+import sys
 from contextlib import suppress
 from pathlib import Path
 
@@ -13,6 +15,7 @@ from crm.config.tables import TIE_BREAKER, WATCHDOG, with_table
 from crm.fence_setup import machine, ways
 from crm.fence_setup.survey import Machine, Site
 from crm.fence_setup.watchdogs import LEAST_TIMEOUT_S
+from messaging.arbiter import certificates
 from messaging.config import MessagingConfig, load_resolved
 from messaging.errors import SetupError
 from messaging.settings_change import check_equipment
@@ -81,3 +84,27 @@ def test_a_place_is_read_or_refused() -> None:
     assert found
     for each in found:
         assert int(each.get("outlet", 1)) > 0 and int(each.get("ipport", 1)) > 0 and not set(each["ip"]) & set(' \n"/')
+
+
+LATE_TLS = """
+import pathlib, sys
+sys.modules["ssl"] = None
+import asyncio
+from messaging.tiebreak.kinds import allow_tls
+async def main():
+    allow_tls()
+    from messaging.arbiter.certificates import server_context
+    from messaging.tiebreak.arbiter import client_context
+    context = server_context(pathlib.Path(sys.argv[1]))
+    server = await asyncio.start_server(lambda _, writer: writer.write(b"vote"), "127.0.0.1", ssl=context)
+    reader, writer = await asyncio.open_connection(*server.sockets[0].getsockname(), ssl=client_context(sys.argv[2]))
+    print((await reader.readexactly(4)).decode())
+asyncio.run(main())
+"""
+
+
+def test_a_daemon_that_has_started_without_tls_can_reach_an_arbiter(tmp_path: Path) -> None:
+    certificates.make_authority(tmp_path)
+    command = [sys.executable, "-c", LATE_TLS, str(tmp_path), str(certificates.add_cluster(tmp_path, "web"))]
+    ended = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert ended.stdout == "vote\n", ended.stderr

@@ -254,7 +254,7 @@ def test_without_a_fence_device_the_way_out_is_to_add_one() -> None:
     resources.remove(resources.find("primitive[@class='stonith']"))
     rest(cib, NOW, frozenset())
     assert "there is no fencing device" in explain_text(cib, "web", None, NOW)
-    assert commands(cib, "web", None) == ("crm configure primitive NAME stonith:AGENT params ...",)
+    assert commands(cib, "web", None) == ("crm fencing setup",)
 
 
 def test_a_demoted_clone_gets_the_command_that_promotes_it() -> None:

@@ -208,7 +208,7 @@ def test_without_a_fencing_device_it_says_why_nothing_starts() -> None:
     assert status.notices[0].level is Level.ERROR
     text = drawn(status)
     assert "Nothing is started: fencing-enabled is true, and no fencing device is configured." in text
-    assert "crm configure primitive NAME stonith:AGENT" in text
+    assert "crm fencing setup" in text
     assert not status.good
 
 

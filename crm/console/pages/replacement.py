@@ -1,0 +1,54 @@
+"""The pages that lead through the replacement of a node's machine. The node keeps its name, address and constraints.
+
+The cluster cannot tell a new machine from one that has restarted. So there is one page for the old machine, and one
+for the new. Each step's state comes from the status.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+from urllib.parse import quote
+
+from crm.api import errors
+from crm.api.errors import ApiError
+from crm.commands.nodes import ConfirmOff
+from crm.console.pages import lookup
+from crm.console.pages.buttons import Button
+from crm.console.rights import Rights
+from crm.verbs import quorum
+from crm.verbs.resources import state_in
+from crm.verbs.target import read
+
+if TYPE_CHECKING:
+    from crm.console.html import Html
+    from crm.console.live import Parts, Snapshot
+    from crm.verbs.target import Target
+
+
+class ReplacementPage:
+    """The pages `/node/NAME/old` and `/node/NAME/new`."""
+
+    def __init__(self, html: Html, name: str, machine: str) -> None:
+        self._html = html
+        self._name = name
+        self._machine = machine
+        self.address = f"/node/{quote(name, safe='')}/{machine}"
+
+    def parts(self, snapshot: Snapshot, target: Target) -> Parts:
+        node, cib = lookup.node(snapshot.status, self._name), read(target)
+        name, may = node.name, Rights(snapshot, target)
+        if node.kind not in ("", "member"):
+            raise ApiError(errors.BAD_REQUEST, f"{name} is no member; see docs/guide/remote-nodes.md")
+        known = next((each for each in state_in(cib).nodes if each.name == name), None)
+        online, standby = bool(known and known.online), bool(known and known.standby)
+        view = self._html.parts("replacement.parts.html")
+        if self._machine == "new":
+            resume = may.only([Button("Let it run services", f"crm node online {name}")])
+            return {"steps": str(view.new(node, online, standby, resume))}
+        empty = may.only([Button("Keep services off it", f"crm node standby {name}", "")])
+        confirm = may.only([Button("Confirm that it is off …", ConfirmOff(name).line)])
+        lost = quorum.lost_without(quorum.messaging(target, "quorum"), cib, [name], cleanly=True) if online else ""
+        return {"steps": str(view.old(node, online, standby, empty, confirm, lost))}
+
+    def body(self, parts: Parts) -> str:
+        return parts["steps"]
