@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: setup demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps soak check format proto deb clean
+.PHONY: setup demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps soak check format proto deb clean
 
 setup: $(STAMP)
 
@@ -65,7 +65,7 @@ undisturbed: setup
 	$(PYTEST) -q $(PART) -m undisturbed tests/integration $(OR_NONE)
 
 # The suites of tests/suites.py.
-test-console test-databases test-packages test-recipes test-contracts: setup
+test-console test-databases test-packages test-recipes test-hosting test-contracts: setup
 	$(PYTEST) -q --suite $(@:test-%=%) $(IN_LABS) tests/integration tests/contracts
 
 test-labs: setup undisturbed

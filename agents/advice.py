@@ -19,6 +19,7 @@ from agents.types import AgentId, Standard
 ALWAYS: Final = ("start", "stop")
 """Operations that every resource has, even if they are not configured."""
 PROMOTABLE: Final = ("promote", "demote")
+MIGRATING: Final = ("migrate_to", "migrate_from")
 _WHERE: Final = {
     Standard.LSB: "there is no init script /etc/init.d/{}",
     Standard.HEARTBEAT: "there is no script /etc/ha.d/resource.d/{}",
@@ -28,7 +29,12 @@ _WHERE: Final = {
 
 
 def default_times(
-    metadata: AgentMetadata, timeouts_ms: Mapping[str, int | None], default_ms: int, *, promotable: bool = False
+    metadata: AgentMetadata,
+    timeouts_ms: Mapping[str, int | None],
+    default_ms: int,
+    *,
+    promotable: bool = False,
+    migrates: bool = False,
 ) -> ParameterProblem | None:
     """Return a warning if operations would get a shorter timeout than the agent advises, else None.
 
@@ -38,7 +44,7 @@ def default_times(
     if metadata.agent.standard == Standard.STONITH:
         return None  # No agent runs for the stop of a fence device.
     words = []
-    for action in (*ALWAYS, *(PROMOTABLE if promotable else ())):
+    for action in (*ALWAYS, *(PROMOTABLE if promotable else ()), *(MIGRATING if migrates else ())):
         advised = advised_ms(metadata, action)
         if timeouts_ms.get(action) is None and advised is not None and advised > default_ms:
             words.append(f"op {action} timeout={advised / 1000:g}s")

@@ -27,7 +27,8 @@ MAX_REASONS: Final = 20
 _NOT_IMPORTED: Final = re.compile(r"(ModuleNotFound|Import|Syntax|Indentation|Tab)Error: ")
 """Errors of Python that can mean that it could not load a script."""
 _GENERAL: Final = re.compile(
-    r"environment is invalid, resource considered stopped|\[[^\]]+\] failed|failed initial monitor action\.?",
+    r"environment is invalid, resource considered stopped|\[[^\]]+\] failed|failed initial monitor action\.?"
+    r"|newly created (podman|docker) container exited after start",
     re.IGNORECASE,
 )
 _BINARY = re.compile(rb"[\x00-\x08\x7f]")

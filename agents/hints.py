@@ -367,11 +367,24 @@ def _unit(failure: Failure) -> str:
     return f"journalctl -u {failure.type} says more"
 
 
+def _not_in_image(failure: Failure) -> str:
+    if failure.type not in ("podman", "docker") or not re.search(
+        "not found|no such file", failure.reason, re.IGNORECASE
+    ):
+        return ""
+    if "vigil-remote" in failure.reason:
+        return "the image lacks vigil-remote, which a bundle with a resource inside needs: install Vigil in it"
+    if "/bin/true" in failure.reason:
+        return "the image lacks /bin/true, with which this agent monitors: add it, or use crm protect --container"
+    return ""
+
+
 RULES: Final[tuple[Callable[[Failure], str], ...]] = (
     # An error of the system explains a timeout, too: more time does not help then.
     *(
         _full_disk,
         _not_mounted,
+        _not_in_image,
         _not_theirs,
         _no_network,
         _system,

@@ -70,10 +70,10 @@ class Machine:
     @classmethod
     def of(cls, answer: Mapping[str, Any]) -> Machine:
         return cls(
-            {name: _known(Unit, each) for name, each in answer["units"].items()}, _known(Address, answer["address"])
+            {name: known(Unit, each) for name, each in answer["units"].items()}, known(Address, answer["address"])
         )
 
 
-def _known(kind: Any, values: Mapping[str, Any]) -> Any:
+def known(kind: Any, values: Mapping[str, Any]) -> Any:
     """Leave out the facts that only a newer node knows."""
     return kind(**{name: value for name, value in values.items() if name in kind.__dataclass_fields__})

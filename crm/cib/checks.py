@@ -284,12 +284,6 @@ def _bundle(element: etree._Element, findings: Findings) -> None:
         findings.warning("ignored", element, text)
 
 
-def _network(element: etree._Element, findings: Findings) -> None:
-    ports = element.find("port-mapping") is not None
-    if ports and element.get("ip-range-start") is None and element.get("control-port") is None:
-        findings.warning("ignored", element, "port mappings need ip-range-start or control-port")
-
-
 def _nodes(element: etree._Element, findings: Findings) -> None:
     """Report nodes that share an id or a name.
 
@@ -350,7 +344,6 @@ CHECKS: Final[dict[str, Check]] = {
     "date_expression": _date_expression,
     "rsc_order": _order,
     "fencing-level": _fencing_level,
-    "network": _network,
     "bundle": _bundle,
     "acl_permission": _permission,
     "acl_old": _permission,

@@ -25,6 +25,8 @@ if TYPE_CHECKING:
     from lxml.etree import _Element
 
 # How an operation has ended.
+MIGRATED: Final = "#migrated-"
+"""With a resource's id, the node attribute with the percentage of its migration. It decides nothing."""
 NO_STATUS: Final = -2
 PENDING: Final = -1
 DONE: Final = 0

@@ -66,6 +66,9 @@ def offers(*, fencing: bool) -> dict[str, list[Offer]]:
     if not fencing:
         text = "Your application: systemd units behind one address, with a health check"
         wizards.insert(0, Offer("protect", "application", text, "/configuration/form/protect"))
+        for kind, text in (("container", "A container of podman"), ("vm", "A virtual machine of libvirt")):
+            form = f"/configuration/form/protect-{kind}"
+            wizards.insert(1, Offer(f"protect --{kind}", "application", f"{text}, checked on each node", form))
         kinds = {f"Other agents of {each}": ("ocf", each) for each in agents.providers()}
         kinds |= {title: (standard, "") for standard, title in _CLASSES.items()}
     found = {title: dict(_of_class(*kind)) for title, kind in kinds.items()}

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from crm.cib import looks
+from crm.cib.history import MIGRATED
 from crm.controller.effects import Effect, Record
 from crm.controller.messages import Changes
 from crm.controller.status import Attributes, Update
@@ -21,6 +22,6 @@ def of_attributes(message: Changes, effective: Sequence[Update]) -> list[Effect]
         for update in effective
         if isinstance(update, Attributes)
         for name, value in update.values.items()
-        if not looks.is_own(name)
+        if not looks.is_own(name) and not name.startswith(MIGRATED)
     ]
     return [Record("attributes", {"values": values}, causal.name_of(message.causes))] if values else []

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from lxml import etree
 
-from crm.cib.history import is_pending, rc_of
+from crm.cib.history import MIGRATED, is_pending, rc_of
 from crm.controller import membership, properties, remote, status
 from crm.controller.graph import Action, Graph
 from crm.controller.messages import Changes, Refusal, Result
@@ -35,6 +35,8 @@ def unforeseen(changes: Changes, effective: list[Update], matched: set[str]) -> 
             case ForgetOperation() | ForgetResource():
                 if not matched:
                     return changes.reason or "operation history was cleared"
+            case Attributes() if update.values and all(name.startswith(MIGRATED) for name in update.values):
+                pass
             case Attributes():
                 return changes.reason or f"attributes of {update.uname} changed"
             case _:

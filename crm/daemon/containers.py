@@ -17,7 +17,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Final
 
-from agents.types import Operation
+from agents.types import AgentId, Operation, OperationResult
 from crm.cib.connections import CONTAINER_COMMAND, CONTAINER_KEY
 
 ENGINES: Final = frozenset(("docker", "podman"))
@@ -58,3 +58,17 @@ def furnished(operation: Operation, certificate: Path) -> Operation:
         port = _PORT.search(options)
         parameters["run_cmd"] = f"vigil-remote --port {port[1]}" if port else "vigil-remote"
     return replace(operation, parameters=parameters)
+
+
+def second_stop(operation: Operation, result: OperationResult) -> Operation | None:
+    """Return the stop that has to follow one of `ocf:heartbeat:podman` which may have left its container running.
+
+    That agent takes a container for stopped if `monitor_cmd` fails in it, as in an image without /bin/true.
+    """
+    if (str(operation.agent), operation.action) != ("ocf:heartbeat:podman", "stop") or not result.ok:
+        return None
+    if "monitor cmd failed" not in result.stderr + result.exit_reason:
+        return None
+    name = operation.parameters.get("name") or operation.resource.replace(":", "-")
+    parameters = {"name": name, "image": operation.parameters.get("image", "")}
+    return replace(operation, agent=AgentId("ocf", "vigil", "Container"), parameters=parameters)

@@ -47,7 +47,9 @@ async def run(
     except OSError as error:
         return OperationResult(OcfCode.UNKNOWN_ERROR, ExecStatus.ERROR, str(error))
     if operation.agent.standard != Standard.STONITH or operation.action not in _WATCHING:
-        return await runner.run(operation)
+        result = await runner.run(operation)
+        again = containers.second_stop(operation, result)
+        return result if again is None else await runner.run(again)
     device, _ = read(operation.resource, operation.agent, operation.parameters)
     rule = device.rule("monitor")
     timeout_ms = rule.timeout_ms or operation.timeout_ms

@@ -11,4 +11,5 @@ interruption, and after edits by hand.
     resources  writes the resources
     taking     plans and carries out `crm protect`; `proof` ends it
     giving     plans and carries out `crm unprotect`
+    guests     does the same for virtual machines and containers
 """

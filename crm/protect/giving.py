@@ -61,6 +61,14 @@ class Return:
             for check in service.checks.values() if service.units.keys() & self.staying else ():
                 resources.attach(cib, check, self.staying)
 
+    def assume(self, configuration: Configuration) -> None:
+        """Change a configuration and its status to what they will be."""
+        self.set_aside(configuration.root)
+        configuration.delete(self.leaving)
+        for history in configuration.root.findall("status/node_state/lrm/lrm_resources/lrm_resource"):
+            if history.get("id") in (*self.leaving, *self.checks):
+                elements.remove(history)
+
     def perform(self, target: Target, client: str) -> Report:
         edit(target, self.set_aside, client)
         try:
@@ -130,11 +138,7 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
         staying,
         checks,
     )
-    work.set_aside(configuration.root)
-    configuration.delete(leaving)
-    for history in configuration.root.findall("status/node_state/lrm/lrm_resources/lrm_resource"):
-        if history.get("id") in (*leaving, *checks):
-            elements.remove(history)
+    work.assume(configuration)
     steps = tuple(
         f"systemd takes {unit} back{''.join(f', still running on {node}' for node in found.running(unit))}."
         for unit in units

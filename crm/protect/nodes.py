@@ -58,10 +58,13 @@ def change(target: Target, node: str, step: str, order: Order) -> None:
 
 def _call(target: Target, method: str, node: str, step: str, order: Order) -> Any:
     lists = {"units": order.units, "stop": order.stop, "checks": order.checks}
+    return call(target, method, node, step=step, ip=order.ip, **{name: "\n".join(each) for name, each in lists.items()})
+
+
+def call(target: Target, method: str, node: str, /, **parameters: str) -> Any:
+    """Call a method for one node. Errors have its name."""
     try:
-        return target.call(
-            method, node=node, step=step, ip=order.ip, **{name: "\n".join(each) for name, each in lists.items()}
-        )
+        return target.call(method, node=node, **parameters)
     except ApiError as error:
         if error.code == errors.UNKNOWN_METHOD:
             raise WizardError(f"{node} cannot be asked: this command needs Vigil 0.3 on all nodes") from None

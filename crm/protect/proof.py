@@ -34,18 +34,26 @@ def report(target: Target, design: Design, *, fresh: bool) -> Report:
     settle(target)
     cib, name = read(target), design.name
     state, service = state_in(cib), Service.of(Reader(cib), resource_in(cib, name))
-    if down := [each for each in find(state, name).leaves() if each.failed or not each.active_nodes]:
-        if Reader(cib).meta(resource_in(cib, down[0].id), "target-role").text.lower() == "stopped":
-            return Report((f"{name} is stopped on purpose. To start it:  crm resource start {name}",))
-        return Report((), (f"{name} is configured, but does not run. See:  crm why {name}",))
+    if down := not_running(state, name):
+        return down
     home = places(find(state, name))[0].node
     if fresh and design.ip and not design.checks:
         catching_up.wait(lambda: "" if _listens(nodes.survey(target, state, design.units), home) else name, OPEN_PORT_S)
     found = nodes.survey(target, state, design.units, design.ip)
     hosts = found.only(allowed(cib, name, (*found.machines, *found.absent)))
     asked = _from_outside(target, design, hosts, home) if design.ip else Report(())
-    remaining = (*asked.remaining, *_in_faults(target, state, name), *_remaining(state, design, service, found, hosts))
+    remaining = (*asked.remaining, *in_faults(target, state, name), *_remaining(state, design, service, found, hosts))
     return Report((f"{name} runs on {home}.", *asked.done), asked.failures, remaining)
+
+
+def not_running(state: ClusterState, name: str) -> Report | None:
+    """Return the report about a service that does not run."""
+    cib = state.cib
+    if down := [each for each in find(state, name).leaves() if each.failed or not each.active_nodes]:
+        if Reader(cib).meta(resource_in(cib, down[0].id), "target-role").text.lower() == "stopped":
+            return Report((f"{name} is stopped on purpose. To start it:  crm resource start {name}",))
+        return Report((), (f"{name} is configured, but does not run. See:  crm why {name}",))
+    return None
 
 
 def _listens(found: Survey, node: str) -> list[tuple[str, int]]:
@@ -86,7 +94,7 @@ def _from_outside(target: Target, design: Design, hosts: Survey, home: str) -> R
     return Report((), (*lines, hint))
 
 
-def _in_faults(target: Target, state: ClusterState, name: str) -> Iterator[str]:
+def in_faults(target: Target, state: ClusterState, name: str) -> Iterator[str]:
     if reason := hands_off.reason(state.cib, name):
         yield f"The cluster does not recover {name} now: {reason}."
     if not state.options.fencing_enabled:

@@ -70,36 +70,42 @@ def write(configuration: Configuration, design: Design) -> Service:
     present = {unit: element for each in known for unit, element in each.units.items()}
     units = [_unit(configuration, unit, present.get(unit), *limits) for unit, limits in design.units.items()]
     if design.name not in (each.name for each in known):
-        _new_group(configuration, design.name, units[0].get("id", ""))
+        new_group(configuration, design.name, units[0].get("id", ""))
     group = resource_in(root, design.name)
     before = Service.of(Reader(root), group)
     order = [name for name in before.members if name not in ids(before.checks.values())]
     order = in_order(order, ids(units))
     if design.ip and design.ip not in before.addresses:
-        address = _address(configuration, design, before)
-        order = order if address in order else [address, *order]
+        added = address(configuration, design, before)
+        order = order if added in order else [added, *order]
     checks = _checks(configuration, design, before, dict(zip(design.units, ids(units), strict=True)))
     if set(members := ids(group.iter("primitive"))) != {*order, *checks} or in_order(members, order) != members:
         for name in (*order, *checks):
             if name not in members:
                 references.follow(root, name, design.name, {LEAVING.format(name)})
             group.append(resource_in(root, name))
-    _end_leaving(configuration, group)
-    if design.nodes:
-        old = only_on(root, design.name)
-        identity = free_id(root, ONLY_ON.format(design.name)) if old is None else old.get("id")
-        elsewhere = " and ".join(f"#uname ne {quote(node)}" for node in design.nodes)
-        configuration.apply(parse(f"location {identity} {design.name} rule -inf: {elsewhere}"), Mode.UPDATE)
+    end_leaving(configuration, group)
+    keep_on(configuration, design.name, design.nodes)
     return Service.of(Reader(root), group)
 
 
-def _create(configuration: Configuration, name: str, rest: str) -> _Element:
+def keep_on(configuration: Configuration, name: str, nodes: Sequence[str]) -> None:
+    """Let only these nodes run a service. Without nodes, change nothing."""
+    root = configuration.root
+    if nodes:
+        old = only_on(root, name)
+        identity = free_id(root, ONLY_ON.format(name)) if old is None else old.get("id")
+        elsewhere = " and ".join(f"#uname ne {quote(node)}" for node in nodes)
+        configuration.apply(parse(f"location {identity} {name} rule -inf: {elsewhere}"), Mode.UPDATE)
+
+
+def create(configuration: Configuration, name: str, rest: str) -> _Element:
     identity = free_id(configuration.root, id_for(name))
     configuration.apply(parse(f"primitive {identity} {rest}"), Mode.CREATE)
     return resource_in(configuration.root, identity)
 
 
-def _new_group(configuration: Configuration, name: str, member: str) -> None:
+def new_group(configuration: Configuration, name: str, member: str) -> None:
     root = configuration.root
     configuration.apply(parse(f"group {name} {member}"), Mode.CREATE)
     group = resource_in(root, name)
@@ -113,7 +119,7 @@ def _unit(configuration: Configuration, unit: str, element: _Element | None, sta
     """Return the primitive of a unit. Timeouts only grow."""
     root = configuration.root
     if element is None:
-        element = _create(configuration, unit, f"systemd:{id_for(unit)}")
+        element = create(configuration, unit, f"systemd:{id_for(unit)}")
         element.set("type", unit.removesuffix(".service"))
     holders = (element, Reader(root).definition(element))
     # A probe waits for the end of a `systemctl restart`.
@@ -129,7 +135,7 @@ def _unit(configuration: Configuration, unit: str, element: _Element | None, sta
     return element
 
 
-def _address(configuration: Configuration, design: Design, before: Service) -> str:
+def address(configuration: Configuration, design: Design, before: Service) -> str:
     """Return the id of the primitive for an address that the service does not have yet."""
     root = configuration.root
     element = next((each.addresses[design.ip] for each in services(root) if design.ip in each.addresses), None)
@@ -139,7 +145,7 @@ def _address(configuration: Configuration, design: Design, before: Service) -> s
         nvpairs.put(root, element, PARAMETERS, name, design.ip)
     if element is None:
         text = f"ocf:vigil:IPaddr params ip={quote(design.ip)} op monitor interval=10s timeout=20s"
-        element = _create(configuration, f"{design.name}-ip", text)
+        element = create(configuration, f"{design.name}-ip", text)
     return element.get("id", "")
 
 
@@ -153,7 +159,7 @@ def _checks(configuration: Configuration, design: Design, before: Service, units
         if element is None:
             times = f"op start timeout={max(warmup_s, 90) + MARGIN_S}s op monitor interval=5s timeout=20s"
             text = f"ocf:vigil:{CHECK} params check=true warmup={warmup_s} {times}"
-            element = spare.pop(0) if spare else _create(configuration, f"{design.name}-check", text)
+            element = spare.pop(0) if spare else create(configuration, f"{design.name}-check", text)
             nvpairs.put(root, element, PARAMETERS, "check", check)
         if check not in before.checks or list(units) != list(before.units):
             attach(root, element, units)
@@ -177,7 +183,7 @@ def begin_leaving(configuration: Configuration, element: _Element) -> None:
     configuration.apply(parse(f"location {LEAVING.format(name)} {name} rule -inf: defined #uname"), Mode.UPDATE)
 
 
-def _end_leaving(configuration: Configuration, group: _Element) -> None:
+def end_leaving(configuration: Configuration, group: _Element) -> None:
     """Take back an interrupted `crm unprotect`."""
     for member in group.iter("primitive"):
         if constraint(configuration.root, mark := LEAVING.format(member.get("id"))) is not None:

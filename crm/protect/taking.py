@@ -110,7 +110,7 @@ class Takeover:
                 undo.callback(self._undo, target, "cancel", Order(ip=self.new_ip))
                 nodes.change(target, self.home, "reserve", Order(ip=self.new_ip))
                 if problems := self.failing_checks(target, with_address=True):
-                    raise _refusal(self.design.name, problems)
+                    raise refusal(self.design.name, problems)
             for node in self.found.machines:
                 if node != self.home and (order := self.order_for(node)).units:
                     nodes.change(target, node, "take", order)
@@ -163,7 +163,7 @@ def plan(target: Target, configuration: Configuration, wish: Wish) -> Work:
     ]
     problems += _problems(target, state, takeover, hosts, present)
     if problems:
-        raise _refusal(name, dict.fromkeys(problems))
+        raise refusal(name, dict.fromkeys(problems))
     service = resources.write(configuration, design)
     if steps := difference.steps(cib, configuration.root):
         target.call("cib.check", steps=steps)
@@ -173,7 +173,7 @@ def plan(target: Target, configuration: Configuration, wish: Wish) -> Work:
     return Work(name, wish.line, (*joining, *takeover.steps()), questions, takeover.perform)
 
 
-def _refusal(name: str, problems: Iterable[str]) -> WizardError:
+def refusal(name: str, problems: Iterable[str]) -> WizardError:
     return WizardError(f"{name} is not ready for this; nothing was changed", problems)
 
 
@@ -215,7 +215,7 @@ def _present(cib: _Element, wish: Wish) -> list[Service]:
         elif len(each.addresses) > 1 and wish.ip not in ("", *each.addresses):
             problems.append(f"{each.name} has several addresses; change one with:  crm configure edit")
     if problems:
-        raise _refusal(wish.name or wish.units[-1], problems)
+        raise refusal(wish.name or wish.units[-1], problems)
     return found
 
 
@@ -295,12 +295,17 @@ def _assume_probes(root: _Element, service: Service, takeover: Takeover, now_s: 
     running = [service.units[unit] for unit in takeover.new_units if takeover.home in takeover.found.running(unit)]
     if takeover.reserves or (takeover.home in takeover.found.with_address and not takeover.replaces_ip):
         running.append(service.addresses[takeover.design.ip])
+    assume_found(root, service.name, ids(running), takeover.home, now_s)
+
+
+def assume_found(root: _Element, name: str, running: Sequence[str], home: str, now_s: int) -> None:
+    """Add the probes that will find these primitives of a service running."""
     state = state_in(root)
-    for leaf in find(state, service.name).leaves():
-        if leaf.id in ids(running) and not leaf.active_nodes:
-            inject.operation(root, leaf.id, inject.OperationSpec(leaf.id, "monitor", 0, takeover.home, 0), now_s)
-            digest = DigestStore(state).of(leaf, find_node(state, takeover.home), "monitor", 0).main
-            for entry in inject.node_state(root, takeover.home).iterfind(f".//lrm_rsc_op[@id='{leaf.id}_last_0']"):
+    for leaf in find(state, name).leaves():
+        if leaf.id in running and not leaf.active_nodes:
+            inject.operation(root, leaf.id, inject.OperationSpec(leaf.id, "monitor", 0, home, 0), now_s)
+            digest = DigestStore(state).of(leaf, find_node(state, home), "monitor", 0).main
+            for entry in inject.node_state(root, home).iterfind(f".//lrm_rsc_op[@id='{leaf.id}_last_0']"):
                 entry.set("op-digest", digest.text)
 
 

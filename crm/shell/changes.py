@@ -89,7 +89,10 @@ def change(
 
 def carry_out(shell: Shell, command: Command[T], *, safe: bool = False, wait: bool = False) -> T:
     """Review a command, get the user's consent, and apply it. `change` explains the options."""
+    from crm.commands.nodes import Standby
+    from crm.commands.resources import Placement
     from crm.editing import move_leases
+    from crm.shell import migrating
 
     measure = not (shell.preview or shell.force)
     found = fresh_review(
@@ -100,6 +103,8 @@ def carry_out(shell: Shell, command: Command[T], *, safe: bool = False, wait: bo
     result = apply(command, shell.session.target, accepted, Author("crm", move_leases.here()))
     if shell.session.live:
         ended_restarts.remove(found.before, shell.session.apply)
+        if isinstance(command, Placement | Standby):
+            migrating.follow(shell, found, wait=wait or shell.wait)
     shell.settle(wait=wait)
     return result
 

@@ -50,6 +50,7 @@ READING: Final = frozenset(
         "application.inspect",
         "availability.record",
         "database.inspect",
+        "guest.inspect",
         *("fencing.devices", "fencing.monitor", "fencing.ask", "fencing.inspect", "fencing.probe"),
     }
 )
@@ -126,6 +127,7 @@ class LiveSession:
             "fencing.trial",
             "database.prepare",
             "application.prepare",
+            *("guest.inspect", "guest.prepare"),
         ):
             return self.call_patiently(method, **parameters)
         try:

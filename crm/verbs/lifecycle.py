@@ -253,11 +253,11 @@ def settle(target: Target, limit_s: float = LIMIT_S) -> None:
 
 
 def _settle(target: Target, deadline: float) -> None:
-    if not _idle_by(target, deadline):
+    if not idle_by(target, deadline):
         raise VerbError(errors.TIMEOUT, "the cluster is still busy")
 
 
-def _idle_by(target: Target, deadline: float) -> bool:
+def idle_by(target: Target, deadline: float) -> bool:
     """Wait until the cluster is idle. Return False if it is still busy at the deadline."""
     left_s = deadline - time.monotonic()
     try:
@@ -303,7 +303,7 @@ def restart(
 
 def _has_stopped(target: Target, resource: str, node: str | None, deadline: float) -> bool:
     """Wait a moment for a stop. The cluster may stay busy for much longer, with a slow operation of another service."""
-    _idle_by(target, min(deadline, time.monotonic() + _BUSY_S))
+    idle_by(target, min(deadline, time.monotonic() + _BUSY_S))
     return not _active(target, resource, node)
 
 

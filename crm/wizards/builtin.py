@@ -139,7 +139,7 @@ primitive {id}-fs ocf:heartbeat:Filesystem params device={device} directory={dir
 colocation {id}-where-promoted inf: {id}-fs {id}-mirror:Promoted
 order {id}-after-promotion Mandatory: {id}-mirror:promote {id}-fs:start]]
 """,
-        "vm": """A virtual machine of libvirt
+        "vm": """A virtual machine of libvirt, unchecked; see also: crm protect --vm
 %% id: the resource
 %% config /srv/vm/one.xml: its definition, the same file on all nodes
 primitive {id} ocf:heartbeat:VirtualDomain params config={config} migration_transport=ssh \\

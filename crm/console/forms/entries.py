@@ -18,7 +18,7 @@ from crm.api import errors
 from crm.api.errors import ApiError
 from crm.cib import ownership, xml
 from crm.cib.settling import settle_edit
-from crm.console.forms import cluster, constraints, protecting, resources, wizards
+from crm.console.forms import cluster, constraints, guests, protecting, resources, wizards
 from crm.console.forms.model import Changes, Control, Field, FieldError, Form, Source
 from crm.editing.configuration import Configuration
 from crm.editing.edited_text import Conflict, EditConflictError, secret_fingerprint
@@ -80,6 +80,8 @@ KINDS: Final[Mapping[str, Callable[[Source], Form]]] = {
     "edit": _edit,
     "wizard": wizards.form,
     "protect": protecting.protect,
+    "protect-vm": guests.machine,
+    "protect-container": guests.container,
     "unprotect": protecting.unprotect,
     "primitive": resources.new_primitive,
     "group": resources.new_group,

@@ -6,7 +6,9 @@ from crm.api.errors import ApiError
 from crm.console.forms.cluster import node_names
 from crm.console.forms.model import Changes, Control, Field, Form, Section, Source, choice, several
 from crm.editing.configuration import Configuration
-from crm.protect import giving, taking
+from crm.protect import taking
+from crm.protect.guests import giving
+from crm.protect.guests.resources import guests
 from crm.protect.service import services
 from crm.protect.wish import Wish
 from crm.protect.work import Work
@@ -56,6 +58,7 @@ def unprotect(source: Source) -> Form:
 
     known = [each for each in services(source.cib) if each.units and not each.is_cloned]
     names = [name for each in known for name in (each.name, *(each.units if len(each.units) > 1 else ()))]
+    names += [each.service.name for each in guests(source.cib)]
     text = "The units run on, and start at boot on their present node. The cluster no longer restarts or moves them."
     return Form(
         "Give back to systemd", text, (Section("", (choice("resource", "Service or unit", "", names),)),), write, True

@@ -22,6 +22,7 @@ from crm.daemon.methods.equipping import EquippingMethods
 from crm.daemon.methods.fence_trials import TrialMethods
 from crm.daemon.methods.fencing import FencingMethods
 from crm.daemon.methods.gateway import GatewayMethods
+from crm.daemon.methods.guests import GUEST_STEP, GuestMethods
 from crm.daemon.methods.measuring import MEASURE, MeasuringMethods
 from crm.daemon.methods.network import NetworkMethods
 from crm.daemon.methods.nodes import NodesMethods
@@ -46,6 +47,7 @@ def register(node: Node) -> None:
     report, turn = ReportMethods(node), Turn()
     equipping, trials = EquippingMethods(node, turn), TrialMethods(node)
     applications = ApplicationMethods(node)
+    guests = GuestMethods(node)
     measuring = MeasuringMethods(node)
     databases = DatabaseMethods(node)
     table: dict[str, Callable[[Call], Any]] = {
@@ -60,6 +62,8 @@ def register(node: Node) -> None:
         "node.ping": cluster.ping,
         "application.inspect": applications.inspect,
         "application.prepare": applications.prepare,
+        "guest.inspect": guests.inspect,
+        "guest.prepare": guests.prepare,
         MEASURE: measuring.measure,
         "database.inspect": databases.inspect,
         "database.prepare": databases.prepare,
@@ -112,6 +116,7 @@ def register(node: Node) -> None:
     node.peers.handler("report.files", report.peer_files)
     node.peers.handler(CURRENT, turn.current)
     node.peers.handler(APPLICATION_STEP, applications.here)
+    node.peers.handler(GUEST_STEP, guests.here)
     node.peers.handler(MEASURE, measuring.here)
     node.peers.handler(STEP, databases.here)
     node.peers.handler("wait", cluster.dc_wait)

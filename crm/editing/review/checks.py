@@ -33,12 +33,15 @@ from crm.cib.settings import Reader
 from crm.editing.catalogue import Catalogue, UnknownAgentError, agent_of
 from crm.editing.review import lock_manager, self_starting, unreached
 from crm.policy.settings import Settings
+from crm.policy.values import truthy
 from crm.verbs import fence_devices, lifecycle
 
 if TYPE_CHECKING:
     from crm.policy import model
 
 _DURATION_ATTRIBUTE: Final = "timeout"
+CONTAINER_S: Final = 90
+"""The timeout that the agents podman and docker advise. They need not be installed where a bundle is configured."""
 MAX_DECIDED: Final = 500
 """Maximum number of resources for which the policy engine runs at each change."""
 
@@ -97,6 +100,10 @@ def check_agents(
     resources = xml.section(root, "resources")
     if resources is None:
         return
+    for bundle in resources.iterchildren("bundle"):
+        if only is None or bundle.get("id") in only:
+            yield from _container_times(bundle, default_ms)
+    settings = Reader(root)
     templates = {element.get("id", ""): element for element in resources.iterchildren("template")}
     for element in resources.iter("primitive", "template"):
         if only is not None and element.get("id") not in only:
@@ -117,9 +124,25 @@ def check_agents(
             continue
         yield from _parameters(element, source, found)
         yield from _operations(element, found)
-        advised = advice.default_times(found, _timeouts(element, source), default_ms, promotable=_promotable(element))
+        migrates = truthy(settings.meta(element, "allow-migrate").text)
+        advised = advice.default_times(
+            found, _timeouts(element, source), default_ms, promotable=_promotable(element), migrates=migrates
+        )
         if advised is not None:
             yield _item(element, advised.severity, advised.code, advised.message, advised.name)
+
+
+def _container_times(bundle: etree._Element, default_ms: int) -> Iterator[ReportItem]:
+    """Warn about the timeout of a bundle's containers. They have no operations that a user could edit."""
+    ruled = bundle.xpath(
+        "../../op_defaults/*[rule//rsc_expression[@type='podman' or @type='docker']]/*[@name='timeout']"
+    )
+    if default_ms < CONTAINER_S * 1000 and not ruled:
+        text = (
+            f"its containers get the default timeout of {default_ms / 1000:g} s, but a start may pull the image, and "
+            f"a late stop gets the node fenced: op_defaults timeout={CONTAINER_S}s"
+        )
+        yield _item(bundle, "warning", "default-timeout", text, "timeout")
 
 
 def _default_ms(root: etree._Element) -> int:

@@ -117,8 +117,8 @@ def _thing(cib: etree._Element, primitive: etree._Element) -> Thing | None:
         return _file_system(given)
     if agent in ("IPaddr", "IPaddr2", "IPv6addr"):
         return _address(given)
-    if agent in ("VirtualDomain", "Xen"):
-        path = given.get("config") or given.get("xmfile")
+    if agent in ("VirtualDomain", "VirtualMachine", "Xen"):
+        path = given.get("config") or given.get("xmfile") or given.get("name")
         return Thing("machine", f"the virtual machine {path}", "its disk is destroyed", same=path) if path else None
     group = given.get("vgname") or given.get("volgrpname")
     if agent in ("LVM", "LVM-activate") and group and given.get("activation_mode") != "shared":

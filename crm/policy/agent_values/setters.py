@@ -138,7 +138,8 @@ _SILENT: Final = frozenset((
     "IPv6addr", "LVM", "LVM-activate", "MailTo", "Notify", "Process", "Raid1", "Route", "SendArp", "Stateful",
     "VirtualDomain", "WebServer", "Xen", "ZFS", "anything", "apache", "controld", "docker", "exportfs",
     "iSCSILogicalUnit", "iSCSITarget", "iscsi", "lvmlockd", "lxc", "named", "nfsnotify", "nfsserver", "nginx",
-    "podman", "portblock", "postfix", "remote", "rkt", "symlink", "tomcat", "ServiceCheck",
+    "podman", "portblock", "postfix", "remote", "rkt", "symlink", "tomcat", "ServiceCheck", "Container",
+    "VirtualMachine",
 ))  # fmt: skip
 """Agents of the standard providers that set no attribute for rules."""
 

@@ -16,7 +16,9 @@ app = typer.Typer(add_completion=False)
 @app.command()
 def protect(
     context: typer.Context,
-    units: Annotated[list[str], typer.Argument(metavar="UNIT...", help="systemd units, in the order of their start.")],
+    units: Annotated[
+        list[str] | None, typer.Argument(metavar="[UNIT]...", help="systemd units, in the order of their start.")
+    ] = None,
     ip: Annotated[
         list[str] | None, typer.Option("--ip", metavar="ADDRESS", help="An unused address that moves with them.")
     ] = None,
@@ -35,15 +37,33 @@ def protect(
     nodes: Annotated[
         list[str] | None, typer.Option("--node", metavar="NODE", help="Use only this node. Repeatable. Default: all.")
     ] = None,
+    vm: Annotated[str, typer.Option("--vm", metavar="NAME", help="A virtual machine of libvirt.")] = "",
+    live: Annotated[
+        bool | None, typer.Option("--live/--no-live", help="Whether the machine moves by live migration.")
+    ] = None,
+    container: Annotated[str, typer.Option("--container", metavar="NAME", help="A container of podman.")] = "",
+    image: Annotated[str, typer.Option("--image", metavar="IMAGE", help="The container's image.")] = "",
+    publish: Annotated[
+        list[str] | None, typer.Option("--publish", metavar="PORT:INSIDE", help="A port of the container. Repeatable.")
+    ] = None,
+    volume: Annotated[
+        list[str] | None, typer.Option("--volume", metavar="FOLDER:INSIDE", help="A folder for it. Repeatable.")
+    ] = None,
+    env: Annotated[
+        list[str] | None, typer.Option("--env", metavar="NAME=VALUE", help="A variable for it. Repeatable.")
+    ] = None,
 ) -> None:
-    """Keep systemd units running behind one address.
+    """Keep systemd units, a virtual machine or a container running.
 
     Checks every node, takes running units over without a restart, and asks the address from another node. Repeat it to
-    check or change the service. crm unprotect gives it back to systemd.
+    check or change the service. crm unprotect gives it back.
 
     Example: crm protect shop.service --ip 10.0.0.100 --check http://localhost:8080/health
     """
+    from agents.guests.facts import CONTAINER, MACHINE
     from crm.protect import taking
+    from crm.protect.guests import taking as guests
+    from crm.protect.guests.wish import GuestWish
     from crm.protect.wish import Wish
     from crm.shell.protecting import carry_out
 
@@ -53,5 +73,22 @@ def protect(
         raise ShellError(
             "--ip is given twice; expected one address. More can be added with:  crm script run virtual-ip"
         )
+    if sum(map(bool, (units, vm, container))) != 1:
+        raise ShellError("expected either units, or --vm NAME, or --container NAME")
+    for given, fits, text in (
+        (checks or no_check or name, units, "--check, --no-check and --name are only for units"),
+        (image or publish or volume or env, container, "--image, --publish, --volume and --env need --container"),
+        (live is not None, vm, "--live and --no-live need --vm"),
+        (ip, not vm, "a virtual machine sets its own address; expected no --ip"),
+    ):
+        if given and not fits:
+            raise ShellError(text)
+    if not units:
+        lists = {"publish": publish, "volume": volume, "env": env}
+        options = tuple((option, value) for option, values in lists.items() for value in values or ())
+        agent = MACHINE if vm else CONTAINER
+        guest = GuestWish(agent, vm or container, tuple(nodes or ()), live, ip[0] if ip else "", image, options)
+        carry_out(shell_of(context), partial(guests.plan, wish=guest), "Still unprotected:")
+        return
     wish = Wish.of(units, ip[0] if ip else "", () if no_check else checks or None, name, nodes or ())
     carry_out(shell_of(context), partial(taking.plan, wish=wish), "Still unprotected:")

@@ -25,6 +25,7 @@ from crm.policy.reasons.hands_off import own_setting
 from crm.policy.reasons.outcomes import outcome
 from crm.policy.resources.meta import is_promotable
 from crm.policy.values import name_key, parse_integer, parse_role
+from crm.verbs import migrations
 from crm.verbs.status.findings import Health
 from crm.verbs.status.model import NONE_PROMOTED, ON_LOST_NODE, SEVERAL_NODES, SINCE, TO_START, ResourceStatus, State
 from crm.verbs.status.services import health
@@ -76,6 +77,7 @@ class Resources:
     def __init__(self, state: ClusterState, *, complete: bool = True) -> None:
         self._state = state
         self._complete = complete
+        self._staying = [each for each in migrations.failures(state) if migrations.stays(each)]
 
     @cached_property
     def _explanation(self) -> Explanation | None:
@@ -276,6 +278,10 @@ class Resources:
         if rsc.failure_ignored:
             flags.append("failure ignored")
         if isinstance(rsc, Primitive):
+            if moving := migrations.progress(rsc):
+                flags.append(moving)
+            if any(each.resource is rsc for each in self._staying):
+                flags.append("does not migrate before a cleanup")
             if rsc.pending_operation in _PENDING and (began := pending_since(self._state, rsc)):
                 flags.append(f"{SINCE}{clock(began)}")
             if len(rsc.active_nodes) > 1 and rsc.pending_operation is None:

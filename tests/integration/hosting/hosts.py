@@ -20,6 +20,7 @@ from crm.lab.layout import TieBreaker, Timers
 
 NEEDS: Final = ("root", "namespaces", "systemd", "virsh", "qemu-system-x86_64", "podman", "busybox", "as", "sshd")
 HERE: Final = Path(__file__).parent
+LIBVIRTD: Final = "libvirtd.socket libvirtd-ro.socket libvirtd-admin.socket libvirtd"
 SECTOR: Final = 512
 TICKS: Final = 6
 """A copy of the guest has ended if it does not count while the newest one counts so many times."""

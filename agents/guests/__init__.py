@@ -1,0 +1,9 @@
+"""Virtual machines and containers on one host, for their agents and for `crm protect`.
+
+programs     calls virsh and podman
+domain       the state of a machine, also while libvirtd is down
+definition   keeps libvirt's definition and the cluster's equal
+migration    runs and watches a live migration
+machines     inspects a host for a machine; `containers` for a container; `storage` for their files
+facts        the results of an inspection
+"""

@@ -1,0 +1,33 @@
+"""Runs one step: `python -m agents.guests STEP`. Order and result are JSON on the standard streams."""
+
+from __future__ import annotations
+
+import json
+import sys
+from dataclasses import asdict
+from typing import Any
+
+from agents.guests import containers, machines
+from agents.guests.facts import MACHINE, Fitness, Order
+from agents.sdk.errors import AgentFailure
+
+
+def _perform(step: str, order: Order) -> dict[str, Any]:
+    kind = machines if order.agent == MACHINE else containers
+    if step == "find":
+        return asdict(kind.find(order))
+    if step == "check":
+        try:
+            return asdict(kind.check(order))
+        except AgentFailure as failure:
+            return asdict(Fitness([str(failure)]))
+    if order.agent == MACHINE:
+        {"take": machines.take, "give": machines.give}[step](order)
+    return {}
+
+
+if __name__ == "__main__":
+    try:
+        json.dump(_perform(sys.argv[1], Order(**json.load(sys.stdin))), sys.stdout)
+    except (AgentFailure, OSError, ValueError) as error:
+        raise SystemExit(str(error)) from None

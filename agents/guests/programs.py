@@ -1,0 +1,59 @@
+"""Calls virsh and podman. A failure has the program's own reason."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+from typing import Any, Final
+
+from agents.sdk.errors import AgentFailure, NotInstalled
+
+LOCAL: Final = "qemu:///system"
+REMOTE: Final = "qemu+ssh://%n/system?no_tty=1"
+"""libvirt on the node `%n`. With no_tty, ssh asks no questions."""
+ANSWER_S: Final = 15
+"""Time for a call that only asks, or changes a file."""
+
+
+def call(*words: str, limit_s: float = ANSWER_S, text: str = "") -> str:
+    """Return the output of a program. Raise AgentFailure."""
+    try:
+        ended = subprocess.run(
+            words,
+            input=text,
+            capture_output=True,
+            encoding="utf-8",
+            errors="replace",
+            timeout=limit_s,
+            env={**os.environ, "LC_ALL": "C.UTF-8"},
+        )
+    except FileNotFoundError:
+        raise NotInstalled(f"the program {words[0]} is not installed") from None
+    except subprocess.TimeoutExpired:
+        raise AgentFailure(f"{words[0]} does not answer within {limit_s:.0f} s") from None
+    if ended.returncode != 0:
+        raise AgentFailure(reason(ended.stderr or ended.stdout) or f"{words[0]} ended with {ended.returncode}")
+    return ended.stdout.strip()
+
+
+def reason(output: str) -> str:
+    """Return the last error in one line. Earlier ones only say what has failed."""
+    return " ".join(re.split(r"(?mi)^error: ", output)[-1].split())
+
+
+def virsh(*words: str, uri: str = LOCAL, limit_s: float = ANSWER_S, text: str = "") -> str:
+    return call("virsh", "--quiet", "--connect", uri, *words, limit_s=limit_s, text=text)
+
+
+def described(kind: str, name: str, limit_s: float = ANSWER_S) -> dict[str, Any]:
+    """Return podman's description of a container or an image; {} if there is none."""
+    try:
+        found: dict[str, Any] = json.loads(call("podman", kind, "inspect", "--", name, limit_s=limit_s))[0]
+    except AgentFailure as failure:
+        if re.search(r"no such (container|object|image)|image not known", str(failure)):
+            return {}
+        raise
+    # podman also takes a name such as "db" for the beginning of another container's id.
+    return found if kind != "container" or found["Name"] == name else {}

@@ -1,0 +1,45 @@
+"""The forms for `crm protect --vm` and `crm protect --container`."""
+
+from __future__ import annotations
+
+import shlex
+
+from agents.guests.facts import CONTAINER, MACHINE
+from crm.api.errors import ApiError
+from crm.console.forms.cluster import node_names
+from crm.console.forms.model import Changes, Control, Field, Form, Section, Source, several
+from crm.editing.configuration import Configuration
+from crm.protect.guests import taking
+from crm.protect.guests.wish import GuestWish
+from crm.protect.work import Work
+
+
+def machine(source: Source) -> Form:
+    name = Field("name", "Name", help="A machine that libvirt has on one of the nodes", required=True)
+    return _form(source, MACHINE, "Protect a virtual machine", (name,))
+
+
+def container(source: Source) -> Form:
+    fields = (
+        Field("name", "Name", help="A container of podman, or the name for a new one", required=True),
+        Field("image", "Image", help="For a new container. Each node must have it"),
+        Field("ip", "Address", help="An unused IP address that moves with the container", hint="such as 192.0.2.10"),
+        Field("publish", "Ports", hint="such as 80:8080 443:8443"),
+        Field("volume", "Folders", hint="such as /srv/shop:/data"),
+        Field("env", "Variables", hint="such as MODE=live"),
+    )
+    return _form(source, CONTAINER, "Protect a container", fields)
+
+
+def _form(source: Source, agent: str, title: str, fields: tuple[Field, ...]) -> Form:
+    def write(configuration: Configuration, changes: Changes) -> Work:
+        name, ip, image, nodes = (changes.get(each, "").strip() for each in ("name", "ip", "image", "nodes"))
+        options = ((each, word) for each in ("publish", "volume", "env") for word in shlex.split(changes.get(each, "")))
+        try:
+            wish = GuestWish(agent, name, tuple(nodes.split()), None, ip, image, tuple(options))
+            return taking.plan(source.target, configuration, wish)
+        except ApiError as error:
+            raise ValueError(error.message) from None
+
+    nodes = several("nodes", "Nodes", [], node_names(source.cib), Control.SET, "Only these may run it. Default: all")
+    return Form(title, "Each node is checked first.", (Section("", fields, (nodes,)),), write, True)

@@ -1,0 +1,78 @@
+"""Gives a guest back to libvirt or podman without a stop, in the steps of `crm.protect.giving`."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from agents.guests.facts import MACHINE, Order
+from crm.editing.review.dependencies import Dependencies
+from crm.protect import giving, nodes, obstacles
+from crm.protect.guests import hosts, resources
+from crm.protect.service import allowed, ids
+from crm.protect.work import Report, Work
+from crm.verbs.lifecycle import settle
+from crm.verbs.resources import state_in, state_of
+from crm.verbs.target import local_node
+from crm.wizards.recipes import WizardError
+
+if TYPE_CHECKING:
+    from crm.editing.configuration import Configuration
+    from crm.protect.nodes import Survey
+    from crm.verbs.target import Target
+
+
+@dataclass(frozen=True, slots=True)
+class GuestReturn(giving.Return):
+    guest: resources.Guest
+
+    def perform(self, target: Target, client: str) -> Report:
+        return replace(giving.Return.perform(self, target, client), done=tuple(self._places(target)))
+
+    def _hand_over(self, target: Target) -> Survey:
+        settle(target)
+        state, name = state_of(target), self.guest.parameters["name"]
+        found = nodes.survey(target, state, (), next(iter(self.ips), ""))
+        if self.guest.agent == MACHINE:
+            guest = resources.named(state.cib, MACHINE, name) or self.guest
+            copies, here = hosts.copies(target, found.machines, MACHINE, name), local_node(target)
+            able = allowed(state.cib, guest.service.name, copies)
+            home = max(copies, key=lambda node: (copies[node].running, node in able, node == here))
+            hosts.change(target, home, "give", Order(MACHINE, guest.parameters))
+        return found
+
+    def _places(self, target: Target) -> Iterator[str]:
+        name = self.guest.parameters["name"]
+        online = [each.name for each in state_of(target).nodes if each.online and not each.is_remote]
+        for node, each in hosts.copies(target, online, self.guest.agent, name).items():
+            if each.running or each.parameters:
+                boot = "starts" if each.starts_at_boot else "does not start"
+                yield f"{name} {'runs' if each.running else 'is stopped'} on {node}, and {boot} there at boot."
+
+
+def plan(target: Target, configuration: Configuration, name: str) -> Work:
+    """Plan `crm unprotect` for a guest, or else for the units with this name. Raise WizardError."""
+    cib = configuration.base
+    known = (each for each in resources.guests(cib) if "name" in each.parameters and not each.service.is_cloned)
+    found = [each for each in known if name in (each.id, each.service.name, each.parameters["name"])]
+    if not found:
+        return giving.plan(target, configuration, name)
+    guest = max(found, key=lambda each: name in (each.id, each.service.name))
+    service = guest.service
+    leaving = (*ids(service.addresses.values()), guest.id)
+    problems = [*obstacles.unsettled(state_in(cib))]
+    for other in (each for each in service.members if each not in leaving):
+        problems.append(f"its group also has {other}; see:  crm configure modgroup {service.name} remove {other}")
+    if problems:
+        raise WizardError(f"{name} cannot be given back yet; nothing was changed", problems)
+    own = {service.name, *leaving}
+    ties = (each for each in Dependencies(cib).needs if each.firm and (each.first in own) != (each.second in own))
+    questions = dict.fromkeys(
+        f"The cluster will no longer know that {each.second} needs {each.first}." for each in ties
+    )
+    work = GuestReturn(shlex.join(("crm", "unprotect", name)), (), tuple(service.addresses), leaving, {}, (), guest)
+    work.assume(configuration)
+    step = f"{'libvirt' if guest.agent == MACHINE else 'podman'} takes {name} back, without a stop."
+    return Work(service.name, work.line, (step,), tuple(questions), work.perform)

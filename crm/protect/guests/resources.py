@@ -1,0 +1,167 @@
+"""Finds and writes the resources of a guest. The user's own edits stay."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import PurePath
+from typing import TYPE_CHECKING, Final
+
+from agents.guests.facts import CONTAINER, MACHINE
+from agents.shipped.container import Container
+from agents.shipped.virtual_machine import VirtualMachine
+from crm.cib import nvpairs
+from crm.cib.nvpairs import META, PARAMETERS, free_id
+from crm.cib.settings import Reader
+from crm.editing import elements
+from crm.editing.configuration import Configuration, Mode
+from crm.editing.grammar.statements import parse
+from crm.policy.values import truthy
+from crm.protect import resources
+from crm.protect.service import Service, services
+from crm.verbs.lifecycle import is_promotable, resource_in
+
+if TYPE_CHECKING:
+    from lxml.etree import _Element
+
+_AGENTS: Final = {MACHINE: VirtualMachine, CONTAINER: Container}
+
+
+@dataclass(frozen=True, slots=True)
+class Guest:
+    """A guest in the configuration."""
+
+    service: Service
+    element: _Element
+    agent: str
+    parameters: Mapping[str, str]
+    live: bool
+
+    @property
+    def id(self) -> str:
+        return self.element.get("id", "")
+
+
+def guests(cib: _Element) -> Iterator[Guest]:
+    settings = Reader(cib)
+    for service in services(cib):
+        for element in service.others:
+            definition = settings.definition(element)
+            if definition.get("provider") == "vigil" and (agent := definition.get("type", "")) in _AGENTS:
+                given = {each.name: settings.parameter(element, each.name).text for each in _AGENTS[agent].parameters()}
+                parameters = {name: value for name, value in given.items() if value}
+                yield Guest(service, element, agent, parameters, truthy(settings.meta(element, "allow-migrate").text))
+
+
+def named(cib: _Element, agent: str, name: str) -> Guest | None:
+    return next((each for each in guests(cib) if (each.agent, each.parameters.get("name")) == (agent, name)), None)
+
+
+def rivals(cib: _Element, agent: str, name: str) -> Iterator[str]:
+    """Yield the resources that seem to run the guest with another agent."""
+    settings = Reader(cib)
+    for element in cib.iterfind("configuration/resources//primitive"):
+        identity, kind = element.get("id", ""), settings.definition(element).get("type")
+        names = (identity, PurePath(settings.parameter(element, "config").text).stem)
+        if kind == ("VirtualDomain" if agent == MACHINE else "podman") and name in (
+            *names,
+            settings.parameter(element, "name").text,
+        ):
+            yield identity
+    for bundle in cib.iterfind("configuration/resources/bundle"):
+        if agent == CONTAINER and name.startswith(f"{bundle.get('id')}-podman-"):
+            yield bundle.get("id", "")
+
+
+@dataclass(frozen=True, slots=True)
+class Store:
+    """A resource at the top level that provides files or devices. `everywhere`: on several nodes at once."""
+
+    name: str
+    everywhere: bool
+    promoted: bool
+
+
+def stores(cib: _Element, paths: Iterable[str]) -> dict[str, Store]:
+    """Return the resources that provide these paths."""
+    settings, folders = Reader(cib), {}
+    places = {
+        "Filesystem": ("", "directory"),
+        "LVM-activate": ("/dev", "vgname"),
+        "drbd": ("/dev/drbd/by-res", "drbd_resource"),
+    }
+    for element in cib.iterfind("configuration/resources//primitive"):
+        above, parameter = places.get(settings.definition(element).get("type", ""), ("", ""))
+        if parameter and (value := settings.parameter(element, parameter).text):
+            top = elements.top(element)
+            promoted = top.tag in ("clone", "master") and is_promotable(top)
+            folders[PurePath(above, value)] = Store(top.get("id", ""), top.tag == "clone" and not promoted, promoted)
+    # The innermost folder comes last.
+    return {path: folders[each] for path in paths for each in sorted(folders) if PurePath(path).is_relative_to(each)}
+
+
+@dataclass(frozen=True, slots=True)
+class Design:
+    """A guest as it is to be. `parameters`: only those that change. `nodes`: (), to keep the present ones."""
+
+    agent: str
+    name: str
+    parameters: Mapping[str, str]
+    live: bool = False
+    ip: str = ""
+    nodes: tuple[str, ...] = ()
+    stores: tuple[Store, ...] = ()
+
+
+def write(configuration: Configuration, design: Design) -> Guest:
+    """Create or update the guest in a configuration, and return it."""
+    root = configuration.root
+    present = named(root, design.agent, design.name)
+    element = _create(configuration, design) if present is None else present.element
+    for name, value in design.parameters.items():
+        nvpairs.put(root, element, PARAMETERS, name, value)
+    if design.live != (present is not None and present.live):
+        nvpairs.put(root, element, META, "allow-migrate", str(design.live).lower())
+    if design.agent == CONTAINER and elements.top(element) is element:
+        resources.new_group(configuration, free_id(root, resources.id_for(design.name)), element.get("id", ""))
+    service = Service.of(Reader(root), elements.top(resource_in(root, element.get("id", ""))))
+    if design.ip and design.ip not in service.addresses:
+        address = resources.address(configuration, resources.Design(service.name, {}, design.ip, ()), service)
+        if address not in service.members:
+            resource_in(root, service.members[0]).addprevious(resource_in(root, address))
+    resources.end_leaving(configuration, service.element)
+    resources.keep_on(configuration, service.name, design.nodes)
+    for store in design.stores:
+        _tie(configuration, service.name, store)
+    written = named(root, design.agent, design.name)
+    assert written is not None
+    return written
+
+
+def _create(configuration: Configuration, design: Design) -> _Element:
+    agent = _AGENTS[design.agent]
+    operations = " ".join(
+        f"op {action} timeout={limit_s}s interval={agent.interval if action == 'monitor' else 0}s"
+        for action, limit_s in agent.timeouts.items()
+    )
+    name = design.name if design.agent == MACHINE else f"{design.name}-container"
+    element = resources.create(configuration, name, f"ocf:vigil:{design.agent} {operations}")
+    # A machine gets no failure-timeout, because that would repeat a failed migration again and again.
+    if design.agent == MACHINE and not Reader(configuration.root).meta(element, "resource-stickiness").given:
+        nvpairs.put(configuration.root, element, META, "resource-stickiness", "1")
+    return element
+
+
+def _tie(configuration: Configuration, name: str, store: Store) -> None:
+    root = configuration.root
+    role, action = (":Promoted", ":promote") if store.promoted else ("", "")
+    wanted = {
+        ("rsc", "with-rsc"): f"colocation {free_id(root, f'{name}-with-{store.name}')} inf: {name} {store.name}{role}",
+        ("then", "first"): (
+            f"order {free_id(root, f'{name}-after-{store.name}')} Mandatory: {store.name}{action} {name}:start"
+        ),
+    }
+    for (own, other), text in wanted.items():
+        present = ((each.get(own), each.get(other)) for each in root.iterfind("configuration/constraints/*"))
+        if name != store.name and (name, store.name) not in present:
+            configuration.apply(parse(text), Mode.CREATE)

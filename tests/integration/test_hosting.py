@@ -1,0 +1,180 @@
+"""`crm protect` with real libvirt and podman. The guest counts on its disk, which shows each restart and double run."""
+
+from __future__ import annotations
+
+import re
+import shutil
+import subprocess
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import debian_package
+import pytest
+from hosting.hosts import LIBVIRTD, NEEDS, Guest, Hosts, make_hosts
+
+from crm.lab.layout import SUBNET
+
+pytestmark = [pytest.mark.integration, pytest.mark.needs(*NEEDS, "curl")]
+PAGES = Path(__file__).resolve().parents[2] / "docs" / "recipes"
+
+
+def recipe(page: str, number: int = 0) -> str:
+    blocks = re.findall(r"(?ms)^```sh\n(.*?)^```", (PAGES / page).read_text(encoding="utf-8"))
+    return "export no_proxy='*'\n" * ("curl" in blocks[number]) + blocks[number].replace("192.0.2.", f"{SUBNET}.")
+
+
+@pytest.fixture(scope="module")
+def hosts() -> Iterator[Hosts]:
+    with make_hosts() as made:
+        yield made
+
+
+@pytest.fixture
+def vm(hosts: Hosts) -> Iterator[Guest]:
+    """Provide a protected machine with the name vm on n1."""
+    guest = hosts.guest("vm")
+    hosts.sh("n1", f"virsh define {guest.xml}; virsh start vm; crm protect --vm vm")
+    yield guest
+    hosts.sh("n2", "crm -w resource stop vm; crm resource cleanup vm; crm -w -F configure delete vm")
+    guest.disk.unlink()
+
+
+def test_the_recipe_for_a_machine(hosts: Hosts) -> None:
+    guest = hosts.guest("mail")
+    hosts.sh("n1", f"virsh define {guest.xml}; virsh autostart mail; virsh start mail; virsh migrate-setspeed mail 2")
+
+    assert re.search(r"mail migrates to n2: \d+%", hosts.sh("n2", recipe("virtual-machines.md")))
+
+    assert (hosts.place("mail"), guest.boots()) == ("n2", ["running"])
+    assert hosts.sh("n1", "virsh list --all --name") == ""
+    assert "mail runs on n2, and starts there at boot" in hosts.sh("n1", "crm unprotect mail")
+    assert guest.boots() == ["running"]
+    hosts.sh("n2", "virsh destroy mail; virsh undefine mail")
+
+
+def test_the_recipe_for_a_container(hosts: Hosts) -> None:
+    for node in hosts.lab.nodes:
+        hosts.image(node, "localhost/shop")
+    refusal = hosts.sh("n1", recipe("containers.md"), 1)
+    assert "the image differs" in refusal
+    assert "n2: /srv/shop is missing" in refusal
+    hosts.everywhere("mkdir /srv/shop")
+    hosts.sh("n1", "podman save localhost/shop | ssh n2 podman load")
+
+    assert hosts.sh("n1", recipe("containers.md")).endswith("localhost/shop")
+
+    first = hosts.place("shop-container")
+    hosts.sh(first, "crm -w resource move shop")
+    assert hosts.sh(first, f"podman ps -q; curl -s --noproxy '*' {SUBNET}.103:8080") == "localhost/shop"
+    hosts.sh(first, "crm -w -F configure delete shop-ip shop-container")
+
+
+def test_a_container_is_taken_over_with_its_options_and_given_back(hosts: Hosts) -> None:
+    hosts.image("n1", "localhost/wiki")
+    hosts.sh("n1", "podman save localhost/wiki | ssh n2 podman load")
+    identity = hosts.sh("n2", "podman run -dt --name wiki -p 8081:80 -e 'TITLE=our wiki' wiki")[-64:]
+    command = f"crm -F protect --container wiki --ip {SUBNET}.104"
+    assert "n1 gets an answer" in hosts.sh("n1", command)
+    assert "wiki: unchanged" in hosts.sh("n2", command)
+    assert hosts.sh("n2", "podman ps -q --no-trunc") == identity
+
+    hosts.sh("n1", "crm -w resource move wiki n1; crm unprotect wiki")
+
+    assert "TITLE=our wiki" in hosts.sh("n1", "podman exec wiki busybox env; podman rm -f wiki")
+
+
+def test_all_that_a_node_lacks_for_a_machine_is_listed(hosts: Hosts) -> None:
+    guest = hosts.guest("needy")
+    more = (
+        "<disk type='file'><source file='/srv/own.raw'/><target dev='hdb'/></disk>"
+        "<interface type='bridge'><source bridge='br7'/></interface></devices>"
+    )
+    guest.xml.write_text(guest.xml.read_text().replace("</devices>", more))
+    hosts.sh("n1", f"touch /srv/own.raw; virsh define {guest.xml}; systemctl stop ssh")
+    said = hosts.sh("n2", "crm protect --vm needy", 1)
+    hosts.sh("n1", "virsh undefine needy; systemctl start ssh")
+    for part in ("n2: /srv/own.raw is missing", "local disk of n1", "br7 is missing", "not reach libvirt on n1"):
+        assert part in said
+
+
+def test_an_edit_survives_a_move_and_a_power_cut(hosts: Hosts, vm: Guest) -> None:
+    hosts.sh("n1", "virsh desc vm --config first; crm -w resource move vm n2; crm -w resource clear vm")
+    assert hosts.sh("n2", "virsh desc vm --config") == "first"
+    hosts.sh("n2", "virsh autostart vm; virsh desc vm --config second")
+    stored = "crm_resource -r vm -g definition | base64 -d | zcat | grep description"
+    hosts.wait(lambda: "second" in hosts.sh("n1", stored), "the edit does not reach the cluster")
+    hosts.wait_idle("n1")
+    assert vm.boots() == ["running"]
+
+    hosts.ask("crash", node="n2")
+    hosts.wait(lambda: hosts.place("vm") == "n1", "the machine does not return")
+    hosts.wait_idle("n1")
+    assert hosts.sh("n1", "virsh desc vm") == "second"
+    assert "n2 is offline and was not checked" in hosts.sh("n1", "crm protect --vm vm")
+    hosts.boot("n2")
+    assert (hosts.sh("n2", "virsh list --all --name"), vm.boots()) == ("", ["cut", "running"])
+
+
+def test_a_refused_migration_fails_each_command_and_the_machine_runs_on(hosts: Hosts, vm: Guest) -> None:
+    hosts.sh("n2", "systemctl stop ssh")
+    assert "Connection refused" in hosts.sh("n2", "crm cluster update n1 --run 'touch /run/updated'", 1)
+    hosts.sh("n1", "test ! -e /run/updated; crm status; crm why vm; crm cluster update --cancel; crm node online n1")
+    assert "vm runs on at n1" in hosts.sh("n1", "crm node standby n1", 1)
+    hosts.sh("n1", "crm node online n1; crm -w resource cleanup vm")
+    assert "Connection refused" in hosts.sh("n1", "crm -w resource move vm n2", 1)
+
+    hosts.sh("n2", "systemctl start ssh; crm -w resource cleanup vm")
+
+    assert (hosts.place("vm"), vm.boots()) == ("n2", ["running"])
+
+
+def test_a_probe_during_a_migration_by_hand_finds_no_second_copy(hosts: Hosts, vm: Guest) -> None:
+    with ThreadPoolExecutor() as threads:
+        moved = threads.submit(hosts.sh, "n1", "virsh migrate --live --bandwidth 1 vm qemu+ssh://n2/system")
+        hosts.wait(lambda: "vm" in hosts.sh("n2", "virsh list --name"), "the migration does not begin")
+        hosts.sh("n2", "crm -w resource refresh vm")
+        moved.result()
+    hosts.wait(lambda: hosts.place("vm") == "n2", "the cluster does not follow")
+    hosts.wait_idle("n1")
+    assert vm.boots() == ["running"]
+
+
+def test_a_restart_just_after_a_migration_by_hand_starts_no_second_copy(hosts: Hosts, vm: Guest) -> None:
+    hosts.sh("n1", "virsh migrate --live vm qemu+ssh://n2/system; crm -w resource stop vm; crm -w resource start vm")
+    assert vm.boots().count("running") == 1
+
+
+def test_a_machine_runs_and_shuts_down_without_libvirtd(hosts: Hosts, vm: Guest) -> None:
+    hosts.sh("n1", f"systemctl stop {LIBVIRTD}; crm -w resource refresh vm")
+    assert (hosts.place("vm"), vm.boots()) == ("n1", ["running"])
+    hosts.sh("n1", f"crm -w resource stop vm; systemctl start {LIBVIRTD}; crm -w resource start vm")
+    assert vm.boots() == ["clean", "running"]
+
+
+@pytest.mark.parametrize(("inside", "lacking"), [("", "/bin/true"), ("primitive inner", "vigil-remote")])
+def test_the_status_says_what_the_image_of_a_bundle_lacks(hosts: Hosts, inside: str, lacking: str) -> None:
+    for node in hosts.lab.nodes:
+        hosts.image(node, "localhost/bare")
+    first = inside and f"{inside} ocf:vigil:Dummy\n"
+    hosts.configure(f"{first}bundle bare podman image=localhost/bare network control-port=3125 {inside}")
+    hosts.wait_idle("n1")
+    said = hosts.sh("n1", "crm status; crm why bare", None)
+    left = hosts.sh("n1", "podman ps -q; ssh n2 podman ps -q")
+    hosts.sh("n1", f"crm -w -F configure delete bare {inside and 'inner'}")
+    assert f"the image lacks {lacking}" in said
+    assert not left
+
+
+@pytest.mark.needs("mmdebstrap")
+def test_the_recipe_for_an_image_with_vigil(hosts: Hosts, tmp_path_factory: pytest.TempPathFactory) -> None:
+    shutil.copy(debian_package.built(tmp_path_factory), hosts.shared)
+    # The nodes reach no mirror. This machine's settings of apt say how it reaches one.
+    own = """apt-config dump Acquire | grep -v '^Acquire::IndexTargets\\| "";$' > apt.conf
+        mmdebstrap() { command mmdebstrap --aptopt="$PWD/apt.conf" --dpkgopt=force-unsafe-io "$@"; }\n"""
+    subprocess.run(["bash", "-ec", own + recipe("containers.md", 1)], cwd=hosts.shared, check=True)
+
+    hosts.sh("n1", f"cd {hosts.shared}\n{recipe('containers.md', 2)}")
+
+    assert hosts.places("page") == ["web-0", "web-1"]
+    hosts.sh("n1", "crm -w resource stop web")
