@@ -29,6 +29,7 @@ from crm.policy.resources.meta import is_fence_device
 
 _PROMOTED: Final = 8
 _BEGINNING: Final = ("start", "promote")
+_LIBVIRT: Final = ("VirtualDomain", "VirtualMachine")
 
 
 class Wait(Enum):
@@ -236,6 +237,26 @@ def _host_lost(situation: Situation) -> Iterator[tuple[str, Node]]:
                 yield from situation.elsewhere(rsc.id)
 
 
+def _of_libvirt(situation: Situation, task: str) -> Iterator[Primitive]:
+    """Yield the machines with this action. One click in virt-manager may have moved them since their last monitor."""
+    for each in situation.actions:
+        rsc = each.rsc if each.task == task and not each.pseudo else None
+        if isinstance(rsc, Primitive) and rsc.type in _LIBVIRT and rsc.unique and rsc.id in situation.instances:
+            yield rsc
+
+
+def _machine_starts(situation: Situation) -> Iterator[tuple[str, Node]]:
+    for rsc in _of_libvirt(situation, "start"):
+        yield from situation.elsewhere(rsc.id)
+
+
+def _machine_stops(situation: Situation) -> Iterator[tuple[str, Node]]:
+    """Yield all nodes for a healthy machine that is to end. Its stop would also succeed on a node that it has left."""
+    for rsc in _of_libvirt(situation, "stop"):
+        if len(rsc.active_nodes) == 1 and not rsc.failed and rsc.id not in situation.beginning:
+            yield from ((rsc.id, node) for node in situation.state.nodes)
+
+
 def _findings(situation: Situation) -> Iterator[tuple[str, Node, Finding]]:
     """Yield what the checks of spare nodes have found about managed resources (`crm.controller.spares`)."""
     for node in situation.state.nodes:
@@ -284,6 +305,8 @@ OCCASIONS: Final = (
     Occasion(looks.SOURCE_CHECK, _source_may_run, Wait.SERVICE),
     Occasion("migration-failed", _migration_failed, Wait.START),
     Occasion("host-lost", _host_lost, Wait.START),
+    Occasion("machine-starts", _machine_starts, Wait.START),
+    Occasion("machine-stops", _machine_stops, Wait.SERVICE),
     Occasion("leaving", _leaving, Wait.DEPARTURE),
 )
 """If several rows name the same resource and node, the first one counts."""

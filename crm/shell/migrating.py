@@ -60,7 +60,7 @@ def _await(shell: Shell, origins: Mapping[str, str], limit_s: float) -> ClusterS
         if time.monotonic() >= deadline:
             shell.warn(f"The migration of {', '.join(each.id for each in left)} goes on. --wait tells how it ends.")
             return state
-        lines = {f"{rsc.id} migrates {text}" for rsc in left if (text := migrations.progress(rsc))}
+        lines = set(migrations.under_way(left))
         for line in sorted(lines - told):
             shell.warn(line)
         told |= lines

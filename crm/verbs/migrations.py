@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from crm.cib.history import MIGRATED
 from crm.policy.history.migration import has_stayed
+from crm.policy.model import Primitive
 from crm.policy.reasons.outcomes import outcome
 
 if TYPE_CHECKING:
-    from crm.policy.model import ClusterState, FailedOp, Primitive
+    from crm.policy.model import ClusterState, FailedOp, Resource
 
 
 def progress(rsc: Primitive) -> str:
@@ -18,6 +20,10 @@ def progress(rsc: Primitive) -> str:
         return f"to {rsc.partial_migration_target.name}" if rsc.partial_migration_target else ""
     told = (node.attributes.get(MIGRATED + rsc.id, "") for node in rsc.active_nodes)
     return f"to {rsc.sent_to.name}" + next((f": {each}%" for each in told if each.isdecimal()), "")
+
+
+def under_way(resources: Iterable[Resource]) -> list[str]:
+    return [f"{rsc.id} migrates {text}" for rsc in resources if isinstance(rsc, Primitive) and (text := progress(rsc))]
 
 
 def failures(state: ClusterState) -> list[FailedOp]:

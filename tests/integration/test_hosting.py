@@ -142,7 +142,20 @@ def test_a_probe_during_a_migration_by_hand_finds_no_second_copy(hosts: Hosts, v
 
 def test_a_restart_just_after_a_migration_by_hand_starts_no_second_copy(hosts: Hosts, vm: Guest) -> None:
     hosts.sh("n1", "virsh migrate --live vm qemu+ssh://n2/system; crm -w resource stop vm; crm -w resource start vm")
-    assert vm.boots().count("running") == 1
+    assert vm.boots() == ["clean", "running"]
+    there = hosts.other(here := hosts.place("vm"))
+    hosts.sh(here, f"virsh migrate --live vm qemu+ssh://{there}/system; crm -w resource restart vm")
+    assert vm.boots() == ["clean", "clean", "running"]
+
+
+def test_a_change_beside_a_migration_restarts_nothing(hosts: Hosts, vm: Guest) -> None:
+    hosts.sh("n1", "virsh migrate-setspeed vm 1; crm configure location there vm inf: n2")
+    hosts.wait(lambda: "vm migrates to n2: " in hosts.sh("n2", "crm status | tail -3"), "the status has no progress")
+    hosts.sh("n2", "crm -F -w resource param vm set migration_options ' --verbose'")
+    assert (hosts.place("vm"), vm.boots()) == ("n2", ["running"])
+    both = "s/--verbose/--auto-converge/; s/inf: n2/inf: n1/"
+    hosts.sh("n2", f"crm configure show vm there | sed '{both}' | crm -w configure load update -")
+    assert (hosts.place("vm"), vm.boots()) == ("n1", ["running"])
 
 
 def test_a_machine_runs_and_shuts_down_without_libvirtd(hosts: Hosts, vm: Guest) -> None:

@@ -66,6 +66,7 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
     )
     if about is None or words:
         return lines
+    from crm.verbs import migrations
     from crm.verbs.status.headline import shown_notices, stopped_service
     from crm.verbs.status.model import Level
     from crm.verbs.status.read import of_state
@@ -92,6 +93,7 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
         f"health: {status.verdict.summary}",
         " · ".join(parts),
         *(line for notice in others for line in _notice(notice)),
+        *(f"  {line}" for line in migrations.under_way(state.all_resources)),
         *(f"  {each.resource}: {each.node} {each.in_full}" for each in status.standbys if not each.endangers),
     ]
 

@@ -239,7 +239,7 @@ def test_any_value_arrives_as_it_was_typed(seed: int) -> None:
 
 def test_every_wizard_is_offered_with_all_its_parameters() -> None:
     listed = [each.name for fencing in (False, True) for each in offers(fencing=fencing)["Wizards"]]
-    listed.remove("protect")  # It has a form of its own.
+    listed = [each for each in listed if not each.startswith("protect")]  # They have forms of their own.
     assert sorted(listed) == sorted(recipes.every())
     for name, recipe in recipes.every().items():
         assert list(entered(f"wizard {name}", {}).shown) == [f"p.{each.name}" for each in recipe.parameters]

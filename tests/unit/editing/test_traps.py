@@ -155,8 +155,14 @@ primitive far ocf:pacemaker:remote
         ("group g a\nclone c g\norder o Mandatory: [ far g ]", "g is inside a clone; expected c"),
         ("clone c a meta globally-unique=true\nrsc_ticket t site: a", "a is inside a clone; expected c"),
         ("clone c a\nlocation l a -inf: n1", ""),
-        ("bundle b podman image=i network control-port=3121 primitive a\nlocation l a -inf: n1", "bundle; expected b"),
-        ("bundle b podman image=i network control-port=3121 primitive a\nlocation l b -inf: n1", ""),
+        (
+            "op_defaults timeout=90s\nbundle b podman image=i network control-port=3121 primitive a\nlocation l a -inf: n1",
+            "bundle; expected b",
+        ),
+        (
+            "op_defaults timeout=90s\nbundle b podman image=i network control-port=3121 primitive a\nlocation l b -inf: n1",
+            "",
+        ),
         ("location l a 50: N2", ""),
         ("location l a 50: far", ""),
         ("location l a rule 50: site eq elsewhere", ""),
