@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import Final
 from xml.etree import ElementTree
 
-from agents.guests.programs import virsh
+from agents.guests.programs import PROBING_S, virsh
 from agents.sdk.errors import Misconfigured
 
 DEFINED: Final = Path("/etc/libvirt/qemu")
@@ -81,7 +81,7 @@ class Definition:
     def install(self, packed: str) -> None:
         self._keep()
         self.forget()
-        virsh("define", "/dev/stdin", text=unpack(packed, self._name))
+        virsh("define", "/dev/stdin", limit_s=PROBING_S, text=unpack(packed, self._name))
         self.agree(self.version(), packed)
 
     def end_autostart(self) -> None:

@@ -17,7 +17,7 @@ from agents.guests import storage
 from agents.guests.definition import Definition, unpack
 from agents.guests.domain import Domain
 from agents.guests.facts import Copy, Fitness, Order
-from agents.guests.programs import REMOTE, virsh
+from agents.guests.programs import PROBING_S, REMOTE, virsh
 from agents.sdk.errors import AgentFailure
 
 
@@ -41,7 +41,7 @@ def check(order: Order) -> Fitness:
     if shutil.which("virsh") is None:
         return Fitness(["it lacks libvirt; on Debian:  apt-get install libvirt-daemon-system qemu-system"])
     domain = ElementTree.fromstring(unpack(order.parameters["definition"], order.name))
-    host = ElementTree.fromstring(virsh("capabilities"))
+    host = ElementTree.fromstring(virsh("capabilities", limit_s=PROBING_S))
     with ThreadPoolExecutor() as threads:
         ways = threads.map(partial(_way_to, order, host.findtext("host/uuid")), order.peers)
         problems = [*_hardware(domain, order.processor), *_networks(domain), *_namesake(domain, order.name)]
@@ -136,7 +136,7 @@ def _paths(domain: Element) -> Iterator[tuple[str, bool]]:
 def _way_to(order: Order, own: str | None, peer: str) -> str:
     uri = order.parameters.get("migration_uri", REMOTE).replace("%n", peer)
     try:
-        other = ElementTree.fromstring(virsh("capabilities", uri=uri))
+        other = ElementTree.fromstring(virsh("capabilities", uri=uri, limit_s=PROBING_S))
     except AgentFailure as failure:
         return f"it does not reach libvirt on {peer}: {failure}. This must work for root:  virsh -c '{uri}' list"
     same = other.findtext("host/uuid") == own

@@ -15,6 +15,8 @@ REMOTE: Final = "qemu+ssh://%n/system?no_tty=1"
 """libvirt on the node `%n`. With no_tty, ssh asks no questions."""
 ANSWER_S: Final = 15
 """Time for a call that only asks, or changes a file."""
+PROBING_S: Final = 60
+"""Time for a call for which libvirt may first have to try all its emulators, as after an upgrade."""
 
 
 def call(*words: str, limit_s: float = ANSWER_S, text: str = "") -> str:

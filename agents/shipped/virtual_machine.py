@@ -74,7 +74,7 @@ class VirtualMachine(Agent):
         if domain.pid():
             self.log("the guest has not shut down, so it is switched off", "WARNING")
             with suppress(AgentFailure):
-                virsh("destroy", "--domain", self.name, limit_s=min(ANSWER_S, self.timeout_s / 10))
+                virsh("destroy", "--domain", self.name, limit_s=self._ask_s)
             domain.kill()
 
     def monitor(self) -> State:
@@ -113,14 +113,19 @@ class VirtualMachine(Agent):
             raise AgentFailure("the machine has not arrived")
         self.reload()
 
+    @property
+    def _ask_s(self) -> float:
+        """Time for one call in a stop. A libvirtd that hangs must not make the stop late."""
+        return min(ANSWER_S, self.timeout_s / 30)
+
     def _ask_to_shut_down(self, domain: Domain) -> None:
         # A migration by hand would let the machine escape, and a paused guest notices nothing.
         for command in ("domjobabort", "resume"):
             with suppress(AgentFailure):
                 if domain.phase() is Phase.RUNNING:
-                    virsh(command, "--domain", self.name)
+                    virsh(command, "--domain", self.name, limit_s=self._ask_s)
         try:
-            virsh("shutdown", "--domain", self.name)
+            virsh("shutdown", "--domain", self.name, limit_s=self._ask_s)
         except AgentFailure:
             domain.press_power_button()
 
