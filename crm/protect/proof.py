@@ -120,4 +120,4 @@ def _remaining(state: ClusterState, design: Design, service: Service, found: Sur
     if not service.others:
         yield f"Files are not copied. After a move, {design.name} has only the files of its new node."
     if state.cib.find("configuration/alerts/alert") is None:
-        yield "Nobody is told about a failure. See:  crm help alert"
+        yield "Nobody is told about a failure:  crm alert add URL"

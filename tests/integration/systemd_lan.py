@@ -7,6 +7,7 @@ with lan(folder, {"alpha": "10.0.0.1", "beta": "10.0.0.2"}) as (servers, router)
 
 from __future__ import annotations
 
+import os
 import subprocess
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
@@ -26,6 +27,13 @@ class Server(SystemdMachine):
     def type(self, *lines: str) -> str:
         """Run a command line in root's home, as a person at the prompt does."""
         return "".join(self.run("sh", "-ec", f"cd /root && {line}").stdout for line in lines)
+
+    def type_and_agree(self, line: str) -> str:
+        """Run a command line at a terminal, and answer its question with yes."""
+        keyboard, terminal = os.openpty()
+        with os.fdopen(keyboard, "wb", 0) as keys, os.fdopen(terminal, "rb") as stdin:
+            keys.write(b"y\n")
+            return self.run("sh", "-ec", line, stdin=stdin).stdout
 
     def online(self) -> set[str]:
         """Return the online nodes of this server's cluster. Empty if it does not answer."""
@@ -48,10 +56,19 @@ class Router:
     def run(self, *words: str, **options: Any) -> subprocess.CompletedProcess[str]:
         return subprocess.run(self.command(*words), capture_output=True, text=True, check=True, **options)
 
+    def connect(self, server: Server, name: str, address: str) -> None:
+        """Give a server that has just booted its name and its cable."""
+        subprocess.run(self.command("ip", "link", "delete", name), capture_output=True, check=False)
+        self.run("ip", "link", "add", name, "type", "veth", "peer", "name", "eth0", "netns", str(server.pid))
+        self.run("ip", "link", "set", name, "master", "lan", "up")
+        server.type(
+            f"hostname {name}", "ip link set lo up", f"ip addr add {address}/24 dev eth0", "ip link set eth0 up"
+        )
+
 
 @contextmanager
 def lan(
-    folder: Path, addresses: Mapping[str, str], system: Path = Path("/")
+    folder: Path, addresses: Mapping[str, str], system: Path = Path("/"), *, lasting: bool = False
 ) -> Iterator[tuple[dict[str, Server], Router]]:
     router = Router(f"vigil-{folder.parent.name}-{folder.name}")
     subprocess.run(["ip", "netns", "add", router.name], check=True)
@@ -66,16 +83,8 @@ def lan(
             servers = {}
             for name, address in addresses.items():
                 (folder / name).mkdir(parents=True)
-                server = servers[name] = stack.enter_context(Server(folder / name, system=system))
-                peer = ("peer", "name", "eth0", "netns", str(server.pid))
-                router.run("ip", "link", "add", name, "type", "veth", *peer)
-                router.run("ip", "link", "set", name, "master", "lan", "up")
-                server.type(
-                    f"hostname {name}",
-                    "ip link set lo up",
-                    f"ip addr add {address}/24 dev eth0",
-                    "ip link set eth0 up",
-                )
+                server = servers[name] = stack.enter_context(Server(folder / name, system=system, lasting=lasting))
+                router.connect(server, name, address)
             yield servers, router
     finally:
         subprocess.run(["ip", "netns", "delete", router.name], check=True)

@@ -38,8 +38,8 @@ set -e
 folder=$1 systemd=$2 system=$3
 shift 3
 mount --make-rprivate /
-mount -t tmpfs tmpfs "$folder"
-mkdir "$folder/upper" "$folder/work" "$folder/root"
+mountpoint -q "$folder" || mount -t tmpfs tmpfs "$folder"
+mkdir -p "$folder/upper" "$folder/work" "$folder/root"
 mount -t overlay overlay -o "lowerdir=$system,upperdir=$folder/upper,workdir=$folder/work" "$folder/root"
 cd "$folder/root"
 mount -t proc proc proc
@@ -86,11 +86,20 @@ class SystemdMachine(evidence.Witness):
     kept: list[evidence.Section] | None = None
     system: Path = Path("/")
     """The root folder of the operating system."""
+    lasting: bool = False
+    """Whether its files survive a power cut, for `boot`."""
 
     def __enter__(self) -> Self:
         evidence.call(self)
         root = self.folder / "machine"
         root.mkdir()
+        if self.lasting:
+            subprocess.run(["mount", "-t", "tmpfs", "tmpfs", root], check=True)
+        self.boot()
+        return self
+
+    def boot(self) -> None:
+        root, self.pid = self.folder / "machine", 0
         self._groups = systemd_init.groups(f"-test-{os.getpid()}-{self.folder.name}")
         if self.system != Path("/"):
             self._groups = self._groups[-1:]  # It sees only version 2.
@@ -106,14 +115,19 @@ class SystemdMachine(evidence.Witness):
         except BaseException as error:
             self.__exit__(type(error), error, None)
             raise
-        return self
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        """Kill process 1, and with it everything in the machine."""
         self.kept = self.words() if error is not None and self.pid else []
-        if self.pid:
+        self.cut_power()
+        if self.lasting:
+            subprocess.run(["umount", "--lazy", self.folder / "machine"], check=False)
+        shutil.rmtree(self.folder / "machine", ignore_errors=True)
+
+    def cut_power(self) -> None:
+        """Kill process 1, and with it everything in the machine."""
+        if self.pid and not self.gone():
             with suppress(ProcessLookupError):
                 os.kill(self.pid, signal.SIGKILL)
         if self._outer is not None:
@@ -123,7 +137,6 @@ class SystemdMachine(evidence.Witness):
         deadline = time.monotonic() + 10
         while any(each.is_dir() for each in self._groups) and time.monotonic() < deadline:
             systemd_init.leave(self._groups)
-        shutil.rmtree(self.folder / "machine", ignore_errors=True)
 
     def _booted(self) -> bool:
         assert self._outer is not None

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 import subprocess
 from collections.abc import Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -22,8 +23,7 @@ pytestmark = [
         "/sys/fs/cgroup/systemd",
         "ocf:heartbeat:IPaddr2",
         "nginx",
-        "fence_ipmilan",
-        "ipmitool",
+        "fence_virsh",
         "sshd",
         "dpkg-deb",
     ),
@@ -32,7 +32,7 @@ pytestmark = [
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = "\n".join((ROOT / "docs/guide" / name).read_text("utf-8") for name in ("two-servers.md", "installation.md"))
 ADDRESSES = {"alpha": "10.0.0.1", "beta": "10.0.0.2"}
-CONTROLLERS = {"alpha": "10.0.0.11", "beta": "10.0.0.12"}
+PLUGS = {"alpha": "10.0.0.11", "beta": "10.0.0.12"}
 # Other stacks' commands on the same machine, which must be the same files afterwards.
 FOREIGN = ("/usr/sbin/crm_mon", "/usr/sbin/cibadmin")
 
@@ -59,7 +59,7 @@ def network(tmp_path_factory: pytest.TempPathFactory, package: Path) -> Iterator
     """
     installed = re.search(r"^    apt-get install -y (.*)$", PAGES, re.MULTILINE)[1].split()
     absent = programs_beyond(installed) - set(FOREIGN)
-    with lan(tmp_path_factory.mktemp("servers"), ADDRESSES) as (found, router):
+    with lan(tmp_path_factory.mktemp("servers"), ADDRESSES, lasting=True) as (found, router):
         for server in found.values():
             server.run("xargs", "-0", "rm", "-f", input="\0".join(absent))
             server.path(f"/root/{package.name}").write_bytes(package.read_bytes())
@@ -259,19 +259,44 @@ def test_the_web_page_of_the_guide_survives_a_power_cut(
 ) -> None:
     router = network[1]
     alpha, beta = servers["alpha"], servers["beta"]
-    plugs = Plugs(tmp_path / "plugs", *CONTROLLERS)
-    with ExitStack() as stack:
-        for name, address in CONTROLLERS.items():
+    plugs = Plugs(tmp_path / "plugs", *PLUGS)
+    for server in (alpha, beta):
+        server.type("systemctl enable --now nginx")  # As its package does.
+
+    def power_of_beta(state: str, command: Future[str]) -> None:
+        SystemdMachine.wait(lambda: plugs.journal[-1:] == [f"{state} beta"] or command.done(), f"not {state}")
+        assert plugs["beta"] == state, command.result()
+
+    with ExitStack() as stack, ThreadPoolExecutor(1) as person:
+        for name, address in PLUGS.items():
             router.run("ip", "addr", "add", f"{address}/24", "dev", "lan")
-            controller = [SYSTEM_PYTHON, str(HERE / "bmc.py"), "623", str(plugs.folder / name), address]
-            controller += [str(servers[name].pid)]
-            stack.enter_context(process(router.command(*controller), tmp_path / f"{name}.log", "ready"))
-        alpha.type(*told(3), *told(4))
+            plug = [SYSTEM_PYTHON, str(HERE / "plug.py"), "tasmota", "80", str(plugs.folder / name), address]
+            stack.enter_context(process(router.command(*plug), tmp_path / f"{name}.log", "ready"))
+        setup = person.submit(alpha.type_and_agree, *told(3))
+        power_of_beta("off", setup)
+        beta.cut_power()
+        power_of_beta("on", setup)
+        beta.boot()
+        router.connect(beta, "beta", ADDRESSES["beta"])
+        beta.type("systemctl start nginx vigild")  # These machines boot only to basic.target.
+        setup.result()
+
+        pid = beta.type("systemctl show -P MainPID nginx")
+        assert PAGES.split("```\n")[1] in beta.type_and_agree(*told(4))
+        assert beta.type("systemctl show -P MainPID nginx") == pid
         assert router.run("curl", "-sf", "http://10.0.0.100/").stdout
-        said = alpha.type(*told(5))
-    assert plugs["beta"] == "off" and beta.gone()
-    assert "web" in said
+
+        cut = person.submit(alpha.type, *told(5))
+        power_of_beta("off", cut)
+        beta.cut_power()
+        assert "nginx" in cut.result()
+    assert plugs.journal == ["off beta", "on beta", "off beta"]
     assert router.run("curl", "-sf", "http://10.0.0.100/").stdout
+
+
+def test_the_guide_needs_five_commands_and_no_configure_language() -> None:
+    commands = [*told(2), *told(3), *told(4)]
+    assert len(commands) == 5 and not any("configure" in each for each in commands)
 
 
 def test_purging_the_package_leaves_nothing(servers: dict[str, Server]) -> None:
