@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures how long a client waits after a crash: under Vigil, and under systemd's `Restart=always`.
 
-Usage: python benchmarks/crashes.py [--runs 9]
+Usage: python benchmarks/crashes.py [--runs 9] [--protect]
 
 A lab has two nodes with systemd. n1 runs the same application twice, and each needs a second to start. systemd alone
 restarts one. The other is a resource behind an address, with a monitor every minute. Each gets SIGKILL in turn. A
@@ -64,7 +64,7 @@ def run(lab: Lab, node: str, *words: str, text: str = "") -> str:
     return str(done.stdout)
 
 
-def install(lab: Lab) -> None:
+def install(lab: Lab, *, protect: bool) -> None:
     cluster.wait_for(lambda: cluster.online(lab) == set(lab.nodes), 90, "the cluster has not formed")
     for node in lab.nodes:
         run(lab, node, "tee", "/etc/application.py", text=APPLICATION)
@@ -73,25 +73,31 @@ def install(lab: Lab) -> None:
             run(lab, node, "tee", f"/etc/systemd/system/by-{side}.service", text=unit)
         run(lab, node, "systemctl", "daemon-reload")
     run(lab, "n1", "systemctl", "start", "by-systemd")
-    labs.configure(lab, CONFIGURATION)
+    labs.configure(lab, CONFIGURATION.splitlines()[0] if protect else CONFIGURATION)
+    if protect:
+        run(lab, "n1", "systemctl", "start", "by-vigil")
+        run(lab, "n1", "bash", "-c", f"until : </dev/tcp/127.0.0.1/{PORTS['vigil']}; do sleep 0.1; done")
+        check = f"tcp://127.0.0.1:{PORTS['vigil']}"
+        run(lab, "n1", "crm", "--force", "protect", "by-vigil", "--ip", str(lab.service_address), "--check", check)
 
 
 def gap_s(lab: Lab, port: int) -> float:
     # Without the clean-up, the series would count as a service that keeps crashing.
-    run(lab, "n1", "sh", "-c", "crm resource cleanup shop && crm cluster wait")
+    run(lab, "n1", "sh", "-c", "crm resource cleanup && crm cluster wait")
     return float(run(lab, "n2", sys.executable, "-ISc", CLIENT, str(lab.service_address), str(port)))
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--runs", type=int, default=9)
-    runs = parser.parse_args().runs
+    parser.add_argument("--protect", action="store_true", help="configure it with crm protect, and with a check")
+    options = parser.parse_args()
     labs.own_home()
     lab, _ = cluster.plan("crashes", systemd=True, timers=Timers(deadtime_ms=3000))
     cluster.up(lab)
     try:
-        install(lab)
-        rounds = [{side: gap_s(lab, port) for side, port in PORTS.items()} for _ in range(runs)]
+        install(lab, protect=options.protect)
+        rounds = [{side: gap_s(lab, port) for side, port in PORTS.items()} for _ in range(options.runs)]
     finally:
         cluster.down(lab.name)
     medians = {}

@@ -77,10 +77,12 @@ def _service(status: ClusterStatus, service: ResourceStatus, all_off: bool) -> S
     if last is not None:
         who = "it" if last.resource == service.id else last.resource
         failure = f"{who} failed on {last.node}: {short(last.reason or last.text)}"
-    reason, remedy = "", Remedy(Step("The cluster tries to recover it."), why(service.id))
+    # A message may be read hours later, when the failures have expired.
+    past = Step("What has happened", f"crm events --about {last.resource if last else min(parts, default=service.id)}")
+    reason, remedy = "", Remedy(Step("The cluster tries to recover it."), past)
     if state == "down":
         found = outage(status, [service])
-        reason, remedy = found.reason, Remedy(*found.steps, why(first_down(service)))
+        reason, remedy = found.reason, Remedy(*found.steps, why(first_down(service)), past)
     return Service(service.id, state, " ".join(sorted(parts)), nodes, reason, remedy, failure, last.when if last else 0)
 
 
