@@ -1,4 +1,4 @@
-"""Tells at once that the unit or the process of a resource has ended.
+"""Tells at once that the unit or the process of a resource has ended, or that its unit has started.
 
 Theory of operation. The news is only a reason to run the monitor, which alone judges the resource. So false news costs
 one monitor, and missing news costs one interval.
@@ -30,6 +30,8 @@ MAX_PROCESSES: Final = 400
 """Maximum number of watched processes. Each needs a descriptor, and the daemon may have only 1024."""
 _WEB_SERVER: Final = AgentId("ocf", "vigil", "WebServer")
 _IN_DELETE: Final = 0x200
+_IN_NEW: Final = 0x100 | 0x80
+"""IN_CREATE and IN_MOVED_TO."""
 _EVENT: Final = struct.Struct("iIII")
 _READ_BYTES: Final = 65536
 
@@ -37,11 +39,14 @@ _log = logging.getLogger("vigil.executor")
 
 
 class Exits:
-    """Calls `ended` with the id of a watched resource. `rsctmp` is the folder of the agents' pid files."""
+    """Calls `ended` or `started` with the id of a watched resource. `rsctmp` is the folder of the agents' pid files."""
 
-    def __init__(self, rsctmp: Path, ended: Callable[[str], None], units: Path = UNITS) -> None:
+    def __init__(
+        self, rsctmp: Path, ended: Callable[[str], None], started: Callable[[str], None], units: Path = UNITS
+    ) -> None:
         self._rsctmp = rsctmp
         self._ended = ended
+        self._started = started
         self._folder = units
         self._inotify: int | None = None
         self._refused = False
@@ -80,7 +85,7 @@ class Exits:
             return
         descriptor = by_library("inotify_init1", os.O_NONBLOCK | os.O_CLOEXEC)
         try:
-            by_library("inotify_add_watch", descriptor, os.fsencode(self._folder), _IN_DELETE)
+            by_library("inotify_add_watch", descriptor, os.fsencode(self._folder), _IN_DELETE | _IN_NEW)
         except OSError:
             os.close(descriptor)
             raise
@@ -88,10 +93,14 @@ class Exits:
         asyncio.get_running_loop().add_reader(descriptor, self._on_units, descriptor)
 
     def _on_units(self, descriptor: int) -> None:
-        removed = set(_names(os.read(descriptor, _READ_BYTES)))
+        events = list(_events(os.read(descriptor, _READ_BYTES)))
+        added = {name for name, mask in events if mask & _IN_NEW}
+        removed = {name for name, mask in events if not mask & _IN_NEW}
         overflow = "" in removed  # The kernel has dropped events.
         for resource in [name for name, link in self._links.items() if overflow or link in removed]:
             self._ended(resource)
+        for resource in [name for name, link in self._links.items() if link in added]:
+            self._started(resource)
 
     def _watch_process(self, resource: str, agent: AgentId) -> None:
         prefix = "vigil-" if agent == _WEB_SERVER else ""
@@ -111,13 +120,14 @@ class Exits:
         self._ended(resource)
 
 
-def _names(events: bytes) -> Iterator[str]:
-    """Yield the file name of each `struct inotify_event`."""
+def _events(events: bytes) -> Iterator[tuple[str, int]]:
+    """Yield the file name and the mask of each `struct inotify_event`."""
     end = 0
     while end < len(events):
         begin = end + _EVENT.size
-        end = begin + _EVENT.unpack_from(events, end)[3]
-        yield os.fsdecode(events[begin:end].rstrip(b"\0"))
+        _, mask, _, length = _EVENT.unpack_from(events, end)
+        end = begin + length
+        yield os.fsdecode(events[begin:end].rstrip(b"\0")), mask
 
 
 def _close(descriptor: int | None) -> None:

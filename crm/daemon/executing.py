@@ -67,6 +67,8 @@ class ExecutorHost:
     connections: Connections | None = None
     may_start: Callable[[], Awaitable[bool]] | None = None
     """Returns whether this node still has its storage. It may have to ask the fence devices first."""
+    started_by_others: Callable[[str], None] = lambda resource: None
+    """Gets a resource whose unit has started, although it counts as stopped here."""
 
 
 class Executing:
@@ -82,7 +84,7 @@ class Executing:
         self._descriptions = Descriptions(self.runner)
         self._learning = Learning(self._descriptions, self.core.on_traits, host.broken)
         self._timers: dict[str, asyncio.TimerHandle] = {}
-        self._exits = Exits(runner.paths.rsctmp, self._on_exit)
+        self._exits = Exits(runner.paths.rsctmp, self._on_exit, self._on_start)
         self._running = Tasks(host.broken)
         self._configured: frozenset[str] = frozenset()
 
@@ -179,12 +181,17 @@ class Executing:
         self._timers.pop(name, None)
         self._perform(self.core.on_timer(name, now_ms(), epoch_s()))
 
+    def _on_start(self, resource: str) -> None:
+        if resource not in self.core.active_resources():
+            self._host.started_by_others(resource)
+
     def _on_exit(self, resource: str) -> None:
         self._perform(self.core.on_exit(resource, now_ms(), epoch_s()))
 
     async def _run(self, call_id: int, operation: Operation) -> None:
-        if operation.interval_ms and self.runner.supervises:
-            self._exits.watch(operation.resource, self.runner.resolve(operation.agent))
+        agent = self.runner.resolve(operation.agent) if self.runner.supervises else None
+        if agent is not None and (operation.interval_ms or agent.standard == Standard.SYSTEMD):
+            self._exits.watch(operation.resource, agent)
         elif operation.action == "stop":
             self._exits.forget(operation.resource)
         if operation.action == "start":

@@ -127,6 +127,7 @@ class Node:
             load_percent=machine.load_percent,
             connections=self.remotes,
             may_start=self._has_storage,
+            started_by_others=self._on_foreign_start,
         )
         node_id = str(settings.node_id)
         return Executing(settings.node_name, node_id, settings.run_dir, machine.runner(), machine.boot(), host)
@@ -278,6 +279,9 @@ class Node:
 
     async def _has_storage(self) -> bool:
         return await self.fencing.storage.may_start()
+
+    def _on_foreign_start(self, resource: str) -> None:
+        self.spares.check_now(resource)
 
     def _on_report(self, report: OperationReport) -> None:
         if not self.spares.on_report(report):

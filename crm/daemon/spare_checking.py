@@ -6,7 +6,7 @@ Each member asks its own worker for the list of checks: once in each round, and 
 from __future__ import annotations
 
 import asyncio
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from crm.cib import xml
 from crm.controller import spares
@@ -24,6 +24,9 @@ if TYPE_CHECKING:
     from crm.controller.effects import Effect
     from crm.daemon.policy_client import PolicyClient
     from crm.daemon.replication import Replication
+
+LIST_ATTEMPTS: Final = 10
+"""Attempts to get the list for an urgent check, one in each second. After them, the round finds the copy."""
 
 
 class SpareChecking:
@@ -47,6 +50,7 @@ class SpareChecking:
         self._takes_checks = takes_checks
         self._timer: asyncio.TimerHandle | None = None
         self._due_ms = 0
+        self._checks = Graph(())
         self._listed_for: tuple[object, ...] = ()
         self._listed_until_s: int | None = None
         self._is_busy = False
@@ -67,6 +71,25 @@ class SpareChecking:
         if news := self._core.on_report(report):
             self._perform(self._controller.report(*news))
         return True
+
+    def check_now(self, resource: str) -> None:
+        """Check a resource on this member out of turn, because somebody has started its unit."""
+        if spares.interval_ms(self._cib.document):
+            self._tasks.start(self._check_out_of_turn(resource))
+
+    async def _check_out_of_turn(self, resource: str) -> None:
+        for _ in range(LIST_ATTEMPTS):
+            if self._may_check:
+                await self._list()
+            if self._may_check and self._is_listed:
+                local = (each for each in self._checks.synapses if each.action.router is None)
+                wanted = (each for each in local if each.action.resource and each.action.resource.id == resource)
+                self._core.use(Graph(tuple(wanted)))
+                order = self._core.next(now_ms())
+                self._core.use(self._checks)
+                self._perform([] if order is None else [Execute(order)])
+                return
+            await asyncio.sleep(1)
 
     def close(self) -> None:
         self._is_closed = True
@@ -105,6 +128,7 @@ class SpareChecking:
             self._listed_for, self._listed_until_s = basis, checks.recheck_by
 
     def _use(self, checks: Graph) -> None:
+        self._checks = checks
         self._core.use(checks)
         me = self._controller.me.name
         if updates := self._core.unlisted(lambda node: node == me or self._takes_checks(node)):

@@ -15,7 +15,8 @@ Restart=always
 ExecStartPre=/bin/sh -c 'if [ -e /run/slow ]; then rm /run/slow; sleep 4; fi; ! rm /run/broken'
 ExecStart=/bin/sleep 1000
 """
-CONFIGURATION = """property stonith-enabled=false
+CONFIGURATION = """property stonith-enabled=false spare-check-interval=24h
+primitive spare systemd:spare meta target-role=Stopped
 primitive shop systemd:shop op monitor interval=1h timeout=3s
 primitive once systemd:once meta migration-threshold=1 op monitor interval=1h
 primitive job ocf:vigil:Process params command="sleep 1000" op monitor interval=1h
@@ -36,7 +37,11 @@ def results(lab: LabCluster, resource: str) -> list[tuple[str, int]]:
 def lab() -> Iterator[LabCluster]:
     with make_labs() as make:
         made = make("crash", nodes=1, systemd=True)
-        run(made, "cd /etc/systemd/system && tee shop.service once.service && systemctl daemon-reload", UNIT)
+        run(
+            made,
+            "cd /etc/systemd/system && tee shop.service once.service spare.service && systemctl daemon-reload",
+            UNIT,
+        )
         made.configure(CONFIGURATION)
         made.wait_idle("n1")
         yield made
@@ -70,3 +75,11 @@ def test_a_crashed_unit_that_stays_stopped_gets_its_own_settings_back(lab: LabCl
     run(lab, "systemctl kill -s KILL once")
     lab.wait(lambda: run(lab, "systemctl show -P Restart once") == "always\n", "the drop-in stays", 60)
     assert run(lab, "systemctl is-active once") == "failed\n"
+
+
+def test_a_unit_that_somebody_starts_beside_the_cluster_is_stopped_at_once(lab: LabCluster) -> None:
+    for stops in (1, 2):
+        run(lab, "systemctl restart spare")
+        lab.wait(lambda stops=stops: results(lab, "spare").count(("stop", 0)) == stops, "it runs on")
+        lab.wait_idle("n1")
+    assert run(lab, "systemctl is-active spare") == "inactive\n"

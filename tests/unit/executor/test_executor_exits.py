@@ -63,7 +63,7 @@ def test_the_clusters_own_stop_is_no_crash() -> None:
 def test_only_watched_units_and_processes_are_told(tmp_path: Path) -> None:
     async def told() -> list[str]:
         ended: asyncio.Queue[str] = asyncio.Queue()
-        watcher = Exits(tmp_path, ended.put_nowait, tmp_path)
+        watcher = Exits(tmp_path, ended.put_nowait, lambda _: None, tmp_path)
         for name in ("stopped", "shop"):
             watcher.watch(name, AgentId.parse(f"systemd:{name}"))
         watcher.forget("stopped")
