@@ -209,6 +209,11 @@ class Instance:
             self.note_past()
         if known.source and folder.notes.past.restoring:
             folder.note_past(folder.notes.past._replace(restoring=False))  # It follows that primary, beyond any target.
+        if chosen and record and self._is_given_target():
+            folder.note_past(folder.notes.past._replace(restoring=True))
+            self._confirmed = Position(0, 0)
+            self.restart("the restore has a recovery target")
+            return
         repair = rules.repair(self._me, known, folder.notes, self.copy)
         if not self._should_run:
             self._starting_until_s = 0
@@ -231,6 +236,17 @@ class Instance:
             self._stream(record, addresses[record.primary])
         elif repair and saved and rules.may_repair(self._me, known) and self.repairs.may_begin:
             self._repair(repair, record, addresses[record.primary])
+
+    def _is_given_target(self) -> bool:
+        """Return whether a standby has got a target. That of a copy which has been a primary is a leftover."""
+        server, notes = self._server, self._folder.notes
+        if notes.past.restoring or notes.past.outside or not (self.copy.database and notes.stage.can_run):
+            return False
+        if self._folder.control().ran_as_primary:
+            return False
+        # Other files may have the target of an earlier restore. But a delayed copy cannot take its replay back.
+        delayed = self._me in server.given.delays_ms and not self._should_run
+        return server.settings.has_target() or (delayed and any(map(server.configured, origins.TARGETS)))
 
     def _begin(self, known: Knowledge, *, chosen: bool) -> None:
         """Start the server, or let it rest."""

@@ -41,7 +41,7 @@ if TYPE_CHECKING:
     from agents.postgresql.checks import Checks
 
 SIGHT_S: Final = 2.0
-"""Time between two reports for people, unless the situation changes."""
+"""Time between two reports for people, unless the copy is promoted."""
 CALM_S: Final = 0.5
 BUSY_S: Final = 0.1
 """Time between two rounds: usually, and for `EAGER_S` after a change."""
@@ -311,6 +311,8 @@ class Keeper:
         copy = self._instance.copy
         if found := self._instance.repairs.progress() or self._trouble:
             return found
+        if copy.hold is Hold.DELAY and not copy.streaming:
+            return "it is not connected, and receives nothing until its delayed replay has used up its WAL"
         if copy.hold not in (Hold.NONE, Hold.NO_WAL):
             return copy.hold
         if copy.targeted and copy.stalled:
@@ -375,7 +377,7 @@ class Keeper:
         steps = rules.promote(self._me, known, notes, instance.copy, mode, chosen=chosen, now_s=now_s, votes=votes)
         self._promotion.carry_out(steps, view, known, deadline)
         instance.look()
-        self._promoted, self._writable_s = True, time.monotonic()
+        self._promoted, self._writable_s, self._sight = True, time.monotonic(), ("", 0.0)
 
     def _demote(self, deadline: float) -> None:
         """Shut the primary down. The next round starts it as a standby, so the new primary does not wait for that."""

@@ -120,7 +120,9 @@ def overrides(start: Start, control: Control, limits: Mapping[str, int], *, hurr
     """
     # A server that promotes itself at its target would take writes without the cluster.
     values = {"recovery_target_action": "pause"}
-    if start is not Start.RESTORE:
+    if start is Start.RESTORE:
+        values["recovery_min_apply_delay"] = "0"
+    else:
         values |= dict.fromkeys(TARGETS, "") | {"recovery_target_timeline": "latest"}
     if start is not Start.DIRECT:
         values |= {name: str(value) for name, value in raised(control, limits).items()}

@@ -64,6 +64,10 @@ class Settings:
         """Remove what a restore has left, so that no copy and no backup inherits it."""
         self.change({}, (*TARGETS, *(f"recovery_target_{name}" for name in ("action", "inclusive", "timeline"))))
 
+    def has_target(self) -> bool:
+        """Return whether a person has set a recovery target since the last start."""
+        return bool(re.search(rf"(?mi)^[ \t]*({'|'.join(TARGETS)})[ \t=]+'?[^'\s=]", read(self._file)))
+
     def value(self, name: str) -> str:
         found = re.findall(rf"(?m)^{name} = '(.*)'$", read(self._file))
         return str(found[-1]) if found else ""

@@ -15,8 +15,10 @@ from agents.postgresql.sight import checksum
 INSPECT_S: Final = 2.0
 """Time between two looks at the server's settings."""
 _SETTINGS: Final = """SELECT name, vartype, CASE WHEN source = 'session' THEN reset_val ELSE current_setting(name) END,
-    pending_restart, sourcefile IS NOT NULL OR source = 'command line' FROM pg_settings
+    pending_restart AND (source <> 'default' OR lower(name) IN (SELECT lower(name) FROM pg_file_settings)),
+    sourcefile IS NOT NULL OR source = 'command line' FROM pg_settings
     WHERE sourcefile IS NOT NULL OR pending_restart OR source = 'command line' ORDER BY name"""
+"""PostgreSQL leaves `pending_restart` set if a line is removed before it has taken effect."""
 
 
 class Upkeep:

@@ -12,11 +12,13 @@ from typing import TYPE_CHECKING, Final
 from lxml import etree
 
 from agents.postgresql import shared, sight
-from agents.postgresql.record import COPY_ANEW, DOUBTFUL, PROPERTY, RESTORE, TAKE_OVER, parse
+from agents.postgresql.record import COPY_ANEW, DOUBTFUL, PROPERTY, REJECTED, RESTORE, TAKE_OVER, parse
 from agents.postgresql.sight import Sight
 from crm.api import errors
 from crm.cib import xml
 from crm.cib.settings import Reader
+from crm.policy.model import INFINITY
+from crm.policy.reasons.facts import last_words
 from crm.policy.replicas import copies, postgresql, records
 from crm.policy.replicas.copies import Copies
 from crm.verbs import catching_up, hands_off
@@ -26,7 +28,7 @@ from crm.verbs.resources import find, find_node, state_of
 from crm.verbs.target import read
 
 if TYPE_CHECKING:
-    from crm.policy.model import ClusterState
+    from crm.policy.model import ClusterState, Node
     from crm.verbs.target import Target
 
 SETTINGS: Final = "settings"
@@ -47,6 +49,7 @@ class Row:
     replay_lag: int | None = None
     problem: str = ""
     pending_restart: tuple[str, ...] = ()
+    rejected: tuple[str, ...] = ()
 
 
 def every(state: ClusterState) -> list[Copies]:
@@ -85,11 +88,33 @@ def rows(data: Copies, seen: Mapping[str, Sight]) -> list[Row]:
             receipt, replay = lead.lags.get(node.name, (None, None))
             if replay is None and role == "standby" and own.timeline and own.timeline == lead.timeline:
                 replay = max(0, lead.lsn - own.lsn)
-            found.append(Row(node.name, role, state, own.timeline or None, receipt, replay, own.problem, own.pending))
+            rejected = tuple(node.attributes.get(REJECTED.format(data.name), "").replace(",", " ").split())
+            found.append(
+                Row(node.name, role, state, own.timeline or None, receipt, replay, own.problem, own.pending, rejected)
+            )
         elif (record and node.name in record.entitled) or len(data.running) < data.clone.clone_max:
             state = "is entitled" if record and node.name in record.entitled else "is not entitled"
-            found.append(Row(node.name, "stopped", state, problem="" if node.online else "the node is not online"))
+            problem = _given_up(data, node) if node.online else "the node is not online"
+            found.append(Row(node.name, "stopped", state, problem=problem))
     return found
+
+
+def _given_up(data: Copies, node: Node) -> str:
+    """Return the failure after which the cluster does not start a copy again; empty if there is none."""
+    if node.online and any(each.fail_counts.get(node, 0) >= INFINITY for each in data.instances):
+        return last_words(data.state, data.clone, node) or "its start has failed"
+    return ""
+
+
+def check_starts(data: Copies, nodes: Iterable[Node]) -> None:
+    """Raise VerbError if the server on one of these nodes does not start. A setting may end the others, too."""
+    for node in nodes:
+        if reason := _given_up(data, node):
+            raise VerbError(
+                errors.FAILED,
+                f"{data.name} does not start on {node.name}: {reason}. If a setting is the cause:  "
+                f"crm database reset {data.name} NAME. After the repair:  crm resource cleanup {data.clone.id}",
+            )
 
 
 def differences(seen: Mapping[str, Sight]) -> dict[str, dict[str, str]]:
@@ -162,11 +187,13 @@ def copy_anew(target: Target, resource: str, node: str, tell: Tell | None = None
 
 
 def await_standby(target: Target, resource: str, node: str, limit_s: float, tell: Tell | None = None) -> None:
-    """Wait until a standby follows its primary. Raise VerbError after the limit."""
+    """Wait until a standby follows its primary. Raise VerbError if it does not start, or after the limit."""
 
     def lacking() -> str:
         data = one(state_of(target), resource)
-        reading = data.on(find_node(data.state, node))
+        found = find_node(data.state, node)
+        check_starts(data, [found])
+        reading = data.on(found)
         return "" if reading.progress.is_safe and data.primaries else f"{node} {reading.text}."
 
     if left := catching_up.wait(lacking, limit_s, tell):
@@ -213,6 +240,8 @@ def await_restored(target: Target, resource: str, node: str, limit_s: float, tel
             raise VerbError(errors.FAILED, f"the cluster has promoted {data.primaries[0].name}, and not {node}")
         if found not in data.running:
             return f"{data.name} does not yet run on {node}."
+        if not data.primaries and found.attributes.get(f"{records.MEASURED}{data.name}") == "entitled":
+            return f"{node} has ended its recovery, and waits for its promotion."
         problem = sights(target, data).get(node, Sight()).problem
         return "" if data.primaries else f"{node} {data.on(found).text}{f' ({problem})' if problem else ''}."
 

@@ -32,8 +32,7 @@ order {id}-demoted-first Mandatory: {id}-copies:demote {id}-ip:stop symmetrical=
 [[primitive {id}-read-ip ocf:vigil:IPaddr params ip={read_ip} meta resource-stickiness=1 \\
   op monitor interval=10s timeout=20s
 location {id}-read-ip-with-copy {id}-read-ip \\
-  rule -inf: replication-{id} ne entitled and replication-{id} ne witness and replication-{id} ne lagging \\
-    and replication-{id} ne blocked \\
+  rule -inf: replication-{id} ne entitled and replication-{id} ne witness and replication-{id} ne blocked \\
   rule 1000: master-{id} ne 1001]]
 """,
     "mariadb": "MariaDB with standbys and an address\n%% id=db: what the names begin with"

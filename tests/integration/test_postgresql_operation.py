@@ -46,6 +46,9 @@ def test_settings_reach_all_copies_and_a_wrong_one_harms_none():
         pair.until(lambda: (seen(n1).pending, seen(n2).pending) == ((), ("max_connections",)))
         reload(pair, settings="max_connections=60")
         pair.until(lambda: all(node.sql("SHOW work_mem") == "4MB" for node in pair))
+        for more, pending in (("huge_pages=off", ("huge_pages",)), ("", ())):
+            reload(pair, settings=f"max_connections=60 {more}")
+            pair.until(lambda pending=pending: seen(n1).applied and seen(n1).pending == pending)
         n1.sql("ALTER SYSTEM RESET ALL", "SELECT pg_reload_conf()")
         pair.until(lambda: n1.sql("SELECT setting FROM pg_file_settings WHERE name = 'max_slot_wal_keep_size'"))
 
@@ -66,6 +69,23 @@ def test_a_delayed_copy_keeps_its_data_and_no_commit_waits_for_it():
         assert [node.attributes["master-db"] for node in (n2, n3)] == ["-INFINITY"] * 2
         n1.crash()
         assert "never promoted" in n2.ask("promote")
+
+
+@pytest.mark.parametrize("file", ["postgresql.auto.conf", "more.conf"])
+def test_a_restore_from_a_delayed_copy_ends_before_the_mistake(file):
+    with group_of(delayed="n2=1h") as pair:
+        n1, n2 = pair
+        pair.start(n1)
+        pair.until(lambda: n2.condition == "reader")
+        n1.sql("CREATE TABLE t (n int)")
+        pair.write()
+        moment = n1.sql("SELECT clock_timestamp()")
+        n1.sql("DELETE FROM t")
+        pair.stop()
+        n2.shell(f"echo \"recovery_target_time='{moment}'\" >> data/{file}")
+        n2.attributes["db-take-over"] = "restore"
+        pair.start(n2)
+        assert pair.has_all(n2)
 
 
 def test_commits_wait_for_any_one_standby_and_the_other_fetches_them_at_its_promotion():

@@ -90,6 +90,11 @@ def without_primary(state: ClusterState, name: str, running: Collection[Node]) -
         needed = (
             f"a promotion needs the data of {record.primary}, or {record.slack + 1} of {', '.join(record.standbys)}. "
         )
+    for node in running:
+        if node.name in record.entitled and (condition := _condition(name, node)):
+            needed += f"{node.name} {MEANINGS[condition]}. "
+            if condition is Condition.STRANGER:
+                needed += f"crm database restore {name} {node.name} would go on with them. "
     return (
         needed
         + (f"Let {name} run on {absent} again. " if absent else "")

@@ -65,6 +65,8 @@ def describe(name: str, rows: list[Row], differences: Mapping[str, Mapping[str, 
     for row in rows:
         if row.pending_restart:
             yield f"  {row.node} needs a restart for {', '.join(row.pending_restart)}"
+        if row.rejected:
+            yield f"  {row.node} does not accept the name or the value of {', '.join(row.rejected)}"
     for setting, values in differences.items():
         yield f"  {setting} differs: {', '.join(f'{value} on {node}' for node, value in values.items())}"
 
@@ -124,6 +126,7 @@ def restore(
     if not shell.sure(f"{cost} Go on?", cost=cost):
         return
     databases.name_restored(target, data.name, node)
+    shell.say(f"only {node} can be promoted now, whichever node a plan names")
     with shell.forcing():
         carry_out(shell, resources.Cleanup(data.clone.id))
         carry_out(shell, resources.start(data.clone.id))
@@ -159,7 +162,10 @@ def _write(shell: Shell, data: Copies, text: str) -> None:
     carry_out(
         shell, SetValue(data.name, "param", SETTINGS, text) if text else DeleteValue(data.name, "param", SETTINGS)
     )
-    shell.say(f"{data.name} has {text or 'no settings'} for all copies; crm status says if that needs a restart")
+    shell.say(
+        f"{data.name} has {text or 'no settings'} for all copies; "
+        "crm database status says if PostgreSQL rejects one, or needs a restart"
+    )
 
 
 @app.command()
@@ -173,12 +179,15 @@ def restart(context: typer.Context, resource: Database, timeout_s: Timeout = LIM
     target, data = shell.session.target, _database(shell, resource)
     if not data.primaries:
         raise ShellError(f"{data.name} has no primary. To see why:  crm why {data.clone.id}")
+    databases.check_starts(data, data.state.nodes)
     clone, lowers = data.clone.id, databases.lowers_limit(target, data.name, timeout_s, shell.warn)
     successors = [each for each in data.standbys if not postgresql.is_never_promoted(data.name, each)]
     at_once = not successors or lowers
     if at_once:
         carry_out(shell, resources.Restart(clone, limit_s=timeout_s), wait=True)
-        shell.say(f"restarted {data.name} on all nodes")
+        restarted = _database(shell, resource)
+        databases.check_starts(restarted, restarted.state.nodes)
+        shell.say(f"restarted {data.name} on {', '.join(node.name for node in restarted.running)}")
     # A standby keeps the former limits until it has replayed the primary's new ones.
     for node in _database(shell, resource).standbys if not at_once or lowers else ():
         databases.await_standby(target, data.name, node.name, timeout_s, shell.warn)

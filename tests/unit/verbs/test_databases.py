@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import time
+
 import pytest
 from lxml import etree
 from test_postgresql_copies import ALONE, PAIR, database
@@ -10,6 +12,7 @@ from test_replication import progress
 from agents.postgresql import record, rules
 from agents.postgresql.facts import Notes, Report
 from agents.postgresql.sight import Sight, checksum
+from crm.policy import inject
 from crm.shell.commands.database import describe
 from crm.verbs import databases
 from crm.verbs.problems import VerbError
@@ -63,6 +66,20 @@ def test_a_restart_waits_until_the_primary_has_seen_the_settings(monkeypatch):
         databases.lowers_limit(paper, "data", 0)
     seen["n1"] = Sight(lowers=True, applied=checksum("max_connections=60"))
     assert databases.lowers_limit(paper, "data", 0)
+
+
+def test_a_failed_start_ends_the_wait_for_a_standby_with_its_reason():
+    paper = database(ALONE, None)
+    inject.operation(paper.cib, "", inject.parse_spec("data_start_0@n2=1"), int(time.time()))
+    paper.cib.find(".//nvpair[@name='fail-count-data#start_0']").set("value", "INFINITY")
+    with pytest.raises(VerbError, match=r"does not start on n2: Simulated action result.*database reset"):
+        databases.await_standby(paper, "data", "n2", 0)
+
+
+def test_with_any_one_of_two_standbys_none_is_said_to_have_every_row():
+    two = data(PAIR._replace(standbys=("n2", "n3"), slack=1))
+    assert databases.rows(two, {})[1].state == "is one of 2 standbys that together have every committed row"
+    assert progress(database(PAIR._replace(slack=1)).cib) == "behind"
 
 
 def test_settings_are_merged():

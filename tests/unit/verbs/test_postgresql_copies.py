@@ -62,6 +62,12 @@ def test_no_move_promotes_a_dropped_standby_and_why_names_the_node_with_the_data
     assert paper.roles() == "n1* n2"
 
 
+def test_why_names_the_way_out_after_a_promotion_by_hand() -> None:
+    paper = database(PAIR, "stranger")
+    inject.node_down(paper.cib, "n1")
+    assert "its data may differ. crm database restore data n2" in " ".join(paper.why("ip").split())
+
+
 def test_a_rehearsal_blames_the_copy() -> None:
     assert death(database(), "n1").down() == ()
     assert "n2 copies the database" in death(database(ALONE, "copying"), "n1").reasons["data"]
