@@ -120,7 +120,7 @@ def look(target: Target, watchdogs: Mapping[str, str] | None = None) -> Site:
     names = [name for _, name in sorted(quorum.standing(quorum.messaging(target, "quorum"))[1].items())]
     present = {each["name"] for each in target.call("membership")["members"]}
     problems = [
-        f"{name} is not online. Start it, or let it join:  crm cluster invite {name}"
+        f"{name} is not online. Switch it on, also at its plug. If it has never joined:  crm cluster invite {name}"
         for name in names
         if name not in present
     ]

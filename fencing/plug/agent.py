@@ -19,6 +19,7 @@ from fencing.plug.web import PlugError, Web
 
 OK, FAILED, IS_OFF = 0, 1, 2
 LOOKS_PER_S: Final = 4
+ATTEMPTS: Final = 4
 MAX_NUMBER: Final = 65_535
 POWER_WAIT_S: Final = 2
 ACTIONS: Final = ("on", "off", "reboot", "status", "monitor", "describe", "metadata")
@@ -94,12 +95,17 @@ def _connect(options: Mapping[str, str]) -> Plug:
 
 
 def _switch(plug: Plug, state: str, sleep: Sleep) -> None:
-    plug.switch(state)
-    for _ in range(LOOKS_PER_S):
-        if plug.is_on() == (state == "on"):
-            return
+    """Send an order until the plug reports that state. On a WLAN, the order or only its answer may be lost."""
+    for _ in range(ATTEMPTS):
+        failure = PlugError(f"it was told to switch {state}, and is not {state}")
+        try:
+            plug.switch(state)
+            if plug.is_on() == (state == "on"):
+                return
+        except PlugError as error:
+            failure = error
         sleep(1 / LOOKS_PER_S)
-    raise PlugError(f"it was told to switch {state}, and is not {state}")
+    raise failure
 
 
 def _cut(plug: Plug, wait_s: int, sleep: Sleep) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from contextlib import ExitStack
 
 import browsing
 from fenced_labs import devices, plugged
@@ -19,7 +20,9 @@ def test_plugs_are_set_up_and_a_machine_is_replaced() -> None:
         browsing.site(2, 1, isolation_wanted=Isolation.PROCESS) as site,
         plugged(site.lab) as (plugs, at),
         site.visit() as page,
+        ExitStack() as afterwards,
     ):
+        afterwards.callback(site.consoles["n1"].kill)  # Without namespaces, it does not end with its node.
         plugs["n1"].password = plugs["n2"].password = "sesame7"
         page.goto("/configuration/fencing/setup?way=watchdog")
         look(page, "fencing-watchdog")

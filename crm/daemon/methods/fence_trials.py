@@ -110,7 +110,10 @@ class TrialMethods(NodeMethods):
         if not trial["agent"]:
             await _until(lambda: bool(self._lost(before)), reset_ms / 1000)
         elif not (result := await self._run(trial, "off" if _switches(trial) else "reboot")).ok:
-            return result.exit_reason or f"{trial['agent']} has failed"
+            # The order may take effect although its answer is lost. An earlier `on` would find nothing to do.
+            await _until(lambda: bool(self._lost(before)), self._silent_s)
+            reason = result.exit_reason or f"{trial['agent']} has failed"
+            return f"{reason}. It may have switched all the same: if {target} stays off, switch it on by hand"
         if await _until(lambda: bool(self._lost(before)), self._silent_s):
             # A second machine on the same outlet may be missed a moment later.
             await asyncio.sleep(self.node.settings.deadtime_ms / 1000)

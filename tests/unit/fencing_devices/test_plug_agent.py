@@ -39,6 +39,15 @@ def test_a_plug_that_stays_on_or_comes_on_again_has_not_fenced(plug: Imitation) 
         run(plug, "off")
 
 
+def test_an_order_whose_answer_is_lost_is_sent_again(plug: Imitation) -> None:
+    def switch_and_hang_up(state: str) -> None:
+        plug.on = state == "on"
+        raise ConnectionResetError
+
+    plug.wired = switch_and_hang_up
+    assert [run(plug, action) for action in ("off", "status", "on", "status")] == [OK, IS_OFF, OK, OK]
+
+
 def test_the_monitor_names_a_timer_and_a_schedule(plug: Imitation) -> None:
     plug.timer_s, plug.scheduled = 5, True
     with pytest.raises(PlugError, match=r"a timer switches it.*a schedule switches it"):
