@@ -68,8 +68,7 @@ def _no_device(cib: etree._Element) -> Iterator[Advice]:
             "no-fence-device",
             "cluster",
             "nothing is started: fencing is enabled, and there is no fence device; "
-            "add one (crm configure primitive NAME "
-            "stonith:AGENT params ...)",
+            "to choose a plug, a watchdog, IPMI or another way:  crm fencing setup",
         )
 
 
