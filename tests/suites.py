@@ -31,7 +31,7 @@ EXTENDED: tuple[str, ...] = (
     "simulation/test_cluster_named_seeds.py",
     "integration/test_lab_health_alerts.py::test_long_day",
     *_labs("console_daily console_forms console_database console_protect"),
-    *(f"integration/test_protect.py::test_{each}" for each in ("a_return", "a_hang", "linked", "a_node")),
+    *(f"integration/test_protect.py::test_{each}" for each in ("a_return", "a_hang", "linked", "a_node", "long")),
     *_labs("database_wizards replicated_databases paf"),
     *_labs("hosting"),
     *_labs("ansible installed pacemakers_place beside_keepalived"),

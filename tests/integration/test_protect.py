@@ -171,3 +171,30 @@ def test_a_node_that_was_off_is_prepared_by_the_next_call(site: Site) -> None:
     assert "listens only on 127.0.0.1 port 8084" in site.sh("n1", command, 1)
     assert site.shows("n2", "late", "UnitFileState") == ["disabled"]
     site.sh("n1", "crm unprotect late")
+
+
+def test_long_life_with_a_restart_a_crash_a_new_address_and_a_check_that_fails_everywhere(site: Site) -> None:
+    site.install("life.service", f"[Service]\nExecStart=/bin/sh -c 'sleep 6; exec {SERVER} --bind :: 8086'\n{AT_BOOT}")
+    for number, node in enumerate(site.lab.nodes, start=1):
+        site.sh(node, f"ip address add fd77::{number}/64 dev eth0 nodad")
+    site.serve("n1", "life", 8086)
+    site.sh("n1", f"crm protect life --ip {site.ip(155)} --check 'ss -Hltn sport = 8086 | grep . && ! ls /run/ill'")
+    site.sh("n1", "crm -w resource param life-check set fall 1 && systemctl restart life")
+    pid = site.serve("n1", "life", 8086)
+    assert "fail-count-life" not in site.sh("n1", "cibadmin -Q")
+    site.sh("n1", f"kill -9 {pid[0]}")
+    site.wait(lambda: site.shows("n1", "life", "MainPID") not in (pid, ["0"]), "it was not restarted")
+    site.wait_idle("n1")
+    assert "n2 gets an answer from tcp://[fd77::99]:8086" in site.sh("n1", "crm protect life --ip fd77::99")
+    assert site.ip(155) not in site.sh("n1", "ip address")
+
+    site.sh("n1", "crm -w resource param life-check set warmup 15")
+    for node in site.lab.nodes:
+        site.sh(node, "touch /run/ill")
+    site.wait(
+        lambda: "life-check#start" in site.sh("n1", "cibadmin -Q -A \"//node_state[@uname='n2']\""), "no move", 240
+    )
+    for node in site.lab.nodes:
+        site.sh(node, "rm /run/ill")
+    site.wait(lambda: "life runs on" in site.sh("n1", "crm protect life", None), "it was not tried again", 240)
+    site.sh("n1", "crm unprotect life")
