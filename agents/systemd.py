@@ -227,6 +227,10 @@ class SystemdConvention:
             argv = ("/bin/sh", "-c", _RELOAD_FIRST, *argv)
         return Command(argv, {**plain_environment(operation, self._base), "SYSTEMD_COLORS": "0", "SYSTEMD_PAGER": ""})
 
+    def adopt(self, unit: str) -> bool:
+        """Give a running unit the drop-in of a start. Return whether systemd must reload its files."""
+        return self._guard(unit, "start")
+
     def _guard(self, unit: str, action: str) -> bool:
         """Write or remove the unit's drop-in, as the action needs it. Return whether systemd must reload its files."""
         if not self._is_real():

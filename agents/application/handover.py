@@ -10,9 +10,10 @@ from typing import Final
 from agents import runner
 from agents.application import units
 from agents.application.facts import ENDLESS_S, Order
+from agents.paths import AgentPaths
 from agents.preparation.job import Obstacle
 from agents.preparation.machine import has_systemd, run
-from agents.systemd import BOOTED, DROP_IN
+from agents.systemd import BOOTED, DROP_IN, SystemdConvention
 from agents.types import AgentId, Operation
 from agents.unit_triggers import WANTS
 
@@ -33,9 +34,10 @@ def take(order: Order) -> None:
         unit = units.show(name)
         if units.is_enabled(unit):
             _disable(name, runtime=unit["UnitFileState"].endswith("runtime"))
-        if units.is_running(unit):
-            # The start of a running unit only installs the cluster's drop-in.
-            _operate(AgentId("systemd", "", name), "stop" if name in order.stop else "start", name)
+        if units.is_running(unit) and name in order.stop:
+            _operate(AgentId("systemd", "", name), "stop", name)
+        elif units.is_running(unit) and SystemdConvention(AgentPaths.from_environment(), {}).adopt(name):
+            run("systemctl", "daemon-reload")
     run("sync", "--file-system", _UNIT_FILES)  # After a power cut, systemd must not start a second copy.
 
 

@@ -40,6 +40,9 @@ def report(target: Target, design: Design, *, fresh: bool) -> Report:
     if fresh and design.ip and not design.checks:
         catching_up.wait(lambda: "" if _listens(nodes.survey(target, state, design.units), home) else name, OPEN_PORT_S)
     found = nodes.survey(target, state, design.units, design.ip)
+    if stopped := [unit for unit in design.units if home not in found.running(unit)]:  # As in maintenance.
+        why = hands_off.reason(cib, name) or "the cluster has not recovered it yet"
+        return Report((), (f"{', '.join(stopped)} does not run on {home}: {why}.",))
     hosts = found.only(allowed(cib, name, (*found.machines, *found.absent)))
     asked = _from_outside(target, design, hosts, home) if design.ip else Report(())
     remaining = (*asked.remaining, *in_faults(target, state, name), *_remaining(state, design, service, found, hosts))

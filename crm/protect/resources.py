@@ -121,6 +121,8 @@ def _unit(configuration: Configuration, unit: str, element: _Element | None, sta
     if element is None:
         element = create(configuration, unit, f"systemd:{id_for(unit)}")
         element.set("type", unit.removesuffix(".service"))
+        # A script that restarts the unit on all nodes starts a second copy. The one that has the clients runs on.
+        nvpairs.put(root, element, META, "multiple-active", "stop_unexpected")
     holders = (element, Reader(root).definition(element))
     # A probe waits for the end of a `systemctl restart`.
     for action, limit_s in {"start": start_s, "stop": stop_s, "monitor": start_s + stop_s}.items():

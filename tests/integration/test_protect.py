@@ -198,3 +198,20 @@ def test_long_life_with_a_restart_a_crash_a_new_address_and_a_check_that_fails_e
         site.sh(node, "rm /run/ill")
     site.wait(lambda: "life runs on" in site.sh("n1", "crm protect life", None), "it was not tried again", 240)
     site.sh("n1", "crm unprotect life")
+
+
+def test_long_day_of_people_who_use_systemctl(site: Site) -> None:
+    site.install("job.service", f"[Service]\nExecStart=/bin/sleep 9999\nRestart=always\n{AT_BOOT}")
+    site.sh("n1", f"systemctl start job && crm protect job --ip {site.ip(156)} --check '! ls /run/broken'")
+    pid = site.shows("n1", "job", "MainPID")
+    site.sh("n2", "systemctl restart job")
+    site.wait(lambda: site.shows("n2", "job", "MainPID") == ["0"], "the second copy runs on")
+    site.wait_idle("n1")
+    assert site.shows("n1", "job", "MainPID") == pid
+    site.sh("n1", "printf '[Service]\\nExecStart=/bin/sleep 3\\n' > /etc/systemd/system/job.service")
+    site.sh("n1", "systemctl daemon-reload && touch /run/broken && systemctl restart job")
+    site.wait(lambda: site.shows("n2", "job", "MainPID") != ["0"], "a unit that keeps crashing does not move", 240)
+    site.wait_idle("n1")
+    site.sh("n2", "crm -F -w maintenance on job && systemctl stop job")
+    assert "job.service does not run on n2" in site.sh("n1", "crm protect job", 1)
+    assert "is stopped and disabled" in site.sh("n1", "crm unprotect job")

@@ -17,6 +17,7 @@ from crm.console.app import application
 from crm.console.command import listener
 from crm.console.daemon import Daemon, SessionOverError
 from crm.console.html import Html
+from crm.console.pages.overview import gist
 from crm.console.web import Console, cookie_of, own_page
 
 FRIEND = "https://other.example.com:5414"
@@ -37,6 +38,12 @@ def ask(folder: Path, question: Callable[[ClientSession], Awaitable[ClientRespon
             await runner.cleanup()
 
     return asyncio.run(run())
+
+
+def test_the_headline_stresses_only_the_first_statement_of_a_long_reason() -> None:
+    short = "n1 saw it fail: no space left"
+    assert gist(short) == short
+    assert gist(f"it needs db and fs, which are down, and {short}") == "it needs db and fs, which are down,"
 
 
 def test_the_content_security_policy_forbids_foreign_sources(tmp_path: Path) -> None:
