@@ -118,7 +118,12 @@ class Narrator:
             is_new = fault.crashed and service.failed_s * 1000 > fault.begin_ms - LASTING_MS
             reason = service.failure if is_new else fault.fault
         text = f"{service.id} is down, because {reason.rstrip('.')}." if reason else f"{service.id} is down."
-        return replace(self._new(key, "error", text, service.remedy, since_ms), parts=service.parts)
+        remedy = service.remedy
+        if self._gaps.is_unsteady(service.parts.split(), self._now_ms):
+            remedy = (
+                f"It keeps failing, so the next message comes when it has run for {span(STEADY_AGAIN_MS)}.\n{remedy}"
+            )
+        return replace(self._new(key, "error", text, remedy, since_ms), parts=service.parts)
 
     def _gaps_of(self, service: Service) -> list[Gap]:
         """Return the gaps of a service, without those that the verdict contradicts, such as an ignored failure."""

@@ -39,6 +39,7 @@ _AFTER_AN_ABSENCE: Final = frozenset(
 )
 """Findings that follow if a node is away or in standby."""
 _LOCAL: Final = frozenset((Code.CIB_ON_DISK, Code.CIB_KEPT_ASIDE, Code.DAEMON_DOWN))
+_DELETED: Final = "removed from the configuration"
 _STATES: Final = {Health.GOOD: "up", Health.WARNING: "up", Health.DOWN: "down", Health.OFF: "off"}
 
 
@@ -49,7 +50,7 @@ def picture_of(cib: etree._Element, overview: Mapping[str, Any] | None, epoch_s:
     if (lacking := findings.get(Code.NO_QUORUM)) is not None and lacking.severity == "error":
         return Picture(problems=(_without_quorum(status, lacking),), quorate=False)
     all_off = bool(findings.keys() & {Code.ALL_STOPPED, Code.MAINTENANCE_MODE})
-    found = tuple(_service(status, each, all_off) for each in services(status))
+    found = tuple(_service(status, each, all_off) for each in services(status) if _DELETED not in each.flags)
     return Picture(found, tuple(_problems(status)), idle=not status.activity)
 
 

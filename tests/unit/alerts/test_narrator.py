@@ -6,12 +6,14 @@ import random
 from dataclasses import replace
 
 import pytest
+from lxml import etree
 
 from crm.alerts import incidents
 from crm.alerts.gaps import Gaps
 from crm.alerts.incidents import Incident, Incidents
 from crm.alerts.narrator import Narrator
 from crm.alerts.picture import Picture, Problem, Service
+from crm.alerts.survey import picture_of
 from crm.availability.record import Evidence
 from crm.availability.witness import Loss, Sighting
 from crm.events.availability import Kind, Why
@@ -76,6 +78,7 @@ def test_a_service_that_keeps_crashing_does_not_flood_the_chat() -> None:
         dc.sees(UP)
         told += dc.tells(GOOD, 60)
     assert len(told) == 5 and "is down" in told[-1]
+    assert "when it has run for 90 s" in dc.incidents.current()["service-down", "shop"].remedy
     assert dc.tells(GOOD, 60) == ["shop runs again after 27 min, on n1."]
 
 
@@ -112,6 +115,16 @@ def test_a_finding_has_to_last_and_is_told_once_for_all_its_subjects() -> None:
     assert dc.tells(picture, 40) == ["No device."]
     assert dc.tells(Picture(quorate=False), 20) == [], "without quorum, nothing is known to be over"
     assert dc.tells(GOOD, 10) == ["Resolved after 60 s: No device."]
+
+
+def test_a_deleted_resource_that_has_yet_to_stop_is_no_service() -> None:
+    cib = """<cib><configuration><crm_config/><nodes><node id="1" uname="n1"/></nodes><resources>
+        <primitive id="shop" class="systemd" type="shop"/></resources><constraints/></configuration><status>
+        <node_state id="1" uname="n1" in_ccm="true" crmd="online" join="member" expected="member"><lrm><lrm_resources>
+        <lrm_resource id="old" class="systemd" type="old"><lrm_rsc_op id="old_last_0" operation="start" interval="0"
+        call-id="1" rc-code="0" op-status="0" transition-key="1:1:0:x"/></lrm_resource>
+        </lrm_resources></lrm></node_state></status></cib>"""
+    assert [each.id for each in picture_of(etree.fromstring(cib), None, 1).services] == ["shop"]
 
 
 def incident(subject: str, number: int = 1) -> Incident:
