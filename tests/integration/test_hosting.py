@@ -13,7 +13,12 @@ import debian_package
 import pytest
 from hosting.hosts import LIBVIRTD, NEEDS, Guest, Hosts, make_hosts
 
+from crm.console.forms import entries
+from crm.editing.configuration import Configuration
+from crm.lab import cluster
 from crm.lab.layout import SUBNET
+from crm.protect.work import Work
+from crm.verbs.target import read
 
 pytestmark = [pytest.mark.integration, pytest.mark.needs(*NEEDS, "curl")]
 PAGES = Path(__file__).resolve().parents[2] / "docs" / "recipes"
@@ -82,6 +87,18 @@ def test_a_container_is_taken_over_with_its_options_and_given_back(hosts: Hosts)
     hosts.sh("n1", "crm -w resource move wiki n1; crm unprotect wiki")
 
     assert "TITLE=our wiki" in hosts.sh("n1", "podman exec wiki busybox env; podman rm -f wiki")
+
+
+def test_the_forms_of_the_console_protect_a_machine_and_give_it_back(hosts: Hosts) -> None:
+    guest = hosts.guest("desk")
+    hosts.sh("n2", f"virsh define {guest.xml}")
+    with cluster.api(hosts.lab, "n1") as client:
+        for kind, field in (("protect-vm", "name"), ("unprotect", "resource")):
+            work = entries.apply(client, Configuration(read(client)), entries.Entries(kind, typed={field: "desk"}))
+            assert isinstance(work, Work)
+            assert work.perform(client, "console").done[0].startswith("desk runs on")
+    assert guest.boots() == ["running"]
+    hosts.everywhere("virsh destroy desk && virsh undefine desk || true")
 
 
 def test_all_that_a_node_lacks_for_a_machine_is_listed(hosts: Hosts) -> None:
@@ -180,6 +197,7 @@ def test_the_status_says_what_the_image_of_a_bundle_lacks(hosts: Hosts, inside: 
 
 
 @pytest.mark.needs("mmdebstrap")
+@pytest.mark.timeout(3600)
 def test_the_recipe_for_an_image_with_vigil(hosts: Hosts, tmp_path_factory: pytest.TempPathFactory) -> None:
     shutil.copy(debian_package.built(tmp_path_factory), hosts.shared)
     # The nodes reach no mirror. This machine's settings of apt say how it reaches one.

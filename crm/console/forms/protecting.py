@@ -59,7 +59,7 @@ def unprotect(source: Source) -> Form:
     known = [each for each in services(source.cib) if each.units and not each.is_cloned]
     names = [name for each in known for name in (each.name, *(each.units if len(each.units) > 1 else ()))]
     names += [each.service.name for each in guests(source.cib)]
-    text = "The units run on, and start at boot on their present node. The cluster no longer restarts or moves them."
+    text = "It runs on, and the cluster no longer restarts or moves it. Units and machines start at their node's boot."
     return Form(
-        "Give back to systemd", text, (Section("", (choice("resource", "Service or unit", "", names),)),), write, True
+        "Give a service back", text, (Section("", (choice("resource", "Service or unit", "", names),)),), write, True
     )

@@ -55,9 +55,12 @@ def resource_buttons(status: ClusterStatus, read: ResourceStatus) -> list[Button
 
 
 def unprotect_buttons(top: ResourceStatus) -> list[Button]:
-    """Return the button that gives a service back to systemd, if it has units."""
+    """Return the button that gives a service back, if it has units or a guest."""
     has_units = top.kind in ("group", "primitive") and any(each.agent.startswith("systemd:") for each in leaves(top))
     address = f"/configuration/form/unprotect?resource={quote(top.id, safe='')}"
+    for agent, owner in (("ocf:vigil:VirtualMachine", "libvirt"), ("ocf:vigil:Container", "podman")):
+        if top.kind != "clone" and any(each.agent == agent for each in leaves(top)):
+            return [Button(f"Give back to {owner} …", "", "quiet", address)]
     return [Button("Give back to systemd …", "", "quiet", address)] if has_units else []
 
 

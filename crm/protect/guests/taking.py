@@ -150,6 +150,7 @@ class _Inquiry:
             )
         if self.wish.agent == CONTAINER and not self.present and self.original.parameters:
             yield f"Each start by the cluster replaces {name}. Files that it has written outside its volumes are lost."
+            yield from (f"{text}, so {name} lacks these data on another node." for text in self.unshared)
 
     def remarks(self) -> Iterator[str]:
         name = self.wish.name

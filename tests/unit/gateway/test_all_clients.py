@@ -291,7 +291,9 @@ def clients_of(shared: Shared) -> list[Client]:
 
 @pytest.mark.long
 @pytest.mark.parametrize(("state", "shared"), CASES, ids=[f"{state}: {each.words}" for state, each in CASES])
-def test_all_clients_agree(site: Site, state: str, shared: Shared) -> None:
+def test_all_clients_agree(site: Site, state: str, shared: Shared, monkeypatch: pytest.MonkeyPatch) -> None:
+    # Only the shell follows a migration, and this site carries out its plan when somebody waits.
+    monkeypatch.setattr("crm.shell.migrating.idle_by", lambda *_: True)
     site.begin(state)
     untouched = site.effect()
     with Cluster(str(site.folder)) as target:
