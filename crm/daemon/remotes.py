@@ -174,6 +174,11 @@ class Remotes:
             case _:
                 return None
 
+    @property
+    def resuming(self) -> bool:
+        """Whether this member is trying to get a broken connection back."""
+        return any(line.core.state is State.RESUMING for line in self._lines.values())
+
     def on_stop_ordered(self, name: str) -> None:
         """Note that a connection is about to be stopped."""
         self._handle(self._line(name), events.StopOrdered())

@@ -59,7 +59,7 @@ def with_looks(transition: Transition, *, whole: bool = True) -> tuple[Transitio
     acts = plan.state.quorate or plan.options.no_quorum_policy == "ignore"
     for occasion in OCCASIONS:
         for name, node in occasion.places(situation):
-            if not sight.is_free(name, node) or not (acts or name in situation.beginning):
+            if not sight.is_free(name, node) or not (acts or _is_due_without_quorum(situation, name, node)):
                 put_off.setdefault(node, set()).add(situation.instances[name][0].config_id)
                 continue
             if (name, node) not in made and (rsc := sight.subject(name, node)) is not None:
@@ -79,6 +79,12 @@ def with_looks(transition: Transition, *, whole: bool = True) -> tuple[Transitio
         if (departure := situation.departures.get(node)) is not None:
             transition.inputs[departure.synapse].append(look)
     return Transition(transition.constraints, transition.assignment, plan, transition.writer, transition.summary), marks
+
+
+def _is_due_without_quorum(situation: Situation, name: str, node: Node) -> bool:
+    """Return whether a start needs this look. A frozen cluster restarts a failed service, but starts no stopped one."""
+    has_failed_there = any(each.failed and node in each.active_nodes for each in situation.instances[name])
+    return name in situation.beginning and not has_failed_there
 
 
 def new_look(plan: Plan, rsc: Primitive, node: Node, keep: Keep) -> Action:

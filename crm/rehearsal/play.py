@@ -262,9 +262,11 @@ def keep_digest(history: _Element, spec: OperationSpec) -> None:
     """Give a failure in a history the digest of the same operation's earlier result."""
     keys = {f"{name}_{spec.task}_{spec.interval_ms}" for name in (spec.resource, base_name(spec.resource))}
     of_it = [entry for entry in history.iterchildren("lrm_rsc_op") if entry.get("operation_key") in keys]
+    # The entry of the last failure may still have the digest of another operation that has failed before.
+    of_it.sort(key=lambda entry: entry.get("id", "").endswith("_last_failure_0"))
     digest = next((entry.get("op-digest") for entry in of_it if entry.get("op-digest")), None)
     for entry in of_it:
-        if digest is not None and entry.get("op-digest") is None:
+        if digest is not None:
             entry.set("op-digest", digest)
 
 

@@ -204,6 +204,21 @@ def test_a_spare_leaves_although_its_agent_hangs() -> None:
     passes(story, cluster())
 
 
+def test_a_frozen_node_restarts_a_service_that_it_manages_again() -> None:
+    def story(run: Course) -> None:
+        for number in (2, 3):
+            run.world.restart_unit(run.world.boxes[number], away_ms=60_000)
+            run.world.run_for(3_000)
+        during(run, "resource", lambda run: None)
+        run.world.boxes[1].stop_by_hand("p0")
+        run.world.run_for(5_000)
+        assert places(run) == ["n1"]
+
+    configuration = cluster()
+    configuration.options["no-quorum-policy"] = "freeze"
+    passes(story, configuration)
+
+
 def test_a_maintenance_that_ends_with_a_date() -> None:
     def story(run: Course) -> None:
         end = time.strftime("%Y-%m-%d %H:%M:%SZ", time.gmtime(run.world.wall_s() + 8))

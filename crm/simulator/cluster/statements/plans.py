@@ -16,7 +16,7 @@ from crm.commands.apply import apply
 from crm.commands.command import Command
 from crm.commands.costs import EVERYTHING
 from crm.commands.review import review
-from crm.editing.review.plan import LAST_MOMENT, MIDWAY, VOTES, Step
+from crm.editing.review.plan import LAST_MOMENT, MEASURING, MIDWAY, VOTES, Step
 from crm.policy.forecast import agent_decides, fencing_decides
 from crm.policy.values import base_name
 from crm.simulator.clock import Violation
@@ -102,7 +102,7 @@ def _occurred(
         if expected == after or world.configuration.options.get("no-quorum-policy") == "freeze":
             found.add(LAST_MOMENT)
     if {(each.name, each.promoted) for each in expected} == {(each.name, each.promoted) for each in after}:
-        found.add(MIDWAY)
+        found |= {MIDWAY, MEASURING}
     return found
 
 

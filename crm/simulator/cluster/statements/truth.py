@@ -84,7 +84,7 @@ def _is_busy(world: ClusterWorld, box: Box) -> bool:
     controller = box.node.controller
     if controller.view is None or controller.view.group != {each.node_id for each in side_of(world, box)}:
         return True
-    at_work = bool(awaited_operations(box.node))
+    at_work = bool(awaited_operations(box.node)) or box.node.remotes.resuming
     return at_work or controller.busy or not controller.synced or bool(box.node.fencing.core.pending())
 
 
