@@ -290,21 +290,19 @@ def restart(
     deadline = time.monotonic() + limit_s
     ban = _Stop(target, owner.id, ban_for_restart(target, resource, node), whole=node is None)
     with ended_as_interrupted(), _held(ban.renew, ban.remove):
-        while not _has_stopped(target, owner.id, node, min(deadline, ban.renewal)):
+        while True:
+            # The cluster may stay busy long after this stop, with a slow operation of another service.
+            is_idle = idle_by(target, min(deadline, ban.renewal, time.monotonic() + _BUSY_S))
+            if not _active(target, owner.id, node):
+                break
             if time.monotonic() >= deadline:
                 raise VerbError(errors.TIMEOUT, "the cluster is still busy")
             if time.monotonic() >= ban.renewal:
                 ban.renew()
-            else:
+            elif is_idle:
                 time.sleep(_LOOK_AGAIN_S)
     _settle(target, deadline)
     return _active(target, owner.id, node)
-
-
-def _has_stopped(target: Target, resource: str, node: str | None, deadline: float) -> bool:
-    """Wait a moment for a stop. The cluster may stay busy for much longer, with a slow operation of another service."""
-    idle_by(target, min(deadline, time.monotonic() + _BUSY_S))
-    return not _active(target, resource, node)
 
 
 def _restarted(target: Target, resource: str) -> values.Owner:

@@ -81,6 +81,7 @@ def test_interleaving_is_seen_and_a_handover_is_not() -> None:
 @pytest.mark.parametrize("role", ["vigild", "messaging", "crm", "web"])
 def test_killing_one_kind_of_process_ten_times_loses_nothing(web: LabCluster, role: str) -> None:
     web.crm("n1", "configure", "property", f"crm-restart-grace={RESTART_GRACE}")
+    web.crm("n1", "resource", "meta", "web", "set", "migration-threshold", "INFINITY")  # Five crashes would move it.
     with never_on_two(web):
         for round_number in range(KILLS):
             node = web.server() if round_number % 2 == 0 or role == "web" else web.other(web.server())
