@@ -89,6 +89,8 @@ def test_a_change_on_an_old_version_is_a_conflict(node: Node, alice: Path) -> No
 
 def test_watching_streams_events(node: Node, alice: Path) -> None:
     with Cluster(node.host, alice) as cluster, Cluster(node.host, alice) as other:
+        other.grant("site")  # The ticket must exist, whichever tests have run before.
+        other.revoke("site")
         pictures = cluster.watch_status()
         assert next(pictures).tickets[0].granted is False
         other.grant("site")
