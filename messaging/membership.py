@@ -320,7 +320,8 @@ class Membership:
             if not self._disputed(part, now_ms):
                 self._propose(members, part, now_ms)
         elif self._awaiting_since_ms is None:
-            self._awaiting_since_ms = now_ms
+            # The leader's own wait does not count. It may begin late, if heartbeats are lost.
+            self._awaiting_since_ms = now_ms + (DISPUTE_ROUNDS * self.round_ms if self._leaves_behind(part) else 0)
 
     def _may_install(self, ballot: ViewId) -> bool:
         """Return whether the leader of a promised view may still install it, or has already done so.
@@ -339,17 +340,7 @@ class Membership:
         When heartbeats are lost, this node may notice a death a little earlier than the others. Until they notice it,
         this node seems to have a bad connection. This alone is no reason to form a view without the others.
         """
-        own, view = self._matrix.own.hears, self.view
-        left_behind = view is not None and any(
-            member.node_id not in part
-            and own.get(member.node_id) == member.incarnation
-            and (row := self._matrix.direct.get(member.node_id)) is not None
-            and row.view_id == view.view_id
-            and row.hears.get(self._me.node_id) == self._me.incarnation
-            and not row.flags & RowFlag.LEAVING
-            for member in view.members
-        )
-        if not left_behind:
+        if not self._leaves_behind(part):
             self._dispute_due_ms = None
             self._dispute_over = False
         elif self._dispute_due_ms is None and not self._dispute_over:
@@ -358,6 +349,19 @@ class Membership:
             self._dispute_due_ms = None
             self._dispute_over = True
         return self._dispute_due_ms is not None
+
+    def _leaves_behind(self, part: Mapping[int, Row]) -> bool:
+        """Return whether a part lacks a member that has a connection with this node in both directions."""
+        own, view = self._matrix.own.hears, self.view
+        return view is not None and any(
+            member.node_id not in part
+            and own.get(member.node_id) == member.incarnation
+            and (row := self._matrix.direct.get(member.node_id)) is not None
+            and row.view_id == view.view_id
+            and row.hears.get(self._me.node_id) == self._me.incarnation
+            and not row.flags & RowFlag.LEAVING
+            for member in view.members
+        )
 
     def _hears(self, node_id: int) -> bool:
         return node_id in self._matrix.own.hears

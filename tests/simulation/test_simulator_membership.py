@@ -193,3 +193,7 @@ def test_a_seed_that_found_a_fault_passes(seed: int) -> None:
 
 def test_a_simulated_node_asks_its_witnesses_as_often_as_a_real_one() -> None:
     assert (GLANCE_MS / 1000, DARK_GLANCE_MS / 1000) == (witness_probe.REST_S, witness_probe.DARK_REST_S)
+
+
+def test_a_leader_that_hears_late_of_a_one_way_cut_stays_a_member() -> None:
+    assert run(2701200106).failure == ""
