@@ -87,12 +87,16 @@ class LastNode:
         else:
             self._claim()
 
+    def awaits_death(self, node_id: int, heard_ms: int) -> bool:
+        """Return whether a node was confirmed to be off after its last heartbeat, and does not count as dead yet."""
+        return node_id == self._other and self._confirmed_ms is not None and heard_ms <= self._confirmed_ms
+
     def died(self, node_id: int, heard_ms: int) -> None:
         """Note that a node counts as dead. `heard_ms`: the time of its last heartbeat."""
         if node_id != self._other:
             return
-        confirmed_ms, self._confirmed_ms = self._confirmed_ms, None
-        if confirmed_ms is not None and heard_ms <= confirmed_ms:
+        is_off, self._confirmed_ms = self.awaits_death(node_id, heard_ms), None
+        if is_off:
             self._claim()
 
     def meets(self, members: Iterable[Member]) -> None:

@@ -143,6 +143,8 @@ class Peers:
             self._matrix.set_flag(RowFlag.REFUSED, bool(self.refused_by))
             self._beats.soon()  # so that the peer hears this node too
             self.reach_changed = True
+        elif self._membership.last_node.awaits_death(sender, alive.heard_ms):
+            self.reach_changed = True  # It is not off, so its stream counts again.
         change = self._detector.heard(sender, event.incarnation, event.link, now_ms)
         if change:
             self._tell(change, now_ms)
@@ -238,7 +240,13 @@ class Peers:
         """Write the peers that are reached into this node's row of the matrix."""
         self.reach_changed = False
         penalized = self._membership.penalized(now_ms)
-        self._matrix.set_hears(self._streams.reached(self._detector.alive, penalized, now_ms))
+        reached = self._streams.reached(self._detector.alive, penalized, now_ms)
+        for peer_id, peer in self._detector.alive.items():
+            # The stream may have broken just before the last heartbeat. A view in between would need the tie-breaker.
+            stays = peer_id not in penalized and self._matrix.own.hears.get(peer_id) == peer.incarnation
+            if stays and self._membership.last_node.awaits_death(peer_id, peer.heard_ms):
+                reached[peer_id] = peer.incarnation
+        self._matrix.set_hears(reached)
 
     # --- streams
 

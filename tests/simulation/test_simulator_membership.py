@@ -197,3 +197,7 @@ def test_a_simulated_node_asks_its_witnesses_as_often_as_a_real_one() -> None:
 
 def test_a_leader_that_hears_late_of_a_one_way_cut_stays_a_member() -> None:
     assert run(2701200106).failure == ""
+
+
+def test_the_last_node_goes_on_if_the_stream_of_the_fenced_one_broke_before_its_last_heartbeat() -> None:
+    assert run(2701200454).failure == ""

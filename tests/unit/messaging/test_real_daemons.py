@@ -121,6 +121,7 @@ def test_a_restart_faster_than_deadtime_is_a_leave_and_a_join(tmp_path: Path) ->
             before = watcher.view.member(2)
             cluster.nodes[2].kill()
             await cluster.start(2)
+            await watcher.until(lambda: watcher.view.member(2) not in (None, before), "a view with the new n2")
             after = watcher.view.member(2)
             assert before is not None and after is not None and after.incarnation > before.incarnation
             assert any(before in view.left for view in watcher.views)
