@@ -166,7 +166,7 @@ def test_a_stopped_unit_stays_off_whatever_else_starts_it(machine: Machine, name
     steps = ("stop", "monitor", "start", "monitor", "stop", "monitor")
     results = machine.operate(*[(f"systemd:{name}", step) for step in steps])
     assert [code for code, _ in results] == [0, 7, 0, 0, 0, 7], results
-    machine.run("systemctl", "stop", other)
+    machine.run("systemctl", "--job-mode=replace-irreversibly", "stop", other)  # It may still start itself.
 
 
 @pytest.mark.parametrize(

@@ -304,6 +304,23 @@ def test_acls_limit_what_another_user_sees_and_does(cluster: Cluster) -> None:
     crm(cluster, "n1", "--wait resource start web")
 
 
+def test_a_copy_that_was_started_by_hand_is_reported_and_then_recovered(cluster: Cluster) -> None:
+    crm(cluster, "n1", "--wait configure property spare-check-interval=2s spare-check-action=report")
+    spare = next(name for name in cluster.nodes if name != where(cluster, "db"))
+    say(cluster, spare, "crm_resource --force-start --force -r db")
+
+    def health() -> str:
+        return run(cluster, "n1", "crm cluster health").stdout
+
+    found = f"db runs on {spare}, where the cluster has not started it"
+    wait_for(lambda: found in health(), "health to name the copy")
+    assert found in crm(cluster, "n1", "events --kind spare_checked")
+    assert len(cluster.running("db")) == 2
+    crm(cluster, "n1", "--wait configure property spare-check-action=recover")
+    wait_for(lambda: len(cluster.running("db")) == 1 and found not in health(), "one copy to be left")
+    crm(cluster, "n1", "--wait configure property spare-check-interval=0")
+
+
 def test_private_and_dampened_attributes_and_the_death_of_the_dc(cluster: Cluster) -> None:
     """This test must be the last one, because it takes a node away."""
     say(cluster, "n1", "attrd_updater -n own -p -U 7")
@@ -322,20 +339,3 @@ def test_private_and_dampened_attributes_and_the_death_of_the_dc(cluster: Cluste
     cluster.crash(dc)
     for number, name in enumerate(left, 1):
         wait_says(cluster, name, f"crm_attribute -N {name} -l reboot -n ping -Gq", f"{number}\n")
-
-
-def test_a_copy_that_was_started_by_hand_is_reported_and_then_recovered(cluster: Cluster) -> None:
-    crm(cluster, "n1", "--wait configure property spare-check-interval=2s spare-check-action=report")
-    spare = next(name for name in cluster.nodes if name != where(cluster, "db"))
-    say(cluster, spare, "crm_resource --force-start --force -r db")
-
-    def health() -> str:
-        return run(cluster, "n1", "crm cluster health").stdout
-
-    found = f"db runs on {spare}, where the cluster has not started it"
-    wait_for(lambda: found in health(), "health to name the copy")
-    assert found in crm(cluster, "n1", "events --kind spare_checked")
-    assert len(cluster.running("db")) == 2
-    crm(cluster, "n1", "--wait configure property spare-check-action=recover")
-    wait_for(lambda: len(cluster.running("db")) == 1 and found not in health(), "one copy to be left")
-    crm(cluster, "n1", "--wait configure property spare-check-interval=0")
