@@ -8,6 +8,8 @@ from test_changed_by_hand import MONITOR, cluster, passes, places
 from test_live_migration_meanwhile import prefer
 from test_migration_phases import standby
 
+from crm.controller.messages import Changes
+from crm.controller.status import ForgetResource
 from crm.simulator.cluster.agents import Temper
 from crm.simulator.cluster.configuration import Configuration
 from crm.simulator.cluster.course import Course
@@ -101,3 +103,23 @@ def test_a_machine_that_has_stayed_is_still_managed(event: str) -> None:
         assert (places(run), temper.tries) == (["n2"] * copies, 1)
 
     passes(story, site())
+
+
+def test_a_clean_up_after_an_earlier_migration_reboots_nothing() -> None:
+    """The clean-up deletes the arrival. The node from which the machine once came still has its departure."""
+
+    def story(run: Course) -> None:
+        for node, score in (("n2", 1_000), ("n1", 2_000)):
+            prefer(run, node, score)
+            run.world.run_for(5_000)
+        stops, run.world.temper = watch_stops(run), Refusing()
+        for node, score in (("n3", 3_000), ("n1", 4_000)):
+            prefer(run, node, score)
+            run.world.run_for(5_000)
+        run.world.temper = Temper()
+        forget = Changes((ForgetResource("1", "p0"),), (), "p0 cleaned up")
+        run.clients.ask(run.world.boxes[1], lambda node: node.controlling.promise(forget))
+        run.world.run_for(5_000)
+        assert (places(run), stops) == (["n1"], [])
+
+    passes(story, cluster("Moving"))

@@ -116,6 +116,16 @@ class _Migration:
         target = self.target_node
         return target is not None and target.is_remote and self.reader.is_marked(self.target, self.name)
 
+    def is_found_at_target(self, to: HistoryEntry, since: list[HistoryEntry]) -> bool:
+        """Return whether the source is done with a migration, and a later probe has found the resource at the target.
+
+        A clean-up or a restart of the target's crm has then deleted `migrate_from`. Vigil deletes the target's results
+        when it begins a migration, so no clocks have to be compared.
+        """
+        is_over = to.xml.get("crm-debug-origin") == ORIGIN and all(each.status == DONE for each in since)
+        probes = (each for each in self.entries(self.target) if each.is_probe and each.status == DONE)
+        return is_over and any(each.rc in (0, 190) for each in probes)
+
     def unknown_on(self, node_name: str) -> bool:
         return all(entry.rc in (193, -1) for entry in self.entries(node_name))
 
@@ -166,7 +176,7 @@ def migrated_to(reader: Reader, rsc: Primitive, node: Node, entry: HistoryEntry)
     if came is not None and source_newer:
         return
     target_newer = move.newer_state(move.target)
-    if source_newer and target_newer:
+    if source_newer and (target_newer or move.is_found_at_target(entry, since)):
         return
     rsc.role = Role.STARTED
     target = move.target_node
