@@ -1,7 +1,7 @@
 """Keeps libvirt's definition of a machine equal to the cluster's.
 
 Theory of operation. The cluster has the definition in a parameter, so a node that was off has it, too. libvirt has it
-only on the node that runs the machine. So nobody can start a second copy, or edit an outdated definition.
+only on the node that runs the machine. So the other nodes offer no second copy, and no outdated definition.
 
 A note on the node has digests of both at their last agreement. If libvirt's file differs from the note, a person has
 edited it. A definition that is replaced or removed is kept as a file first.
@@ -14,6 +14,7 @@ import gzip
 import hashlib
 import os
 import zlib
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 from xml.etree import ElementTree
@@ -22,6 +23,7 @@ from agents.guests.programs import PROBING_S, virsh
 from agents.sdk.errors import Misconfigured
 
 DEFINED: Final = Path("/etc/libvirt/qemu")
+SAVED: Final = Path("/var/lib/libvirt/qemu/save")
 KEPT: Final = Path("/var/lib/libvirt/vigil")
 
 
@@ -91,9 +93,15 @@ class Definition:
             os.fsync(folder)  # After a power cut, libvirt must not start a second copy.
             os.close(folder)
 
+    def set_memory_aside(self) -> None:
+        """Keep what `virsh managedsave` has written from libvirt. It would destroy a disk that has changed since."""
+        with suppress(FileNotFoundError):
+            (SAVED / f"{self._name}.save").replace(SAVED / f"{self._name}.aside")
+
     def remove(self) -> None:
-        """Undefine the machine. Saved memory goes, too: it would destroy a disk that has changed since."""
+        """Undefine the machine."""
         if self.exists:
+            self.set_memory_aside()
             self._keep()
             self.end_autostart()
             tpm = ["--keep-tpm"] if b"<tpm " in self._file.read_bytes() else []

@@ -27,11 +27,16 @@ class Phase(Enum):
     ARRIVING = auto()
     """A migration fills its memory. It has not run here, and writes nothing."""
     RUNNING = auto()
-    """A pause by a person or a backup counts as running."""
+    """A pause for a snapshot or a migration counts as running."""
+    SUSPENDED = auto()
     NO_DISK = auto()
     CRASHED = auto()
     LEFT = auto()
     """It is paused after a migration whose end libvirt does not know. It may run on the target."""
+
+    @property
+    def can_shut_down(self) -> bool:
+        return self in (Phase.RUNNING, Phase.SUSPENDED)
 
 
 def phase_in(status: ElementTree.Element) -> Phase:
@@ -46,7 +51,7 @@ def phase_in(status: ElementTree.Element) -> Phase:
         return Phase.ARRIVING
     if job == "none" and why == "migration":
         return Phase.LEFT
-    return Phase.NO_DISK if why == "ioerror" else Phase.RUNNING
+    return {"ioerror": Phase.NO_DISK, "user": Phase.SUSPENDED}.get(why or "", Phase.RUNNING)
 
 
 class Domain:

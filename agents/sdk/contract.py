@@ -24,7 +24,7 @@ from typing import Final
 
 from agents.sdk.agent import ACTIONS, Agent
 from agents.sdk.daemon import TERM_SHARE, living
-from agents.sdk.errors import AgentFailure, Misconfigured, NotInstalled
+from agents.sdk.errors import AgentFailure, Misconfigured, NotInstalled, say_reason
 from agents.sdk.state import State
 
 OK: Final = 0
@@ -49,10 +49,10 @@ def perform(kind: type[Agent], action: str) -> int:
     try:
         return _Performance(kind()).perform(action, methods.get(action, action))
     except AgentFailure as failure:
-        _say(str(failure))
+        say_reason(str(failure))
         return failure.code
     except Exception as error:
-        _say(f"{type(error).__name__}: {error}{_place(error)}")
+        say_reason(f"{type(error).__name__}: {error}{_place(error)}")
         return AgentFailure.code
 
 
@@ -168,11 +168,6 @@ def _fits(state: State, wanted: State) -> bool:
     if wanted is State.PROMOTED:
         return state.promoted
     return state.runs if wanted is State.RUNNING else state is wanted
-
-
-def _say(reason: str) -> None:
-    prefix = os.environ.get("OCF_EXIT_REASON_PREFIX", "ocf-exit-reason:")
-    sys.stderr.write(prefix + " ".join(reason.split()) + "\n")
 
 
 def _place(error: Exception) -> str:

@@ -8,6 +8,9 @@ Misconfigured     6: a parameter is wrong on every node
 
 from __future__ import annotations
 
+import os
+import sys
+
 
 class AgentFailure(Exception):
     code = 1
@@ -23,3 +26,9 @@ class NotInstalled(AgentFailure):
 
 class Misconfigured(AgentFailure):
     code = 6
+
+
+def say_reason(reason: str) -> None:
+    """Give the cluster the exit reason, which its status shows."""
+    prefix = os.environ.get("OCF_EXIT_REASON_PREFIX", "ocf-exit-reason:")
+    sys.stderr.write(prefix + " ".join(reason.split()) + "\n")

@@ -15,6 +15,7 @@ from typing import Any, ClassVar, Final
 
 from agents.guests.programs import call, described
 from agents.sdk import Agent, AgentFailure, Misconfigured, NotInstalled, State, parameter
+from agents.sdk.errors import say_reason
 
 SETTLED_S: Final = 1
 """Age at which a container counts as started. Programs with wrong settings end sooner."""
@@ -73,6 +74,9 @@ class Container(Agent):
         self.file("started").touch()
         if (state.get("Health") or state.get("Healthcheck") or {}).get("Status") == "unhealthy":
             raise AgentFailure("the container's health check fails")
+        if state.get("Paused") and self.ocf_action == "monitor":
+            say_reason(f"somebody has paused it. To go on:  podman unpause {self.name}")
+            return State.DEGRADED
         return State.RUNNING
 
     def _state(self) -> dict[str, Any]:

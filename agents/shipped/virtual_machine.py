@@ -18,6 +18,7 @@ from agents.guests.domain import LOOK_S, Domain, Phase
 from agents.guests.programs import ANSWER_S, REMOTE, call, virsh
 from agents.sdk import Agent, AgentFailure, State, parameter
 from agents.sdk.agent import cluster_tool, meta
+from agents.sdk.errors import say_reason
 
 PRESS_AGAIN_S: Final = 10
 """A guest that still boots does not notice the power button."""
@@ -61,12 +62,13 @@ class VirtualMachine(Agent):
         if Domain(self.name).phase() is not Phase.OFF:
             raise AgentFailure("the machine is here already, but has crashed or is in a migration")
         self._update()
+        Definition(self.name).set_memory_aside()
         virsh("start", "--force-boot", "--domain", self.name, limit_s=self.timeout_s)
 
     def stop(self) -> None:
         domain, press_at = Domain(self.name), time.monotonic()
         deadline = press_at + self.timeout_s * SHUTDOWN_SHARE
-        while domain.phase() is Phase.RUNNING and time.monotonic() < deadline:
+        while domain.phase().can_shut_down and time.monotonic() < deadline:
             if time.monotonic() >= press_at:
                 self._ask_to_shut_down(domain)
                 press_at = time.monotonic() + PRESS_AGAIN_S
@@ -84,13 +86,18 @@ class VirtualMachine(Agent):
         if phase is Phase.ARRIVING and self.ocf_action != "stop":
             return State.STOPPED
         if phase is Phase.OFF:
+            self.file("process").unlink(missing_ok=True)
             if self.ocf_action in ("stop", "monitor") and not recurring:
                 self._withdraw()
             return State.STOPPED
+        self._note_process()
         if recurring and not self._follow():
             return State.DEGRADED
+        if recurring and phase is Phase.SUSPENDED:
+            say_reason(f"somebody has paused it. To go on:  virsh resume {self.name}")
+            return State.DEGRADED
         if phase is Phase.NO_DISK:  # A restart would lose its memory, and find the same full disk.
-            self.log(f"an error of a disk has paused it. After the repair:  virsh resume {self.name}", "ERROR")
+            say_reason(f"an error of a disk has paused it. After the repair:  virsh resume {self.name}")
             return State.DEGRADED
         return State.RUNNING
 
@@ -122,7 +129,7 @@ class VirtualMachine(Agent):
         # A migration by hand would let the machine escape, and a paused guest notices nothing.
         for command in ("domjobabort", "resume"):
             with suppress(AgentFailure):
-                if domain.phase() is Phase.RUNNING:
+                if domain.phase().can_shut_down:
                     virsh(command, "--domain", self.name, limit_s=self._ask_s)
         try:
             virsh("shutdown", "--domain", self.name, limit_s=self._ask_s)
@@ -135,6 +142,18 @@ class VirtualMachine(Agent):
         if not local.comes_from(self.definition):
             local.install(self.definition)
         local.end_autostart()
+
+    def _note_process(self) -> None:
+        """Have all nodes probed if a person has started the machine anew. The former one may have migrated first."""
+        note, pid = self.file("process"), str(Domain(self.name).pid())
+        with suppress(AgentFailure, OSError):
+            known = note.read_text() if note.exists() else ""
+            if pid in (known, "0"):
+                return
+            note.write_text(pid)
+            if known and self.ocf_action == "monitor":
+                self.log("somebody has started it anew, so the cluster looks for a second copy", "WARNING")
+                call(cluster_tool("crm_resource"), "--refresh", "-r", self.instance)
 
     def _follow(self) -> bool:
         """Deal with what a person has done to the running machine. Return whether that has succeeded."""

@@ -84,6 +84,9 @@ def test_a_container_is_taken_over_with_its_options_and_given_back(hosts: Hosts)
     assert "wiki: unchanged" in hosts.sh("n2", command)
     assert hosts.sh("n2", "podman ps -q --no-trunc") == identity
 
+    hosts.sh("n2", "podman pause wiki")
+    hosts.wait(lambda: "podman unpause" in hosts.sh("n1", "crm status", None), "the status hides the pause", 60)
+
     hosts.sh("n1", "crm -w resource move wiki n1; crm unprotect wiki")
 
     assert "TITLE=our wiki" in hosts.sh("n1", "podman exec wiki busybox env; podman rm -f wiki")
@@ -163,6 +166,24 @@ def test_a_restart_just_after_a_migration_by_hand_starts_no_second_copy(hosts: H
     there = hosts.other(here := hosts.place("vm"))
     hosts.sh(here, f"virsh migrate --live vm qemu+ssh://{there}/system; crm -w resource restart vm")
     assert vm.boots() == ["clean", "clean", "running"]
+
+
+def test_a_start_by_hand_just_after_a_migration_by_hand_is_found(hosts: Hosts, vm: Guest) -> None:
+    hosts.sh("n1", "crm -w resource refresh vm; virsh migrate --live vm qemu+ssh://n2/system; virsh start vm")
+    hosts.wait(lambda: len(vm.records()) == 3, "the two copies are not replaced", 120)
+    hosts.wait_idle("n1")
+    assert vm.boots() == ["clean", "clean", "running"]
+
+
+def test_a_pause_is_reported_and_saved_memory_is_kept(hosts: Hosts, vm: Guest) -> None:
+    hosts.sh("n1", "virsh suspend vm")
+    hosts.wait(lambda: "virsh resume vm" in hosts.sh("n1", "crm status", None), "the status hides the pause", 60)
+    hosts.sh("n1", "crm cluster health", 1)
+    hosts.sh("n1", "virsh resume vm")
+    assert vm.boots() == ["running"]
+    hosts.sh("n1", "virsh managedsave vm")
+    hosts.wait(lambda: len(vm.records()) == 2, "the machine stays off")
+    assert hosts.sh("n1", "ls /var/lib/libvirt/qemu/save") == "vm.aside"
 
 
 def test_a_change_beside_a_migration_restarts_nothing(hosts: Hosts, vm: Guest) -> None:

@@ -73,7 +73,7 @@ def test_a_wrong_definition_is_refused(packed: str) -> None:
         ("running", "migrated", "migration in", Phase.RUNNING),
         ("paused", "migration", "migration out", Phase.RUNNING),
         ("paused", "migration", "none", Phase.LEFT),
-        ("paused", "user", "none", Phase.RUNNING),
+        ("paused", "user", "none", Phase.SUSPENDED),
         ("something new", "", "none", Phase.RUNNING),
     ],
 )
