@@ -132,6 +132,7 @@ def begin(cib: _Element, now: int, votes: Votes, survey: Survey = NO_SURVEY) -> 
     )
     if not state.quorate and any(node.online and node.running for node in state.nodes):
         forecast.lose_quorum(present.cib)  # Only the DC remembers that. But these resources have needed quorum.
+    effects.withdraw_scores(present.cib, state)
     return _settle(present, now, votes, Times(), 0)
 
 

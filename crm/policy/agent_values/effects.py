@@ -16,7 +16,7 @@ from crm.policy.agent_values import setters
 from crm.policy.agent_values.readers import Readers
 from crm.policy.agent_values.setters import Setting
 from crm.policy.model import Clone, ClusterState, Node, Primitive, Role
-from crm.policy.replicas import elections
+from crm.policy.replicas import copies, elections
 from crm.policy.simulate import StatusSection
 from crm.policy.state import unpack
 
@@ -120,6 +120,18 @@ def lose(cib: _Element, state: ClusterState, lost: Collection[str]) -> None:
         if setting.name in node.attributes and any(part in lost for part in setting.subject)
     }
     _write(cib, state.now, values)
+
+
+def withdraw_scores(cib: _Element, state: ClusterState) -> None:
+    """Write the promotion scores that standbys are about to set, because their primary has dropped them."""
+    values: _Values = {
+        (node, f"master-{data.name}"): "-INFINITY"
+        for data in copies.read(state)
+        for node in data.dropped
+        if (data.score(node) or 0) > 0
+    }
+    if values:
+        _write(cib, state.now, values)
 
 
 def _hoped_for(

@@ -65,6 +65,11 @@ class Copies:
     def is_starved(self) -> bool:
         return self.needs_standby and bool(self.primaries) and not self.standbys
 
+    @property
+    def dropped(self) -> list[Node]:
+        """The nodes whose agents would refuse a promotion. Each withdraws its score a moment later."""
+        return postgresql.dropped(self.state, self.name, self.primaries) if self.agent == records.POSTGRESQL else []
+
     @cached_property
     def last_primary(self) -> Node | None:
         """The node that the agent of Redis, MariaDB or MySQL has promoted last, according to its cluster property."""

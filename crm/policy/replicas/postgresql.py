@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-from agents.postgresql.record import LOWERED, MEANINGS, PROMOTABLE, PROPERTY, Condition, Record, parse
+from agents.postgresql.record import LOWERED, MEANINGS, PROMOTABLE, PROPERTY, TAKE_OVER, Condition, Record, parse
 from crm.cib.settings import Reader
 from crm.policy.model import ClusterState, Node
 from crm.policy.replicas.records import MEASURED, Progress, Reading
@@ -55,6 +55,18 @@ def is_reserve(state: ClusterState, name: str, node: Node) -> bool:
     """Return whether a copy has every acknowledged write, even if it is not fit for a planned switch."""
     record = record_of(state, name)
     return record is not None and _can_succeed(record, node) and _condition(name, node) in PROMOTABLE
+
+
+def dropped(state: ClusterState, name: str, primaries: Collection[Node]) -> list[Node]:
+    """Return the nodes that the primary has stopped to rely on, whatever their promotion scores still say.
+
+    Without its primary, the record in the CIB may be older than what the agents know. Then their scores decide.
+    """
+    record = record_of(state, name)
+    if record is None or all(node.name != record.primary for node in primaries):
+        return []
+    unnamed = (node for node in state.nodes if node.name not in record.entitled and node not in primaries)
+    return [node for node in unnamed if TAKE_OVER.format(name) not in node.attributes]
 
 
 def _can_succeed(record: Record, node: Node) -> bool:

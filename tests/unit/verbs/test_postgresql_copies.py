@@ -73,6 +73,20 @@ def test_a_rehearsal_blames_the_copy() -> None:
     assert "n2 copies the database" in death(database(ALONE, "copying"), "n1").reasons["data"]
 
 
+def test_a_standby_that_was_just_dropped_is_no_successor_although_it_still_has_its_score() -> None:
+    paper = database(ALONE, "entitled")
+    assert death(paper, "n1").down() == death(database(ALONE, "behind"), "n1").down() != ()
+
+
+def test_the_score_decides_if_the_record_may_be_old_or_the_operator_has_chosen() -> None:
+    chosen = database(ALONE, "entitled")
+    chosen.set("n2", "data-take-over", "true")
+    assert death(chosen, "n1").down() == ()
+    paper = database(ALONE, "entitled")
+    inject.node_down(paper.cib, "n1")
+    assert postgresql.dropped(state_in(paper.cib), "data", ()) == []
+
+
 @pytest.mark.parametrize("node", ["n1", "n2"])
 def test_a_strict_pair_needs_both_nodes(node: str) -> None:
     paper = database(replication="strict")
