@@ -434,7 +434,7 @@ class Watches:
 
 def digest(parts: Parts) -> str:
     """Return a short text that differs when the parts differ."""
-    return hashlib.blake2b("\0".join(parts.values()).encode(), digest_size=12).hexdigest()
+    return hashlib.sha256("\0".join(parts.values()).encode()).hexdigest()[:24]
 
 
 def difference(page: Page, old: Parts | None, new: Parts) -> bytes:

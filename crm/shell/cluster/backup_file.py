@@ -2,7 +2,8 @@
 
     MAGIC  salt (16)  nonce (12)  AES-256-GCM of the gzipped JSON document
 
-The key is derived from the password with scrypt (RFC 7914). The file has all secrets of the cluster, including
+The key is derived from the password with scrypt (RFC 7914). The FIPS provider of OpenSSL has no scrypt. There the key
+comes from PBKDF2 (RFC 8018), and the file begins with FIPS_MAGIC. The file has all secrets of the cluster, including
 passwords and keys. So there is no form without encryption.
 """
 
@@ -16,12 +17,16 @@ import unicodedata
 import zlib
 from typing import Any, Final
 
-from cryptography.exceptions import InvalidTag
+from cryptography.exceptions import InvalidTag, UnsupportedAlgorithm
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from cryptography.hazmat.primitives.kdf.scrypt import Scrypt
 
 from crm.shell.session import ShellError
 
 MAGIC: Final = b"VIGIL BACKUP 1\n"
+FIPS_MAGIC: Final = b"VIGIL BACKUP PBKDF2\n"
+PBKDF2_ROUNDS: Final = 600_000
+"""OWASP's number for SHA-256. It is part of the format."""
 _ANY: Final = b"VIGIL BACKUP "
 SALT_BYTES: Final = 16
 NONCE_BYTES: Final = 12
@@ -37,7 +42,8 @@ def pack(document: dict[str, Any], password: str) -> bytes:
         raise ShellError(f"the password has {len(password)} characters; expected at least {LEAST_PASSWORD}")
     salt, nonce = secrets.token_bytes(SALT_BYTES), secrets.token_bytes(NONCE_BYTES)
     text = gzip.compress(json.dumps(document).encode(), mtime=0)
-    return MAGIC + salt + nonce + AESGCM(_key(password, salt)).encrypt(nonce, text, MAGIC)
+    magic = MAGIC if _system_allows_scrypt() else FIPS_MAGIC
+    return magic + salt + nonce + AESGCM(_key(magic, password, salt)).encrypt(nonce, text, magic)
 
 
 def unpack(data: bytes, password: str) -> dict[str, Any]:
@@ -45,16 +51,17 @@ def unpack(data: bytes, password: str) -> dict[str, Any]:
 
     Raise ShellError if the file is no backup, or is damaged, or if the password is wrong.
     """
-    if not data.startswith(MAGIC):
-        if data.startswith(MAGIC.rstrip()):
+    magic = FIPS_MAGIC if data.startswith(FIPS_MAGIC.rstrip()) else MAGIC
+    if not data.startswith(magic):
+        if data.startswith(magic.rstrip()):
             raise ShellError("the backup is damaged: a program has changed its line ends. Copy it as a binary file")
         if data.startswith(_ANY):
             raise ShellError("this backup was made by a newer version of Vigil")
         raise ShellError("this is no backup; expected a file that `crm cluster backup` wrote")
-    head = len(MAGIC)
+    head = len(magic)
     salt, nonce = data[head : head + SALT_BYTES], data[head + SALT_BYTES : head + SALT_BYTES + NONCE_BYTES]
     try:
-        text = AESGCM(_key(password, salt)).decrypt(nonce, data[head + SALT_BYTES + NONCE_BYTES :], MAGIC)
+        text = AESGCM(_key(magic, password, salt)).decrypt(nonce, data[head + SALT_BYTES + NONCE_BYTES :], magic)
         unpacker = zlib.decompressobj(wbits=31)
         plain = unpacker.decompress(text, MAX_BYTES)
         document = json.loads(plain)
@@ -65,8 +72,21 @@ def unpack(data: bytes, password: str) -> dict[str, Any]:
     return document
 
 
-def _key(password: str, salt: bytes) -> bytes:
+def _system_allows_scrypt() -> bool:
+    try:
+        hashlib.scrypt(b"", salt=b"", n=2, r=1, p=1)
+    except (AttributeError, ValueError):
+        return False
+    return True
+
+
+def _key(magic: bytes, password: str, salt: bytes) -> bytes:
     # The same letters can be typed or saved as different characters (é as one or two).
-    return hashlib.scrypt(
-        unicodedata.normalize("NFC", password).encode(), salt=salt, n=1 << 15, r=8, p=1, maxmem=64 << 20, dklen=32
-    )
+    secret = unicodedata.normalize("NFC", password).encode()
+    if magic == FIPS_MAGIC:
+        return hashlib.pbkdf2_hmac("sha256", secret, salt, PBKDF2_ROUNDS)
+    try:
+        # This library usually has its own OpenSSL. So a backup still opens after the system has changed to FIPS.
+        return Scrypt(salt, 32, n=1 << 15, r=8, p=1).derive(secret)
+    except UnsupportedAlgorithm:
+        raise ShellError("this backup needs scrypt, which FIPS forbids; restore it while FIPS is off") from None

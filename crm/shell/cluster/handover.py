@@ -5,9 +5,11 @@
     serve(...)       <----- TLS, a few lines of JSON -----> received(token)
 
 Theory of operation. The token has the member's address, the fingerprint of a certificate made for this invitation, and
-a secret. The joining machine only talks to the owner of that certificate. Both sides derive the same client certificate
-from the secret, and the member only talks to the owner of its key. So a listener in between learns nothing, and nobody
+a secret. The joining machine only talks to the owner of that certificate. Both sides derive the same authority from the
+secret, and the member only talks to a client that it has signed. So a listener in between learns nothing, and nobody
 can join without the token. The certificates' dates are ignored, because a new machine's clock may be wrong.
+
+Keys are on the curve P-256, which FIPS allows. Up to version 0.2 they were Ed25519, and either side may be that old.
 docs/decisions/0009-joining-with-a-token.md has the reasons.
 """
 
@@ -31,9 +33,11 @@ from pathlib import Path
 from typing import Any, Final
 
 from cryptography import x509
+from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives import serialization
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 
+from crm.certificates import BEGIN, Authority, Credentials, Role
 from crm.shell.session import ShellError
 
 FINGERPRINT_BYTES: Final = 32
@@ -44,7 +48,6 @@ GREETING_LIMIT_S: Final = 10.0
 """Time limit for the handshake and the first line. A silent client would keep others waiting."""
 JOINING_LIMIT_S: Final = 120.0
 """Time limit from the hand-over until the joining machine reports its result."""
-BEGIN: Final = datetime.datetime(2000, 1, 1, tzinfo=datetime.UTC)
 END: Final = datetime.datetime(9999, 1, 1, tzinfo=datetime.UTC)
 
 
@@ -80,20 +83,21 @@ class Invitation:
     """
 
     def __init__(self, host: str, port: int) -> None:
-        key = Ed25519PrivateKey.generate()
-        certificate = _certificate(key)
         secret = secrets.token_bytes(SECRET_BYTES)
+        own = Authority(secret).issue("invitation", Role.GATEWAY)
         self._context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         self._context.minimum_version = ssl.TLSVersion.TLSv1_3
         self._context.verify_mode = ssl.CERT_REQUIRED
-        self._context.load_verify_locations(cadata=_pem(_certificate(_client_key(secret))))
-        _load(self._context, key, certificate)
+        self._context.load_verify_locations(cadata=own.trusted.decode())
+        with contextlib.suppress(UnsupportedAlgorithm, ssl.SSLError):  # The system may forbid Ed25519.
+            self._context.load_verify_locations(cadata=_earlier_client(secret).trusted.decode())
+        _load(self._context, own)
         try:
             family = socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)[0][0]
             self._socket = socket.create_server((host, port), family=family)
         except OSError as error:
             raise ShellError(f"cannot listen on {host} port {port}: {error.strerror}") from None
-        fingerprint = hashlib.sha256(certificate.public_bytes(serialization.Encoding.DER)).digest()
+        fingerprint = hashlib.sha256(ssl.PEM_cert_to_DER_cert(own.certificate.decode())).digest()
         self.token = Token(host, self._socket.getsockname()[1], fingerprint, secret)
 
     def close(self) -> None:
@@ -141,22 +145,8 @@ def received(token: Token) -> Iterator[dict[str, Any]]:
 
     Raise ShellError if the member cannot be reached, or did not make the token.
     """
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.minimum_version = ssl.TLSVersion.TLSv1_3
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # The fingerprint below is a stronger check.
-    key = _client_key(token.secret)
-    _load(context, key, _certificate(key))
     try:
-        with (
-            socket.create_connection((token.host, token.port), GREETING_LIMIT_S) as plain,
-            context.wrap_socket(plain) as stream,
-            stream.makefile("rwb") as file,
-        ):
-            shown = hashlib.sha256(stream.getpeercert(binary_form=True) or b"").digest()
-            if not hmac.compare_digest(shown, token.fingerprint):
-                raise ShellError(
-                    f"{token.host} port {token.port} is not the machine that made this token; nothing was taken from it"
-                )
+        with _connect(token) as stream, stream.makefile("rwb") as file:
             _send(file, {"joins": socket.gethostname()})
             files = _receive(file)
             try:
@@ -193,33 +183,55 @@ def _receive(file: Any) -> dict[str, Any]:
     return message
 
 
-def _client_key(secret: bytes) -> Ed25519PrivateKey:
-    return Ed25519PrivateKey.from_private_bytes(hashlib.sha256(b"vigil: who joins\0" + secret).digest())
+def _connect(token: Token) -> ssl.SSLSocket:
+    """Return a connection to the member that made the token. Its certificate tells which client it expects."""
+    stream, shown = _shake_hands(token, Authority(token.secret).issue("invited", Role.USER))
+    if isinstance(x509.load_der_x509_certificate(shown).public_key(), Ed25519PublicKey):
+        stream.close()
+        stream, _ = _shake_hands(token, _earlier_client(token.secret))
+    return stream
 
 
-def _certificate(key: Ed25519PrivateKey) -> x509.Certificate:
-    """Return a certificate for the key.
+def _shake_hands(token: Token, own: Credentials) -> tuple[ssl.SSLSocket, bytes]:
+    """Return a connection, and the member's certificate. Raise ShellError if that is not the one of the token."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.minimum_version = ssl.TLSVersion.TLSv1_3
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE  # The fingerprint below is a stronger check.
+    _load(context, own)
+    with socket.create_connection((token.host, token.port), GREETING_LIMIT_S) as plain:
+        try:
+            stream = context.wrap_socket(plain)
+        except ssl.SSLError as error:
+            raise ShellError(
+                f"TLS with {token.host} has failed ({error.reason}). If either machine has a policy such as FIPS, "
+                "upgrade the member first, or copy its files for:  crm cluster join --config FILE --key FILE"
+            ) from None
+    shown = stream.getpeercert(binary_form=True) or b""
+    if not hmac.compare_digest(hashlib.sha256(shown).digest(), token.fingerprint):
+        stream.close()
+        raise ShellError(
+            f"{token.host} port {token.port} is not the machine that made this token; nothing was taken from it"
+        )
+    return stream, shown
 
-    The same key always gives the same bytes, because Ed25519 signatures have no random part.
-    """
+
+def _earlier_client(secret: bytes) -> Credentials:
+    """Return the client of the versions up to 0.2. Both sides get the same bytes, because Ed25519 is not random."""
+    key = Ed25519PrivateKey.from_private_bytes(hashlib.sha256(b"vigil: who joins\0" + secret).digest())
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "vigil invitation")])
     builder = x509.CertificateBuilder(subject_name=name, issuer_name=name, public_key=key.public_key(), serial_number=1)
-    return builder.not_valid_before(BEGIN).not_valid_after(END).sign(key, None)
+    pem = serialization.Encoding.PEM
+    certificate = builder.not_valid_before(BEGIN).not_valid_after(END).sign(key, None).public_bytes(pem)
+    private = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, serialization.NoEncryption())
+    return Credentials(certificate, private, certificate)
 
 
-def _pem(certificate: x509.Certificate) -> str:
-    return certificate.public_bytes(serialization.Encoding.PEM).decode("ascii")
-
-
-def _load(context: ssl.SSLContext, key: Ed25519PrivateKey, certificate: x509.Certificate) -> None:
+def _load(context: ssl.SSLContext, own: Credentials) -> None:
     """Load a key and its certificate into an SSL context.
 
     The ssl module reads keys only from files, so there is a temporary one.
     """
-    private = key.private_bytes(
-        serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
-    )
     with tempfile.TemporaryDirectory(prefix="vigil-") as folder:  # The folder has mode 0700.
         path = Path(folder) / "pem"
-        path.write_bytes(private + _pem(certificate).encode())
+        path.write_bytes(own.key + own.certificate)
         context.load_cert_chain(path)
