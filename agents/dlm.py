@@ -32,6 +32,11 @@ def lockspaces() -> list[str]:
     return sorted(path.name for path in LOCKSPACES.glob("*"))
 
 
+def is_answer(status: str) -> bool:
+    """Return whether the output of `STATUS` comes from the daemon. The tool also ends with 0 if it cannot connect."""
+    return re.search(r"^cluster nodeid ", status, re.MULTILINE) is not None
+
+
 def awaited(status: str) -> list[int]:
     """Return the ids of the nodes whose fencing DLM waits for, from the output of `STATUS`."""
     return [int(each) for each in re.findall(r"^fence ([0-9]{1,10}) ", status, re.MULTILINE)]

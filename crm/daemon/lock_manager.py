@@ -19,4 +19,5 @@ async def awaited_nodes() -> list[int] | None:
         ended = await run_process(dlm.STATUS, {"PATH": SYSTEM_PATH}, ANSWER_LIMIT_MS)
     except OSError:
         return None
-    return dlm.awaited(ended.stdout.decode(errors="replace")) if ended.code == 0 else None
+    status = ended.stdout.decode(errors="replace")
+    return dlm.awaited(status) if ended.code == 0 and dlm.is_answer(status) else None

@@ -28,8 +28,11 @@ groups:
           summary: "{{ $labels.cluster }}: {{ $labels.subject }} is down"
           description: "The cause, and what helps: crm why {{ $labels.subject }}"
 
+      # With no-quorum-policy=ignore the services run on, and the finding is only a warning.
       - alert: NoQuorum
-        expr: (ha_cluster_corosync_quorate == 0) * on (job, instance) group_left (cluster, node) vigil_info
+        expr: |
+          (ha_cluster_corosync_quorate == 0 unless on (job, instance) vigil_finding{code="no-quorum", severity="warning"})
+          * on (job, instance) group_left (cluster, node) vigil_info
         for: 1m
         labels: {severity: critical}
         annotations:

@@ -67,6 +67,24 @@ def test_each_rule_is_valid_documented_and_provoked_here() -> None:
     assert alerts == set(re.findall(r"(?m)^\| `(\w+)`", (SHIPPED / "../../docs/guide/monitoring.md").read_text()))
 
 
+@pytest.mark.parametrize(("severity", "firing"), [("error", 1), ("warning", 0)])
+def test_a_lost_quorum_is_critical_only_if_the_services_need_it(severity: str, firing: int, tmp_path: Path) -> None:
+    values = {
+        'ha_cluster_corosync_quorate{instance="a"}': 0,
+        'vigil_info{instance="a", cluster="c", node="n1"}': 1,
+        f'vigil_finding{{instance="a", code="no-quorum", severity="{severity}"}}': 1,
+    }
+    alerts = 'count(ALERTS{alertname="NoQuorum", alertstate="firing"}) or vector(0)'
+    case = {
+        "interval": "1m",
+        "input_series": [{"series": series, "values": f"{value}+0x5"} for series, value in values.items()],
+        "promql_expr_test": [{"expr": alerts, "eval_time": "4m", "exp_samples": [{"labels": "{}", "value": firing}]}],
+    }
+    (tmp_path / "case").write_text(json.dumps({"rule_files": [str(SHIPPED / "vigil.rules.yml")], "tests": [case]}))
+    ended = subprocess.run(["promtool", "test", "rules", tmp_path / "case"], capture_output=True, check=False)
+    assert ended.returncode == 0, ended.stdout + ended.stderr
+
+
 class TestFaultsThatAreRepaired:
     @pytest.fixture(scope="class")
     @staticmethod

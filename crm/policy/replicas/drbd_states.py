@@ -26,6 +26,8 @@ _LACKS_BLOCKS: Final = frozenset(("StartingSyncT", "WFBitMapT", "WFSyncUUID", "S
 class State(StrEnum):
     SYNCHRONOUS = "synchronous"
     ASYNCHRONOUS = "asynchronous"
+    CLIENT = "client"
+    """Connected, and without a disk on purpose. It can serve, but it is no copy."""
     RESYNC = "resync"
     DIFFERS = "differs"
     BAD_DISK = "bad-disk"
@@ -38,6 +40,7 @@ class State(StrEnum):
 READINGS: Final[Mapping[str, Reading]] = {
     State.SYNCHRONOUS: Reading(Progress.CURRENT, "has all data"),
     State.ASYNCHRONOUS: Reading(Progress.FOLLOWS, "follows the primary; without protocol C, a crash can lose writes"),
+    State.CLIENT: Reading(Progress.FOLLOWS, "has no disk, and reads the data from its peers"),
     State.RESYNC: Reading(Progress.BEHIND, "still copies blocks from the primary"),
     State.DIFFERS: Reading(Progress.UNKNOWN, "has blocks that are out of sync until DRBD connects anew"),
     State.BAD_DISK: Reading(Progress.BEHIND, "has no current data of its own"),
@@ -88,9 +91,21 @@ def read(name: str, events: str, settings: str, kernel_log: str = "") -> Copy | 
     ):
         state = State.DIFFERS
     else:
-        state = State.ASYNCHRONOUS if re.search(r"^\s*protocol\s+[AB];", settings, re.MULTILINE) else State.SYNCHRONOUS
+        state = _of_healthy_copy(devices, peers, settings)
     known = len(peers) == 1 and (primary or state in (State.RESYNC, State.DIFFERS))
     return Copy(state, primary, lag_bytes if known else 0)
+
+
+def _of_healthy_copy(devices: list[dict[str, str]], peers: list[dict[str, str]], settings: str) -> State:
+    if any(each.get("client") == "yes" for each in devices):
+        return State.CLIENT
+    # DRBD 9 has a protocol for each connection. Settings that name no peer hold for all.
+    ids = {peer.get("peer-node-id") for peer in peers}
+    for section in re.split(r"\bconnection\s*\{", settings):
+        named = re.search(r"_peer_node_id\s+(\d+);", section)
+        if (named is None or named[1] in ids) and re.search(r"^\s*protocol\s+[AB];", section, re.MULTILINE):
+            return State.ASYNCHRONOUS
+    return State.SYNCHRONOUS
 
 
 def _objects(events: str, kind: str, name: str) -> list[dict[str, str]]:

@@ -32,8 +32,9 @@ def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
         for each in standbys:
             if each.instance == data.name and each.endangers and each.node not in explained:
                 yield _unsafe(data, each)
-        if len(data.running) == 1 and not data.standbys and data.clone.clone_max > 1:
-            reason = f"only one copy is left, on {next(iter(data.running)).name}. No standby gets its changes"
+        holders = [node for node in data.running if data.drbd_state(node) != State.CLIENT]
+        if len(holders) == 1 and len(data.standbys) < len(data.running) and data.clone.clone_max > 1:
+            reason = f"only one copy is left, on {holders[0].name}. No standby gets its changes"
             yield _notice(data, Code.LAST_COPY, reason, Step("To see why no standby runs", f"crm why {data.clone.id}"))
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import io
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from agents.sdk.contract import perform
 from agents.shipped.dlm import DLM
 from agents.types import AgentId
 from crm.config import loads
+from crm.daemon.lock_manager import awaited_nodes
 from crm.editing.review import lock_manager
 from crm.tools import dlm_fence
 
@@ -99,3 +101,10 @@ def test_the_fence_agent_fails_with_bad_input(monkeypatch: pytest.MonkeyPatch, t
     monkeypatch.setattr("sys.stdin", io.StringIO(text))
     with pytest.raises(SystemExit, match="2"):
         dlm_fence.main([])
+
+
+@pytest.mark.parametrize(("said", "expected"), [(WAITING, [2]), ("cannot connect to dlm_controld", None), ("", None)])
+def test_a_daemon_that_does_not_answer_is_not_taken_for_an_idle_one(said, expected, monkeypatch):
+    monkeypatch.setattr(dlm, "daemon_pid", lambda: 1)
+    monkeypatch.setattr(dlm, "STATUS", ("echo", said))
+    assert asyncio.run(awaited_nodes()) == expected

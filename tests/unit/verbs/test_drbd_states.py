@@ -48,7 +48,7 @@ def events(*peers: str, role: str = "Secondary", disk: str = "UpToDate", suspend
         (events("Connected Primary Behind 0"), "", "resync", 0),
         (events("Connected Primary Established 4"), "", "differs", 4096),
         (events(GOOD, disk="Diskless"), "", "bad-disk", 0),
-        (events(GOOD, disk="Diskless client:yes"), "", "synchronous", 0),
+        (events(GOOD, disk="Diskless client:yes"), "", "client", 0),
         (events(ALONE), AGAIN + SPLIT, "split-brain", 0),
         (events(ALONE), SPLIT + AGAIN.replace("r0", "r01"), "split-brain", 0),
         (events(ALONE), SPLIT + AGAIN, "standalone", 0),
@@ -86,6 +86,21 @@ def progress(paper: Paper) -> str:
 def test_only_protocol_c_promises_every_write(protocol: str, expected: str) -> None:
     word = drbd_states.read("r0", events(GOOD), f"    net {{\n        protocol        \t{protocol};\n").state.value
     assert progress(mirror(word, word)) == expected
+
+
+@pytest.mark.parametrize(("protocols", "state"), [("CA", "synchronous"), ("AC", "asynchronous")])
+def test_only_the_protocol_towards_the_primary_counts(protocols: str, state: str) -> None:
+    shown = "".join(
+        f"    connection {{\n        _peer_node_id {peer};\n        net {{\n            protocol \t{protocol};\n}}\n}}\n"
+        for peer, protocol in enumerate(protocols)
+    )
+    assert drbd_states.read("r0", events(GOOD, "Connected Secondary Established 0"), shown).state == state
+
+
+def test_a_node_without_a_disk_is_no_copy() -> None:
+    assert "left, on n1" in mirror("synchronous", "client").findings()["last-copy"]
+    assert "left, on n2" in mirror("client", "synchronous").findings()["last-copy"]
+    assert "last-copy" not in mirror("synchronous", "synchronous").findings()
 
 
 def test_drbd_knows_what_the_score_leaves_open() -> None:
