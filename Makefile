@@ -105,7 +105,7 @@ soak: setup
 		$(BIN)/python -m crm.simulator --scope $$scope --minutes $$minutes --jobs 0 --seeds $(SEED) || failed=1; \
 	done; exit $$failed
 
-# Random faults around a database (docs/data-faults.md).
+# Random faults around a database (docs/internals/data-faults.md).
 WITH_LABS := env -u PYTHONDONTWRITEBYTECODE -u PYTHONUNBUFFERED PYTHONPATH=tests/integration:tests $(BIN)/python
 data-faults: setup
 	$(WITH_LABS) -m data_faults $(or $(OPTIONS),postgresql)

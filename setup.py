@@ -1,4 +1,4 @@
-"""Adds the compiled commands (crm/warm/build.py) to the wheel, if a C compiler works. pyproject.toml has the rest."""
+"""Adds the manual to the wheel, and the compiled commands (crm/warm/build.py) if a C compiler works."""
 
 import shutil
 import sys
@@ -7,6 +7,7 @@ from pathlib import Path
 
 from setuptools import setup
 from setuptools.command.bdist_wheel import bdist_wheel
+from setuptools.command.build_py import build_py
 
 sys.path.insert(0, str(Path(__file__).parent))
 
@@ -40,4 +41,17 @@ class WheelWithPrograms(bdist_wheel):
         file.write_text("".join(line for line in lines if name_of(line) not in self.programs), encoding="utf-8")
 
 
-setup(cmdclass={"bdist_wheel": WheelWithPrograms})
+class ModulesWithManual(build_py):
+    def run(self) -> None:
+        """Also copy the pages to where `crm help` reads them (crm/manual/topics.py)."""
+        super().run()
+        if not self.editable_mode:
+            pages = Path(self.build_lib, "crm/manual/pages")
+            shutil.rmtree(pages, ignore_errors=True)  # An earlier build may have pages that are gone.
+            for page in Path("docs").rglob("*.md"):
+                copy = pages / page.relative_to("docs")
+                copy.parent.mkdir(parents=True, exist_ok=True)
+                shutil.copyfile(page, copy)
+
+
+setup(cmdclass={"bdist_wheel": WheelWithPrograms, "build_py": ModulesWithManual})

@@ -4,7 +4,7 @@ Theory of operation. The news is only a reason to run the monitor, which alone j
 one monitor, and missing news costs one interval.
 
 * systemd keeps a link `invocation:UNIT` in `UNITS` for its journal, and removes it when the unit has become inactive or
-  has failed. One inotify(7) descriptor watches all units (docs/decisions/0021-exits-without-dbus.md).
+  has failed. One inotify(7) descriptor watches all units (docs/internals/decisions/0021-exits-without-dbus.md).
 * Agents that use `agents.sdk.Daemon` have a pid file with a known name. A pidfd becomes readable when that process
   ends.
 

@@ -13,7 +13,8 @@ client whether it has reached the right server (`server_name`). A server reads t
 who may open them (members, users). So the certificate of a remote machine cannot be used to log in anywhere. Keys are
 on the curve P-256, because gRPC's TLS does not support Ed25519.
 
-This module reads no files and no clock. docs/decisions/0010-certificates-from-the-clusters-key.md has the reasons.
+This module reads no files and no clock.
+docs/internals/decisions/0010-certificates-from-the-clusters-key.md has the reasons.
 """
 
 from __future__ import annotations

@@ -13,7 +13,7 @@ of the state's values. `Plan` has the actions. While unpacking, necessary action
 
 Nodes and resources compare and hash by identity, and have an index for lists. Scores are plain ints in [-INFINITY,
 INFINITY] (`crm.policy.values`). A table maps nodes to scores. A node without an entry is not allowed (opt-in clusters).
-"spec" names a section of docs/policy-engine/.
+"spec" names a section of docs/internals/policy-engine/.
 """
 
 from __future__ import annotations
@@ -661,7 +661,7 @@ class Decision:
 
 @dataclass(slots=True, eq=False)
 class Assignment:
-    """The planned node and role of each resource (docs/policy-engine/assignment.md).
+    """The planned node and role of each resource (docs/internals/policy-engine/assignment.md).
 
     Lists are indexed by `Resource.index` or `Node.index`. It begins as a copy of the state and is complete when
     `assign` returns. The state itself does not change.

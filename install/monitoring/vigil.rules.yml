@@ -1,5 +1,5 @@
 # Alert rules of Vigil for Prometheus. Scrape every node. Each cluster needs a name of its own.
-# docs/guide/monitoring.md explains the alerts, and docs/reference/health.md the codes.
+# docs/guide/monitoring.md explains the alerts, and docs/guide/troubleshooting.md the codes.
 groups:
   - name: vigil
     rules:

@@ -1,4 +1,4 @@
-"""The functions of docs/path-of-a-failover.md exist, and a simulated power cut calls them in the order of the page."""
+"""The functions of docs/internals/path-of-a-failover.md exist, and a simulated power cut calls them in that order."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from crm.simulator.cluster.agents import SimulatedRunner
 from crm.simulator.cluster.course import Course, run
 from crm.simulator.cluster.crm import SimulatedPolicy
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "path-of-a-failover.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs/internals/path-of-a-failover.md"
 NAMED = re.findall(r"`((?:messaging|crm|fencing|agents)\.[\w.]+)` \|$", PAGE.read_text(encoding="utf-8"), re.MULTILINE)
 SIMULATED = {
     SimulatedPolicy.ask: "crm.daemon.policy_client.PolicyClient.ask",

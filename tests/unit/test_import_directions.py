@@ -1,4 +1,4 @@
-"""Imports go one way (docs/architecture.md). This test holds the allowed directions.
+"""Imports go one way (docs/internals/architecture.md). This test holds the allowed directions.
 
 Every import statement counts, also inside functions. Imports for type checkers only (`if TYPE_CHECKING`) may not point
 to a higher layer either: a type that a lower layer needs belongs there. Within a layer such imports may form a cycle,
@@ -51,6 +51,7 @@ ALLOWED: dict[str, set[str]] = {
     "fencing": {"agents", "agents.durations"},
     "crm.resolved": set(),
     "crm.version": set(),
+    "crm.manual": set(),
     "crm.config": {"agents.output", "crm.resolved", "messaging"},
     "crm.certificates": {"messaging"},
     "crm.credentials": {"messaging", "crm.certificates"},
@@ -75,6 +76,7 @@ ALLOWED: dict[str, set[str]] = {
         *("agents", "fencing", "fencing.cluster", "fencing.poison", "messaging"),
     },
     "crm.console": {
+        "crm.manual",
         "crm.fence_setup",
         "messaging.log_limit",
         *("crm.protect", "crm.wizards"),
@@ -181,6 +183,7 @@ ALLOWED: dict[str, set[str]] = {
         *("agents", "agents.durations"),
     },
     "crm.shell": {
+        "crm.manual",
         "crm.fence_setup",
         "crm.availability",
         *("crm.protect", "crm.wizards"),
@@ -263,7 +266,7 @@ def imported(module: str, path: Path, *, at_run_time: bool = False) -> set[str]:
 def test_a_module_imports_only_what_its_layer_may(module: str, path: Path) -> None:
     own = part_of(module)
     if own is None:
-        assert module == "crm", f"{module} belongs to no layer: add it to docs/architecture.md and here"
+        assert module == "crm", f"{module} belongs to no layer: add it to docs/internals/architecture.md and here"
         return
     wrong = {
         name

@@ -1,4 +1,4 @@
-"""Assigns each resource to a node, from the cluster's state and its constraints (docs/policy-engine/assignment.md).
+"""Assigns each resource to a node, from state and constraints (docs/internals/policy-engine/assignment.md).
 
 Theory of operation. `assign` computes the scores of all nodes for each resource (`criteria`), and adds the constraints
 that follow from the structure of resources (`implicit`). Then it assigns the top-level resources one after the other.

@@ -10,7 +10,7 @@ secret, and the member only talks to a client that it has signed. So a listener 
 can join without the token. The certificates' dates are ignored, because a new machine's clock may be wrong.
 
 Keys are on the curve P-256, which FIPS allows. Up to version 0.2 they were Ed25519, and either side may be that old.
-docs/decisions/0009-joining-with-a-token.md has the reasons.
+docs/internals/decisions/0009-joining-with-a-token.md has the reasons.
 """
 
 from __future__ import annotations

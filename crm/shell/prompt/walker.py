@@ -230,7 +230,7 @@ class Walker:
         from crm.shell.commandline import tree
 
         path = self.path if not words or words[0] in self.commands() else ()
-        code = tree.run([*path, *words, "--help"], self.shell)
+        code = tree.run(["help", *path, *words], self.shell)
         if not words:
             print("Also: help [COMMAND], ls, up, quit, !COMMAND of the system's shell. Tab completes.")
         return Outcome.GOOD if code == 0 else Outcome.FAILED

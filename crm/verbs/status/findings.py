@@ -1,6 +1,6 @@
 """The values of the verdict of health: codes, severities, findings.
 
-Programs and alarm rules match the codes, so a code keeps its name. docs/reference/health.md lists them.
+Programs and alarm rules match the codes, so a code keeps its name. docs/guide/troubleshooting.md lists them.
 """
 
 from __future__ import annotations

@@ -1,5 +1,5 @@
 """How a configuration is read: sets and their precedence, inheritance, templates, operations, options, old syntax
-(docs/policy-engine/state.md).
+(docs/internals/policy-engine/state.md).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The meaning of operation histories: one small history for each rule (docs/policy-engine/state.md)."""
+"""The meaning of operation histories: one small history for each rule (docs/internals/policy-engine/state.md)."""
 
 from __future__ import annotations
 

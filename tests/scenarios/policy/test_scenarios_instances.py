@@ -1,4 +1,4 @@
-"""Clones, promotion and capacity: one small cluster for each rule (docs/policy-engine/assignment.md)."""
+"""Clones, promotion and capacity: one small cluster for each rule (docs/internals/policy-engine/assignment.md)."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Actions and their order: one small cluster for each rule of planning (docs/policy-engine/actions.md)."""
+"""Actions and their order: one small cluster for each rule of planning (docs/internals/policy-engine/actions.md)."""
 
 from __future__ import annotations
 

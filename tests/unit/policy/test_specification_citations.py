@@ -1,4 +1,4 @@
-"""Code cites sections of docs/policy-engine/ by name: `(spec: Choosing a node)`. Each of them exists."""
+"""Code cites sections of docs/internals/policy-engine/ by name: `(spec: Choosing a node)`. Each of them exists."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ CITATION = re.compile(r"\(spec: ([A-Z][^()]*)\)")
 
 
 def test_cited_sections_of_the_specification_exist() -> None:
-    pages = [page.read_text(encoding="utf-8") for page in ROOT.glob("docs/policy-engine/*.md")]
+    pages = [page.read_text(encoding="utf-8") for page in ROOT.glob("docs/internals/policy-engine/*.md")]
     known = {title for page in pages for title in re.findall(r"^#+ (.+)$", page, re.MULTILINE)}
     cited = {
         (source.name, " ".join(name.split()))

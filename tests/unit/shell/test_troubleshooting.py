@@ -1,35 +1,72 @@
-"""docs/guide/troubleshooting.md explains every notice at the top of `crm status`."""
+"""`crm help` explains every finding, and shows every page of the manual."""
 
 from __future__ import annotations
 
-import ast
-from pathlib import Path
+import re
 
-from crm.verbs.status import notices
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
 
-PAGE = (Path(__file__).resolve().parents[3] / "docs/guide/troubleshooting.md").read_text(encoding="utf-8")
-WORDS = 4
-"""Number of leading words that identify a notice."""
+from crm.manual import terminal, topics
+from crm.shell.commandline.tree import run
+from crm.verbs.status.findings import Code
+
+CODES = sorted(set(Code) - {Code.OTHER})
 
 
-def beginnings() -> list[str]:
-    """Return the beginning of every notice in the source, up to its first name or number."""
-    source = ast.parse(Path(notices.__file__).read_text(encoding="utf-8"))
-    calls = (each for each in ast.walk(source) if isinstance(each, ast.Call) and len(each.args) > 1)
-    given = [
-        *(each.args[1] for each in calls if ast.unparse(each.func) not in ("Step", "SetOption", "SetByPath")),
-        *(each.value for each in ast.walk(source) if isinstance(each, ast.Assign)),
+def test_the_entries_are_those_of_the_codes() -> None:
+    assert sorted(topics.entries()) == CODES, "see CONTRIBUTING.md, 'Write the manual'"
+
+
+@pytest.mark.parametrize("code", CODES)
+def test_help_gives_severity_meaning_check_and_remedy(code: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert run(["help", code]) == 0
+    entry = rf"{code}\n-+\n\n(Error|Warning|Notice)\b.+\n\n- Check: .+\n- Remedy: .+"
+    assert re.fullmatch(entry, capsys.readouterr().out, re.DOTALL)
+
+
+@pytest.mark.parametrize(
+    ("word", "beginning"),
+    [
+        ("manual", "The manual"),
+        ("troubleshooting", "Troubleshooting"),
+        ("guide/troubleshooting", "Troubleshooting"),
+        ("docs/guide/troubleshooting.md", "Troubleshooting"),
+        ("lab", "Usage: crm lab"),
+    ],
+)
+def test_help_finds_pages_but_commands_come_first(
+    word: str, beginning: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    assert run(["help", word]) == 0
+    assert capsys.readouterr().out.startswith(beginning)
+
+
+@pytest.mark.parametrize(
+    ("word", "hint"), [("no-qorum", "no-quorum"), ("postgresql", "recipes/postgresql"), ("../CHANGELOG", "No such")]
+)
+def test_an_unknown_topic_is_an_error(word: str, hint: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert run(["help", word]) != 0
+    assert hint in capsys.readouterr().err
+
+
+def test_commands_stay_whole_and_links_become_commands() -> None:
+    page = "Type `crm node\nstandby n1`, see [this](../glossary.md#dc).\n\n    a  **b**\n\n| k | v |\n|-|-|\n| x | y\\|z |\n"
+    assert terminal.render(topics.Topic("guide/lab", page), 12).splitlines() == [
+        *("Type", "`crm node standby n1`,", "see this", "(`crm help glossary`).", ""),
+        *("    a  **b**", "", "- x", "    v: y|z"),
     ]
-    found = []
-    for text in given:
-        parts = text.values if isinstance(text, ast.JoinedStr) else [text]
-        fixed = [part.value for part in parts if isinstance(part, ast.Constant) and isinstance(part.value, str)]
-        if fixed and len(fixed[0]) > 3:
-            found.append(" ".join(fixed[0].split()[:WORDS]).strip(":.,"))
-    return found
 
 
-def test_every_notice_is_explained() -> None:
-    known = beginnings()
-    assert {"is lost and not", "No quorum", "Fencing is switched off"} <= set(known)
-    assert [words for words in known if words not in PAGE] == []
+def test_no_page_loses_a_command() -> None:
+    for name, path in topics.pages().items():
+        text = path.read_text("utf-8")
+        shown = terminal.render(topics.Topic(name, text), 80)
+        assert [line for line in re.findall(r"(?m)^    crm .*", text) if line not in shown] == [], name
+
+
+@settings(derandomize=True, deadline=None)
+@given(st.lists(st.sampled_from(["word ", "\n", "\n\n", "    ", "- ", "1. ", "`", "```", "# ", "**", "[", "](a.md)"])))
+def test_broken_markup_loses_no_word(pieces: list[str]) -> None:
+    assert terminal.render(topics.Topic("page", "".join(pieces)), 20).count("word") == pieces.count("word ")
