@@ -1,163 +1,34 @@
-"""The OCF actions. `promote`, `demote` and `monitor` only ask the keeper, so they import little.
-
-`stop` does not rely on the keeper, because a failed stop costs the node.
-"""
+"""The agent's class, and its checks of a node."""
 
 from __future__ import annotations
 
 import os
-import signal
-import socket
-import sys
-import time
-from collections.abc import Mapping
-from contextlib import chdir, suppress
-from pathlib import Path
-from typing import TYPE_CHECKING, ClassVar, Final
+from typing import TYPE_CHECKING, Final
 
-from agents.postgresql import verdict
 from agents.postgresql.parameters import Parameters
-from agents.sdk import AgentFailure, Daemon, NotInstalled, State
+from agents.replicated.actions import Actions
+from agents.sdk import NotInstalled
 
 if TYPE_CHECKING:
     from agents.postgresql.server import Server
 
 OLDEST_VERSION: Final = 13
 """The first version that limits slots, and follows another primary without a restart."""
-SHARE: Final = 0.8
-"""Part of an action's timeout that the keeper or the server may use."""
-LOOK_S: Final = 0.02
-_KEEPER: Final = "import sys; sys.path.insert(0, sys.argv[1]); from agents.postgresql.keeper import main; main()"
-_OUTSIDE: Final = "PostgreSQL was started outside the cluster. Stop it, and disable its start at boot"
 
 
-class PostgreSQL(Parameters):
+class PostgreSQL(Parameters, Actions):
     """PostgreSQL with streaming replication.
 
     Use it in a promotable clone, with fencing. The agent adopts the database of first_primary and copies it to the
     other nodes. Only a copy with every acknowledged write is promoted. A former primary follows by itself.
     """
 
-    timeouts: ClassVar[Mapping[str, int]] = {
-        "start": 60,
-        "stop": 120,
-        "promote": 300,
-        "demote": 120,
-        "monitor": 30,
-        "reload-agent": 60,
-    }
-    interval = 1
-
-    def validate(self) -> None:
-        if self.ocf_action != "validate-all":
-            return
-        self.check_values()
-        if os.environ.get("OCF_CHECK_LEVEL") == "10":
-            self._check_node()
-            self._check_first_start()
-
-    def start(self) -> None:
-        self.check_values()
-        self._check_node()
-        self.stop()
-        _state(self._new_keeper())
-
-    def stop(self) -> None:
-        Daemon(self).stop(signal.SIGKILL)
-        for name in ("verdict", "password"):
-            self.file(name).unlink(missing_ok=True)
-        server = self._server()
-        with server.account.acting():
-            server.stop(self.timeout_s * SHARE * SHARE)
-        self._report_rest(server)
-
-    def reload(self) -> None:
-        """Give the new parameters to a new keeper. The server runs on."""
-        self.check_values()
-        _state(self._new_keeper())
-
-    def promote(self) -> None:
-        self._ask("promote")
-
-    def demote(self) -> None:
-        if not Daemon(self).path.exists():
-            self.start()
-        else:
-            self._ask("demote")
-
-    def monitor(self) -> State:
-        keeper = Daemon(self)
-        if keeper.path.exists():
-            if found := verdict.read(self.file("verdict"), keeper.pid):
-                if self.ocf_action == "monitor" and self._has_new_password():
-                    self.log("the password has changed, and goes to a new keeper")
-                    found = self._new_keeper()
-                return _state(found)
-            if self.ocf_action == "stop":
-                return State.FAILED
-            self.log("the keeper has ended or hangs, and is started again", "WARNING")
-            return _state(self._new_keeper())
-        try:
-            server = self._server()
-        except NotInstalled:
-            return State.STOPPED
-        with server.account.acting():
-            if server.processes():
-                raise AgentFailure(_OUTSIDE)
-        if self.ocf_action == "monitor":
-            self._report_rest(server)
-        return State.STOPPED
+    keeper_module = "agents.postgresql.keeper"
 
     def _server(self) -> Server:
         from agents.postgresql.server import Server
 
         return Server(self)
-
-    def _has_new_password(self) -> bool:
-        """Return whether the secret has changed. The cluster cannot know that."""
-        known = self.file("password")
-        usable = bool(self.password) and self.password.isascii() and self.password.isprintable()
-        return usable and known.exists() and known.read_text(encoding="utf-8") != f"{self.password}\n"
-
-    def _new_keeper(self) -> verdict.Verdict:
-        """Start a keeper, and return its first verdict."""
-        keeper, deadline = Daemon(self), time.monotonic() + self.timeout_s * SHARE
-        keeper.stop(signal.SIGKILL)
-        self.file("verdict").unlink(missing_ok=True)
-        self.file("password").parent.mkdir(parents=True, exist_ok=True)
-        self.file("password").touch(0o600)
-        self.file("password").write_text(f"{self.password}\n", encoding="utf-8")
-        command = (sys.executable, "-I", "-S", "-c", _KEEPER, Path(__file__).parents[2], self.instance)
-        pid = keeper.start(command, output=self.file("errors"))
-        while not (found := verdict.read(self.file("verdict"), pid)):
-            self.check_begun()
-            if time.monotonic() > deadline:
-                raise AgentFailure(f"the keeper has not answered (see {self.log_path})")
-            time.sleep(LOOK_S)
-        return found
-
-    def _ask(self, action: str) -> None:
-        path = self.file("socket")
-        try:
-            with socket.socket(socket.AF_UNIX) as keeper, chdir(path.parent):
-                keeper.connect(path.name)
-                keeper.sendall(f"{action} {time.monotonic() + self.timeout_s * SHARE}".encode())
-                answer = keeper.recv(4096).decode(errors="replace")
-        except OSError as error:
-            raise AgentFailure(f"cannot {action}: the keeper does not run ({error.strerror})") from None
-        if answer != "\n":
-            raise AgentFailure(answer or f"the keeper has ended during the {action}")
-        self.monitor()  # It raises a failure at once. The SDK would wait for it to pass.
-
-    def _report_rest(self, server: Server) -> None:
-        """Tell the others what this node knows, although it does not run the database."""
-        from agents.postgresql.cluster import Cluster
-        from agents.postgresql.facts import Report
-
-        with server.account.acting(), suppress(AgentFailure, OSError):
-            cluster, notes = Cluster(self), server.folder.notes
-            view = cluster.view()
-            cluster.publish(view, Report(notes.record, notes.floor, view.reports.get(self.node, Report()).informed))
 
     def _check_node(self) -> None:
         for name in ("postgres", "pg_basebackup", "pg_controldata", "pg_rewind", "psql"):
@@ -169,21 +40,6 @@ class PostgreSQL(Parameters):
         if float(version[:2]) < OLDEST_VERSION:
             raise NotInstalled(f"{self.programs_dir} has PostgreSQL {version}, expected {OLDEST_VERSION} or newer")
 
-    def _check_first_start(self) -> None:
-        server = self._server()
-        if Daemon(self).path.exists():
-            return
-        with server.account.acting():
-            if server.processes():
-                raise NotInstalled(_OUTSIDE)
-            if self.node == self.first_primary and not server.folder.database() and not server.folder.notes.record:
-                raise NotInstalled(f"{self.pgdata} has no database, but this node is first_primary")
-
-
-def _state(found: verdict.Verdict) -> State:
-    """Return a good state. Raise AgentFailure with the code and the reason of any other."""
-    if not found.reason:
-        return State(found.code)
-    failure = AgentFailure(found.reason)
-    failure.code = found.code
-    raise failure
+    def _check_data(self) -> None:
+        if not self._server().folder.database():
+            raise NotInstalled(f"{self.pgdata} has no database, but this node is first_primary")

@@ -16,8 +16,8 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from agents.postgresql.folder import entries
 from agents.postgresql.server import Server
+from agents.replicated.files import entries
 
 RETRY_S: Final = 10.0
 SHARE_S: Final = 0.2

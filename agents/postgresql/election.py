@@ -12,11 +12,11 @@ import os
 import time
 from typing import Final
 
-from agents.postgresql import rules
-from agents.postgresql.cluster import Cluster, NotNow, View
-from agents.postgresql.facts import Copy, Position
-from agents.postgresql.record import Record
 from agents.postgresql.server import Server
+from agents.replicated import rules
+from agents.replicated.cluster import Cluster, NotNow, View
+from agents.replicated.facts import Copy, Position
+from agents.replicated.record import Record
 from agents.sdk import AgentFailure
 
 FETCH_S: Final = 15.0

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import shutil
 import sys
@@ -11,43 +10,28 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from agents.postgresql import facts, replay
-from agents.postgresql.account import Account
-from agents.postgresql.facts import Control, Notes, Position, lsn_of
+from agents.postgresql import replay
+from agents.postgresql.control import Control, lsn_of, parse_control
 from agents.postgresql.origins import Traces
 from agents.postgresql.parameters import Parameters
 from agents.postgresql.replay import PAGE_BYTES
-from agents.sdk import AgentFailure, NotInstalled
+from agents.replicated.account import Account
+from agents.replicated.facts import Position
+from agents.replicated.files import Notebook, entries, read, write
+from agents.sdk import AgentFailure
 
 FIRST_NORMAL_OID: Final = 16384
 """All that initdb creates has a lower object id (PostgreSQL's manual: OID Assignment)."""
 _SEGMENT: Final = re.compile("[0-9A-F]{24}")
 
 
-class Folder:
+class Folder(Notebook):
     def __init__(self, given: Parameters, account: Account) -> None:
+        super().__init__(given.notes_dir)
         self.path = given.pgdata
         self._given = given
         self._account = account
-        self._notes: Notes | None = None
         self._control: tuple[bytes, Control] | None = None
-
-    @property
-    def notes(self) -> Notes:
-        if self._notes is None:
-            file = self._given.notes_dir / "notes.json"
-            self._notes = facts.parse_notes(read(file)) if file.exists() else Notes()
-            if self._notes is None:
-                raise NotInstalled(f"{file} is damaged. Remove it; the other nodes have what it said")
-        return self._notes
-
-    def note(self, notes: Notes) -> None:
-        if notes != self.notes:
-            write(self._given.notes_dir / "notes.json", facts.text_of(notes))
-            self._notes = notes
-
-    def note_past(self, past: facts.Past) -> None:
-        self.note(self.notes._replace(past=past))
 
     def database(self) -> str:
         """Return the system identifier, which is the first field of the control file. Empty without a database."""
@@ -62,7 +46,7 @@ class Folder:
         if self._control is None or self._control[0] != content:
             said = self._account.run(self._given.programs_dir / "pg_controldata", self.path)
             try:
-                self._control = content, facts.parse_control(said)
+                self._control = content, parse_control(said)
             except (KeyError, ValueError):
                 raise AgentFailure(f"pg_controldata cannot read {self.path}: {said[:200]}") from None
         return self._control[1]
@@ -192,10 +176,6 @@ def _has_page(segment: Path, lsn: int, segment_bytes: int) -> bool:
         return int.from_bytes(file.read(8), sys.byteorder) == lsn
 
 
-def entries(folder: Path) -> list[Path]:
-    return sorted(folder.iterdir()) if folder.exists() else []
-
-
 def relink(moved: Mapping[Path, Path]) -> None:
     """Let data that were set aside point to their own WAL and tablespaces, and not to those of their replacement."""
     for aside in moved.values():
@@ -203,35 +183,3 @@ def relink(moved: Mapping[Path, Path]) -> None:
             if link.is_symlink() and (target := moved.get(link.resolve())):
                 link.unlink()
                 link.symlink_to(target)
-
-
-def read(path: Path) -> str:
-    """Return the text of a file; empty if it does not exist."""
-    try:
-        return path.read_text(encoding="utf-8", errors="surrogateescape")
-    except FileNotFoundError:
-        return ""
-
-
-def last_lines(path: Path, most_bytes: int = 4096) -> list[str]:
-    with path.open("rb") as file:
-        file.seek(max(0, path.stat().st_size - most_bytes))
-        return file.read().decode(errors="replace").splitlines()
-
-
-def write(path: Path, text: str) -> None:
-    """Replace a file. A power cut leaves the old or the new one, and the new one after this has returned."""
-    path = path.resolve()
-    # pg_basebackup and pg_rewind skip files with this prefix.
-    new = path.with_name(f"pgsql_tmp.{path.name}")
-    new.touch(path.stat().st_mode & 0o777 if path.exists() else path.parent.stat().st_mode & 0o640)
-    with new.open("w", encoding="utf-8", errors="surrogateescape") as file:
-        file.write(text)
-        file.flush()
-        os.fsync(file)
-    new.replace(path)
-    folder = os.open(path.parent, os.O_RDONLY)
-    try:
-        os.fsync(folder)
-    finally:
-        os.close(folder)

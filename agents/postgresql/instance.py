@@ -8,19 +8,20 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from agents.postgresql import origins, rules
+from agents.postgresql import origins
 from agents.postgresql.archive import Backlog
-from agents.postgresql.facts import Copy, Hold, Past, Position, Stage
-from agents.postgresql.folder import entries
 from agents.postgresql.origins import Start
 from agents.postgresql.primary import keep_slots
-from agents.postgresql.record import Record
 from agents.postgresql.repairs import Repairs
 from agents.postgresql.replay import Replay
-from agents.postgresql.rules import NOBODY, Knowledge, Repair
 from agents.postgresql.server import Seen, Server
 from agents.postgresql.settings import LIST, list_text, slot_of
-from agents.postgresql.verdict import Verdict
+from agents.replicated import rules
+from agents.replicated.facts import Copy, Hold, Past, Position, Stage
+from agents.replicated.files import entries
+from agents.replicated.record import Record
+from agents.replicated.rules import NOBODY, Knowledge, Repair
+from agents.replicated.verdict import Verdict
 from agents.sdk import AgentFailure, State
 
 START_S: Final = 5.0

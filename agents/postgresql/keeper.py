@@ -10,56 +10,42 @@ monitor starts another keeper.
 from __future__ import annotations
 
 import os
-import select
-import socket
 import time
-from contextlib import chdir, closing, suppress
+from contextlib import closing, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from agents.measurement import Measurement
-from agents.postgresql import record as names
-from agents.postgresql import rules, verdict
-from agents.postgresql.account import privileged
-from agents.postgresql.cluster import Cluster, NoQuorum, NotNow, View
 from agents.postgresql.election import ANSWER_S, Election
-from agents.postgresql.facts import Hold, Report, Stage
 from agents.postgresql.instance import Instance
 from agents.postgresql.logical import LogicalSlots
 from agents.postgresql.parameters import Parameters
 from agents.postgresql.primary import REPORT_S, Primary
 from agents.postgresql.promotion import Promotion
-from agents.postgresql.record import COPY_ANEW, MEANINGS, RESTORE, TAKE_OVER, Condition
-from agents.postgresql.rules import NEVER, Duty, Knowledge, Mode
 from agents.postgresql.server import Server
-from agents.postgresql.sight import Sight
 from agents.postgresql.upkeep import INSPECT_S, Upkeep
-from agents.postgresql.verdict import Verdict
-from agents.sdk import AgentFailure, Misconfigured, NotInstalled, State
+from agents.postgresql.wire import Connection
+from agents.replicated import record as names
+from agents.replicated import rules
+from agents.replicated.cluster import Cluster, NotNow, View
+from agents.replicated.facts import Hold, Report
+from agents.replicated.keeping import BROKEN, ROUND_LIMIT_S, SIGHT_S, UNREADABLE, Keeping, listen
+from agents.replicated.record import COPY_ANEW, MEANINGS, Condition
+from agents.replicated.rules import NEVER, Duty, Knowledge, Mode
+from agents.replicated.sight import Sight
+from agents.replicated.verdict import Verdict
+from agents.sdk import AgentFailure, NotInstalled, State
 
-if TYPE_CHECKING:
-    from agents.postgresql.checks import Checks
-
-SIGHT_S: Final = 2.0
-"""Time between two reports for people, unless the copy is promoted."""
-CALM_S: Final = 0.5
-BUSY_S: Final = 0.1
-"""Time between two rounds: usually, and for `EAGER_S` after a change."""
-EAGER_S: Final = 2.0
-ROUND_LIMIT_S: Final = 30.0
-"""Time for a round, besides `server_timeout`. After it, the monitor replaces the keeper."""
 RESUME_S: Final = 5.0
 """Time for the cluster to act when its primary has come back as a standby. In maintenance it does not."""
-_BROKEN: Final = (Condition.OLD, Condition.UNUSABLE, Condition.REWINDING, Condition.COPYING, Condition.STRANGER)
-_UNREADABLE: Final = (*_BROKEN, Condition.FAILED, Condition.RESTORED)
 
 
-class Keeper:
+class Keeper(Keeping):
+    _given: Parameters
+
     def __init__(self, server: Server, cluster: Cluster) -> None:
-        self._given = server.given
-        self._me = server.given.node
+        super().__init__(server.given, cluster, server.folder)
         self._server = server
-        self._cluster = cluster
         self._instance = Instance(server)
         self._promotion = Promotion(server, cluster, self._instance)
         self._promoted = False
@@ -68,24 +54,8 @@ class Keeper:
         self._logical = LogicalSlots(server)
         self._slots_seen_s = -INSPECT_S
         self._asked = "", 0.0
-        self._checks: Checks | None = None
         self._sight = "", 0.0
         self._primary: Primary | None = None
-        self._refusal: Verdict | None = None
-        self._trouble = ""
-        self._situation: object = None
-        self._changed_s = time.monotonic()
-
-    def run(self, requests: socket.socket) -> None:
-        while True:
-            self.round()
-            pause_s = BUSY_S if time.monotonic() < self._changed_s + EAGER_S else CALM_S
-            # The connection becomes readable when the server ends.
-            watched = [each.fileno() for each in (requests, self._server.connection) if each is not None]
-            if requests.fileno() in select.select(watched, [], [], pause_s)[0]:
-                with suppress(ConnectionError), requests.accept()[0] as agent:
-                    if request := agent.recv(256).decode():
-                        agent.sendall(f"{self.serve(*request.split())}\n".encode(errors="replace"))
 
     # --- a round
 
@@ -116,15 +86,11 @@ class Keeper:
             self._instance.look(unwanted=unwanted)  # It comes second, so that the copy is not older than the floor.
         if not self._instance.is_writable:
             self.end_term()
-        folder = self._server.folder
-        notes = rules.learn(folder.notes, view.reports.values())
-        with suppress(OSError):  # A node with a full disk still has to withdraw its score.
-            folder.note(notes)
+        known = self._learn(view)
         if examine and not self._promotion.is_open:
             with suppress(AgentFailure, OSError):
                 self._instance.note_past()
-        known = rules.know(self._me, view.stored, notes, view.reports, len(view.nodes), doubtful=view.doubtful)
-        return view, known._replace(outranked=True) if view.restored - {self._me} and not known.source else known
+        return view, known
 
     def _work(self, view: View, known: Knowledge) -> None:
         instance, chosen = self._instance, self._is_chosen(view, known)
@@ -150,13 +116,7 @@ class Keeper:
         if self._server.connection is not None:
             self._upkeep.work(addresses.values())
         instance.backlog.send()
-        if self._given.http_port and self._checks is None:
-            from agents.postgresql.checks import Checks  # It loads much, and most keepers do not need it.
-
-            try:
-                self._checks = Checks(self._given.http_address, self._given.http_port, self._given.server_timeout)
-            except OSError as error:
-                raise AgentFailure(f"http_port {self._given.http_port} cannot be used: {error.strerror}") from None
+        self._open_checks()
 
     def _keep_logical_slots(self, view: View, known: Knowledge) -> None:
         if not (known.record and self._server.connection) or time.monotonic() < self._slots_seen_s + INSPECT_S:
@@ -194,19 +154,12 @@ class Keeper:
             self._server.log("the primary has restarted as a standby, and is promoted again")
             self._promote(time.monotonic() + ROUND_LIMIT_S / 2)
 
-    def _is_chosen(self, view: View, known: Knowledge) -> bool:
-        """Return whether the operator has named this copy as the database."""
-        if known.record is None:
-            return self._me == self._given.first_primary
-        served = any(report.source for report in view.reports.values())
-        return view.own.get(TAKE_OVER.format(self._given.instance)) in ("true", RESTORE) and not served
-
     def _objection(self, view: View, known: Knowledge, chosen: bool) -> Verdict | None:
-        record, first = known.record, self._given.first_primary
+        record = known.record
         if self._instance.is_writable and (record is None or record.primary != self._me):
             return Verdict(State.FAILED_PROMOTED, "PostgreSQL takes writes, but the cluster has not promoted it")
-        if record is None and first not in view.nodes:
-            return Verdict(Misconfigured.code, f"first_primary is {first!r}, expected one of {', '.join(view.nodes)}")
+        if wrong := self._check_first_primary(view, known):
+            return wrong
         reason = "" if self._instance.failure else self._instance.unacceptable(record, chosen=chosen)
         return Verdict(NotInstalled.code, reason) if reason else None
 
@@ -219,14 +172,14 @@ class Keeper:
             notes.floor,
             known.informed,
             running=True,
-            broken=condition in _BROKEN,
+            broken=condition in BROKEN,
             source=primary.source if primary and score != NEVER else None,
             claims=rules.claims(known, notes, condition, chosen=self._is_chosen(view, known)),
             unfit=condition not in (Condition.ENTITLED, Condition.BLOCKED, Condition.LAGGING, Condition.RECOVERING),
             rogue=instance.is_writable and self._refusal is not None,
             ballot=ballot,
             vote=rules.vote(self._ballot(view, known), known, notes, instance.copy),
-            logical=self._logical.ready if condition not in _BROKEN else (),
+            logical=self._logical.ready if condition not in BROKEN else (),
         )
         warnings = {
             names.LOWERED: primary.lowered if primary else "",
@@ -238,23 +191,12 @@ class Keeper:
             names.UNARCHIVED: str(instance.backlog.path) if instance.backlog.has_failed else "",
         }
         details = "" if condition is Condition.ENTITLED else self._details(known)
-        if (situation := (condition, known.record, view.present, bool(known.source))) != self._situation:
-            self._situation, self._changed_s = situation, time.monotonic()
+        self._notice(condition, known.record, view.present, bool(known.source))
         if time.monotonic() > self._sight[1] + SIGHT_S:
             self._sight = self._see(known).text(), time.monotonic()
         self._show(known, condition)
         self._cluster.publish(view, report, condition, score, details, warnings, self._sight[0])
-        self._end_requests(view, known)
-
-    def _end_requests(self, view: View, known: Knowledge) -> None:
-        """Delete the operator's attributes that are carried out, or that have no effect."""
-        name, writable = self._given.instance, self._instance.is_writable and not self._refusal
-        if known.source or self._instance.is_writable:
-            self._cluster.set(view, TAKE_OVER.format(name), "")
-        for node in view.restored - {self._me} if writable else ():
-            self._cluster.forget(node, TAKE_OVER.format(name))  # It would hold up the next failover.
-        if writable or self._server.folder.notes.stage in (Stage.CLEARING, Stage.COPYING):
-            self._cluster.set(view, COPY_ANEW.format(name), "")
+        self._end_requests(view, known, promoted=instance.is_writable)
 
     def _see(self, known: Knowledge) -> Sight:
         copy, upkeep, lags = self._instance.copy, self._upkeep, self._primary.lags if self._primary else {}
@@ -268,10 +210,10 @@ class Keeper:
         """Tell the load balancers what this server is good for. Without arguments: for nothing."""
         if self._checks is None:
             return
-        from agents.postgresql.checks import Snapshot
+        from agents.replicated.checks import Snapshot
 
         copy, writable = self._instance.copy, self._instance.is_writable
-        if not (known and known.record and copy.position and self._server.connection) or condition in _UNREADABLE:
+        if not (known and known.record and copy.position and self._server.connection) or condition in UNREADABLE:
             self._checks.show(Snapshot())
             return
         newest = max(copy.received, known.source.position.lsn) if known.source and copy.streaming else None
@@ -320,9 +262,10 @@ class Keeper:
         return self._server.connection_error() if known.source and copy.position and not copy.streaming else ""
 
     def _give_verdict(self) -> None:
-        with privileged():
-            found = self._refusal or self._instance.verdict
-            verdict.write(self._given.file("verdict"), found, self._given.server_timeout + ROUND_LIMIT_S)
+        self._write_verdict(self._instance.verdict)
+
+    def _watched(self) -> Connection | None:
+        return self._server.connection
 
     # --- the agent's requests
 
@@ -345,16 +288,8 @@ class Keeper:
         return ""
 
     def _promote(self, deadline: float) -> None:
-        problem, election = "its time was over", Election(self._server, self._cluster)
-        while time.monotonic() < deadline:
-            try:
-                return self._try_promotion(deadline, election)
-            except NotNow as error:
-                problem = str(error)
-                if isinstance(error, NoQuorum):
-                    break
-                time.sleep(BUSY_S / 2)
-        raise AgentFailure(f"{self._me} is not promoted: {problem}")
+        election = Election(self._server, self._cluster)
+        self._keep_trying(deadline, lambda: self._try_promotion(deadline, election))
 
     def _try_promotion(self, deadline: float, election: Election) -> None:
         view, known = self._look()
@@ -414,13 +349,7 @@ class Keeper:
 
 def main() -> None:
     given = Parameters()
-    server, path = Server(given), given.file("socket")
-    path.unlink(missing_ok=True)
-    requests = socket.socket(socket.AF_UNIX)
-    with chdir(path.parent):  # The path of a socket has at most 107 bytes.
-        requests.bind(path.name)
-    path.chmod(0o600)
-    requests.listen()
+    server, requests = Server(given), listen(given)
     os.umask(0o022)
     with server.account.acting():
         server.account.make_folder(given.notes_dir)

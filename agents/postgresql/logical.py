@@ -11,9 +11,9 @@ from collections.abc import Collection, Mapping
 from typing import Final, NamedTuple
 
 from agents.postgresql import shared
-from agents.postgresql.facts import Report
 from agents.postgresql.server import Server
 from agents.postgresql.settings import AWAITED_SLOTS, slot_of
+from agents.replicated.facts import Report
 
 _COPYING: Final = "sync_replication_slots"
 _FEEDBACK: Final = "hot_standby_feedback"

@@ -11,7 +11,8 @@ from collections.abc import Iterable, Mapping
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-from agents.postgresql.facts import NOWHERE, Control, Past, Position
+from agents.postgresql.control import Control
+from agents.replicated.facts import NOWHERE, Past, Position
 
 TARGETS: Final = tuple(f"recovery_target{kind}" for kind in ("", "_lsn", "_name", "_time", "_xid"))
 """The settings that end a recovery early."""

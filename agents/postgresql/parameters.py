@@ -11,13 +11,16 @@ from typing import Final
 
 from agents.durations import milliseconds
 from agents.postgresql import shared
-from agents.sdk import Agent, Misconfigured, parameter
+from agents.replicated.given import Given
+from agents.sdk import Misconfigured, parameter
 from agents.sdk.parameters import Seconds
 
 _DEBIAN_PROGRAMS: Final = Path("/usr/lib/postgresql")
 
 
-class Parameters(Agent):
+class Parameters(Given):
+    product = "PostgreSQL"
+
     pgdata: Path = parameter("The data folder, such as /var/lib/postgresql/15/main", unique=True)
     first_primary: str = parameter("The node whose database the cluster adopts. It has no effect after that")
     # It has a default, because a stop must not depend on a secret.
@@ -87,13 +90,6 @@ class Parameters(Agent):
     user: str = parameter("The owner of the data, and the superuser that logs in on the socket", default="postgres")
     replication_user: str = parameter("The role that the agent creates for standbys", default="vigil_replication")
 
-    def __init__(self) -> None:
-        super().__init__()
-        self.instance = self.instance.partition(":")[0]
-
-    def file(self, name: str) -> Path:
-        return super().file(name).with_name(f"PostgreSQL-{self.instance}.{name}")
-
     @property
     def notes_dir(self) -> Path:
         """The agent's own folder. It is outside the data, so that no copy or restore replaces it."""
@@ -122,10 +118,6 @@ class Parameters(Agent):
         return Path(found).resolve().parent
 
     @property
-    def given_addresses(self) -> dict[str, str]:
-        return dict(word.partition("=")[::2] for word in self.addresses.split())
-
-    @property
     def delays_ms(self) -> dict[str, int]:
         """Raise ValueError for a word that has no time."""
         found = {}
@@ -144,11 +136,7 @@ class Parameters(Agent):
         """Raise Misconfigured for a value with which no node can start."""
         import ipaddress  # Most actions do not need it.
 
-        for name in ("pgdata", "bindir", "config", "socket_dir", "logfile"):
-            if (path := str(getattr(self, name))) and not re.fullmatch("/.+", path):
-                raise Misconfigured(f"{name} is {path!r}, expected an absolute path")
-        if not re.fullmatch("[ -~]+", self.password):
-            raise Misconfigured("password is missing or invalid, expected printable ASCII characters")
+        self.check_common("pgdata", "bindir", "config", "socket_dir", "logfile")
         if not re.fullmatch("[a-z_][a-z0-9_]{0,62}", self.replication_user) or self.replication_user == self.user:
             raise Misconfigured(
                 f"replication_user is {self.replication_user!r}, expected a role of its own: a-z, 0-9, _"
@@ -157,14 +145,7 @@ class Parameters(Agent):
             shared.parse(self.settings)
         except ValueError as error:
             raise Misconfigured(f"settings is invalid, expected words such as work_mem=8MB: {error}") from None
-        for name, words, read, expected in (
-            ("delayed", self.delayed.split(), lambda _: self.delays_ms, "words such as n3=1h, up to 24 days"),
-            ("http_address", [self.http_address], ipaddress.ip_address, "an IP address"),
-            ("clients", self.clients.split(), ipaddress.ip_interface, "networks such as 192.0.2.0/24"),
-            ("addresses", self.given_addresses.values(), ipaddress.ip_address, "words such as n1=192.0.2.1"),
-        ):
-            try:
-                for word in words:
-                    read(word)
-            except ValueError:
-                raise Misconfigured(f"{name} is {getattr(self, name)!r}, expected {expected}") from None
+        self.check_words(
+            "delayed", self.delayed.split(), lambda _: self.delays_ms, "words such as n3=1h, up to 24 days"
+        )
+        self.check_words("clients", self.clients.split(), ipaddress.ip_interface, "networks such as 192.0.2.0/24")

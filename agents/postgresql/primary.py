@@ -11,15 +11,17 @@ from collections.abc import Collection, Iterable, Mapping
 from contextlib import closing
 from typing import Final, NamedTuple
 
-from agents.postgresql import origins, rules
-from agents.postgresql.cluster import Cluster, View
-from agents.postgresql.facts import NOWHERE, Position, Report, Source, lsn_of
+from agents.postgresql import origins
+from agents.postgresql.control import lsn_of
 from agents.postgresql.logical import LogicalSlots
-from agents.postgresql.pace import Pace
-from agents.postgresql.rules import Do, Knowledge, Mode, Step, Store, WaitFor
 from agents.postgresql.server import Server
 from agents.postgresql.settings import LIST, SLOT_PREFIX, list_text, slot_of
 from agents.postgresql.wire import Connection
+from agents.replicated import rules
+from agents.replicated.cluster import Cluster, View
+from agents.replicated.facts import NOWHERE, Position, Report, Source
+from agents.replicated.pace import Pace
+from agents.replicated.rules import Do, Knowledge, Mode, Step, Store, WaitFor
 
 REPORT_S: Final = 5.0
 """Time between two reports of the position and the floor. Each costs every node a write to its disk."""

@@ -11,14 +11,15 @@ import time
 from contextlib import suppress
 from typing import Final
 
-from agents.postgresql import logical, origins, rules
-from agents.postgresql.cluster import Cluster, NotNow, View
-from agents.postgresql.facts import Hold, Report
+from agents.postgresql import logical, origins
 from agents.postgresql.instance import Instance
 from agents.postgresql.primary import keep_slots
-from agents.postgresql.record import Record
-from agents.postgresql.rules import Do, Knowledge, Step, Store, WaitFor
 from agents.postgresql.server import LOOK_S, PATIENCE_S, Server
+from agents.replicated import rules
+from agents.replicated.cluster import Cluster, NotNow, View
+from agents.replicated.facts import Hold, Report
+from agents.replicated.record import Record
+from agents.replicated.rules import Do, Knowledge, Step, Store, WaitFor
 from agents.sdk import AgentFailure
 
 ARCHIVE_S: Final = 10.0

@@ -1,49 +1,29 @@
-"""Rewinds or replaces a copy in the background.
-
-Theory of operation. A repair is a generator that yields while a program works. It notes each stage before it begins
-it, so half-changed data never run. Former data are moved aside, not deleted. Only an unfinished copy is deleted at
-once, and superseded data when their replacement is entitled.
-"""
+"""Rewinds or replaces a copy in the background."""
 
 from __future__ import annotations
 
 import re
-import subprocess
-import time
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Final
 
-from agents.postgresql.facts import Past, Stage
-from agents.postgresql.folder import entries, last_lines, read, relink
-from agents.postgresql.record import Condition, Record
+from agents.postgresql.folder import relink
 from agents.postgresql.server import Server
+from agents.replicated.background import Background
+from agents.replicated.facts import Past, Stage
+from agents.replicated.files import entries, last_lines, read
+from agents.replicated.record import Condition, Record
 from agents.sdk import AgentFailure
 
-RETRY_S: Final = 2.0
-MAX_RETRY_S: Final = 30.0
-"""The pause after a failed repair doubles up to this time."""
 
-
-class Repairs:
-    """`doing`: the repair in progress. `problem`: why the last one has failed. `rewinds`: attempts so far."""
+class Repairs(Background):
+    """`rewinds`: attempts so far."""
 
     def __init__(self, server: Server) -> None:
-        self.doing: Condition | None = None
-        self.problem = ""
+        super().__init__(server.folder, server.account, server.given.notes_dir / "repair.log", server.log)
         self.rewinds = 0
         self._server = server
         self._folder = server.folder
-        self._output = server.given.notes_dir / "repair.log"
-        self._work: Iterator[None] = iter(())
-        self._deleting: subprocess.Popen[bytes] | None = None
         self._has_tried_backup = False
-        self._pause_s = RETRY_S
-        self._not_before_s = 0.0
-
-    @property
-    def may_begin(self) -> bool:
-        return self.doing is None and time.monotonic() >= self._not_before_s
 
     def rewind(self, connection: str) -> None:
         self.doing, self._work = Condition.REWINDING, self._rewind(connection)
@@ -51,37 +31,14 @@ class Repairs:
     def copy(self, connection: str, record: Record, *, superseded: bool) -> None:
         self.doing, self._work = Condition.COPYING, self._copy(connection, record, superseded)
 
-    def advance(self) -> None:
-        if self.doing is None:
-            return
-        try:
-            next(self._work)
-        except StopIteration:
-            self._server.log(f"{self.doing} has ended")
-            self.doing, self.problem, self._pause_s = None, "", RETRY_S
-        except (AgentFailure, OSError) as error:
-            self._server.log(f"{self.doing} has failed: {error}")
-            self.doing, self.problem = None, str(error)
-            self._not_before_s, self._pause_s = time.monotonic() + self._pause_s, min(2 * self._pause_s, MAX_RETRY_S)
-
     def progress(self) -> str:
         lines = last_lines(self._output) if self.doing and self._output.exists() else []
         found = re.findall(r"\d+/(\d+) kB \((\d+)%\)", " ".join(lines))
         return f"{found[-1][1]}% of {int(found[-1][0]) * 1024 / 1e6:,.0f} MB" if found else self.problem
 
     def tidy(self) -> None:
-        """Forget the attempts, and delete the data that an entitled copy has replaced."""
-        self._has_tried_backup = False
-        self.rewinds, self.problem, notes = 0, "", self._folder.notes
-        if notes.superseded and self._deleting is None:
-            self._server.log(f"deleting {', '.join(notes.superseded)}")
-            self._deleting = self._server.account.spawn(("rm", "-rf", "--", *notes.superseded), subprocess.DEVNULL)
-        elif self._deleting is not None and self._deleting.poll() is not None:
-            self._deleting = None
-            self._folder.note(notes._replace(superseded=()))
-
-    def enter(self, stage: Stage) -> None:
-        self._folder.note(self._folder.notes._replace(stage=stage))
+        self._has_tried_backup, self.rewinds = False, 0
+        super().tidy()
 
     def _rewind(self, connection: str) -> Iterator[None]:
         yield from self._stop_server()
@@ -144,16 +101,7 @@ class Repairs:
             if unfinished:
                 yield from self._run("rm", "-rf", "--", *content)
                 continue
-            aside = Path(f"{each}.aside-{time.strftime('%Y%m%dT%H%M%S')}")
-            account.make_folder(aside)
-            moved[each] = aside
-            if superseded:
-                folder.note(folder.notes._replace(superseded=(*folder.notes.superseded, str(aside))))
-            elif precious:
-                folder.note(folder.notes._replace(kept=(*folder.notes.kept, str(aside))))
-            self._server.log(f"moving the contents of {each} to {aside}")
-            yield from self._run("mv", "-t", aside, "--", *content)
-            yield from self._run("sync", "--file-system", aside)
+            moved[each] = yield from self._set_aside(each, content, superseded=superseded, precious=precious)
             relink(moved)
         account.make_folder(folder.path)
         folder.path.chmod(0o700)
@@ -165,12 +113,3 @@ class Repairs:
             if self._server.waits_in_vain():
                 break
         self._server.stop(0)
-
-    def _run(self, *words: object) -> Iterator[None]:
-        with self._output.open("wb") as output:
-            process = self._server.account.spawn(words, output)
-        while process.poll() is None:
-            yield
-        if process.returncode:
-            lines = last_lines(self._output) or [f"{words[0]} has ended with {process.returncode}"]
-            raise AgentFailure(next((line for line in lines if "error:" in line), lines[-1]))

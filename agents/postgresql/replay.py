@@ -9,7 +9,7 @@ import sys
 from collections import deque
 from typing import Final
 
-from agents.postgresql.facts import Hold
+from agents.replicated.facts import Hold
 
 PAGE_BYTES: Final = 8192
 HEADER_BYTES: Final = 16

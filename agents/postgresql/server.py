@@ -13,13 +13,15 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from agents.postgresql import replay, shared, wire
-from agents.postgresql.account import Account
-from agents.postgresql.facts import LIMITS, Hold, Position, lsn_of
-from agents.postgresql.folder import Folder, last_lines, read
+from agents.postgresql.control import LIMITS, lsn_of
+from agents.postgresql.folder import Folder
 from agents.postgresql.origins import TARGETS
 from agents.postgresql.parameters import Parameters
 from agents.postgresql.settings import Settings
 from agents.postgresql.wire import Connection, SqlError
+from agents.replicated.account import Account
+from agents.replicated.facts import Hold, Position
+from agents.replicated.files import last_lines, read
 from agents.sdk import AgentFailure
 
 LOOK_S: Final = 0.01

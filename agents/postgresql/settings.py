@@ -14,10 +14,10 @@ from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
 from typing import Final
 
-from agents.postgresql.folder import read, write
 from agents.postgresql.origins import TARGETS
 from agents.postgresql.parameters import Parameters
-from agents.postgresql.rules import WaitFor
+from agents.replicated.files import read, write
+from agents.replicated.rules import WaitFor
 
 LIST: Final = "synchronous_standby_names"
 AWAITED_SLOTS: Final = "synchronized_standby_slots"

@@ -10,7 +10,7 @@ from typing import Final
 from agents.postgresql import shared
 from agents.postgresql.server import Server
 from agents.postgresql.settings import is_settled
-from agents.postgresql.sight import checksum
+from agents.replicated.sight import checksum
 
 INSPECT_S: Final = 2.0
 """Time between two looks at the server's settings."""

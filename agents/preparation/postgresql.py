@@ -9,14 +9,14 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
-from agents.postgresql.account import Account
 from agents.postgresql.agent import OLDEST_VERSION
-from agents.postgresql.facts import LIMITS
+from agents.postgresql.control import LIMITS
 from agents.postgresql.folder import Folder, relink
 from agents.postgresql.parameters import Parameters
 from agents.preparation import network
 from agents.preparation.job import Found, Job, Obstacle
 from agents.preparation.machine import Server, has_systemd, need, run
+from agents.replicated.account import Account
 from agents.sdk import AgentFailure
 
 

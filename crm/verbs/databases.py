@@ -11,9 +11,10 @@ from typing import TYPE_CHECKING, Final
 
 from lxml import etree
 
-from agents.postgresql import shared, sight
-from agents.postgresql.record import COPY_ANEW, DOUBTFUL, PROPERTY, REJECTED, RESTORE, TAKE_OVER, parse
-from agents.postgresql.sight import Sight
+from agents.postgresql import shared
+from agents.replicated import sight
+from agents.replicated.record import COPY_ANEW, DOUBTFUL, PROPERTY, REJECTED, RESTORE, TAKE_OVER, parse
+from agents.replicated.sight import Sight
 from crm.api import errors
 from crm.cib import xml
 from crm.cib.settings import Reader

@@ -13,9 +13,9 @@ from copy import deepcopy
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
-from agents.postgresql import record
-from agents.postgresql.rules import Mode as Replication
 from agents.preparation.job import Found
+from agents.replicated import record
+from agents.replicated.rules import Mode as Replication
 from crm.cib import addresses
 from crm.cib.nvpairs import PARAMETERS
 from crm.cib.settings import Reader

@@ -18,15 +18,15 @@ from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from unittest import mock
 
-from agents.postgresql import facts
-from agents.postgresql.account import Account
-from agents.postgresql.cluster import Cluster, NotNow, View
 from agents.postgresql.election import Election
 from agents.postgresql.keeper import Keeper
 from agents.postgresql.parameters import Parameters
-from agents.postgresql.record import Record
 from agents.postgresql.server import Server
 from agents.postgresql.wire import Connection, SqlError
+from agents.replicated import facts
+from agents.replicated.account import Account
+from agents.replicated.cluster import Cluster, NotNow, View
+from agents.replicated.record import Record
 
 PROGRAMS = os.environ.get("VIGIL_TEST_POSTGRESQL", "/usr/lib/postgresql/15/bin")
 LIMIT_S = 120

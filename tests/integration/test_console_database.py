@@ -15,7 +15,7 @@ from data_faults.site import INTERVAL_S, POWER
 from filling import fill, press, send_twice
 from playwright.sync_api import expect
 
-from agents.postgresql.record import MEANINGS, Condition
+from agents.replicated.record import MEANINGS, Condition
 
 pytestmark = [pytest.mark.integration, browsing.NEEDS, pytest.mark.needs("/usr/lib/postgresql")]
 

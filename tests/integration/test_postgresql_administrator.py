@@ -12,7 +12,7 @@ import pytest
 from bare_postgresql import PROGRAMS, group_of
 
 from agents.postgresql import instance, keeper, promotion, replay
-from agents.postgresql.facts import LIMITS
+from agents.postgresql.control import LIMITS
 
 pytestmark = [
     pytest.mark.integration,

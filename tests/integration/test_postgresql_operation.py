@@ -11,8 +11,8 @@ from http.client import HTTPConnection
 import pytest
 from bare_postgresql import PROGRAMS, group_of
 
-from agents.postgresql import sight
-from agents.postgresql.sight import Sight
+from agents.replicated import sight
+from agents.replicated.sight import Sight
 
 pytestmark = [
     pytest.mark.integration,

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-from agents.postgresql.record import LOWERED, MEANINGS, PROMOTABLE, PROPERTY, TAKE_OVER, Condition, Record, parse
+from agents.replicated.record import LOWERED, MEANINGS, PROMOTABLE, PROPERTY, TAKE_OVER, Condition, Record, parse
 from crm.cib.settings import Reader
 from crm.policy.model import ClusterState, Node
 from crm.policy.replicas.records import MEASURED, Progress, Reading

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, NamedTuple
 
-from agents.postgresql import record
+from agents.replicated import record
 from crm.policy.replicas import records
 from crm.policy.replicas.copies import Copies
 from crm.verbs.status.findings import Code

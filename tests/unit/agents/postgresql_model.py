@@ -1,4 +1,4 @@
-"""A model of nodes, their cluster and PostgreSQL around `agents.postgresql.rules`.
+"""A model of nodes, their cluster and PostgreSQL around `agents.replicated.rules`.
 
 A seed chooses the events. Any fault can come between two steps of a keeper. The cluster asks any node to become the
 primary, as a wrong constraint would. One node of a pair always has quorum. The judge is the set of acknowledged writes.
@@ -10,10 +10,12 @@ import itertools
 import random
 from dataclasses import dataclass, field
 
-from agents.postgresql import origins, rules
-from agents.postgresql.facts import Control, Copy, Notes, Past, Position, Report, Source, Stage
-from agents.postgresql.record import PROMOTABLE, Record
-from agents.postgresql.rules import Do, Knowledge, Mode, Repair, Step, Store, WaitFor
+from agents.postgresql import origins
+from agents.postgresql.control import Control
+from agents.replicated import rules
+from agents.replicated.facts import Copy, Notes, Past, Position, Report, Source, Stage
+from agents.replicated.record import PROMOTABLE, Record
+from agents.replicated.rules import Do, Knowledge, Mode, Repair, Step, Store, WaitFor
 
 Log = tuple[tuple[int, int], ...]
 """Timeline and number of each WAL record. The LSN is the length."""

@@ -7,9 +7,10 @@ from contextlib import suppress
 
 import pytest
 
-from agents.postgresql import shared, sight
-from agents.postgresql.checks import Snapshot, answer
-from agents.postgresql.sight import Sight
+from agents.postgresql import shared
+from agents.replicated import sight
+from agents.replicated.checks import Snapshot, answer
+from agents.replicated.sight import Sight
 
 SERVERS = {
     "p": Snapshot(primary=True),

@@ -11,13 +11,13 @@ from typing import Any
 
 import pytest
 
-from agents.postgresql import cluster
-from agents.postgresql.account import Account
 from agents.postgresql.agent import PostgreSQL
-from agents.postgresql.cluster import Cluster, NotNow, View
 from agents.postgresql.folder import Folder
-from agents.postgresql.record import Record
 from agents.postgresql.settings import LIST, Settings, list_text, slot_of
+from agents.replicated import cluster
+from agents.replicated.account import Account
+from agents.replicated.cluster import Cluster, NotNow, View
+from agents.replicated.record import Record
 from agents.sdk.contract import perform
 from crm.api.errors import ApiError
 

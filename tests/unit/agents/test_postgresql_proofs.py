@@ -6,12 +6,14 @@ import sys
 
 import pytest
 
-from agents.postgresql import facts, origins, replay, rules
-from agents.postgresql.facts import NOWHERE, Control, Copy, Hold, Notes, Past, Position, Report, Source
+from agents.postgresql import origins, replay
+from agents.postgresql.control import Control
 from agents.postgresql.origins import Start, Traces
-from agents.postgresql.record import Condition, Record
 from agents.postgresql.replay import Replay
-from agents.postgresql.rules import Knowledge, Mode, Repair
+from agents.replicated import facts, rules
+from agents.replicated.facts import NOWHERE, Copy, Hold, Notes, Past, Position, Report, Source
+from agents.replicated.record import Condition, Record
+from agents.replicated.rules import Knowledge, Mode, Repair
 
 END = Position(2, 900)
 CLOSED = Control("shut down", END, limits={"max_connections": 100, "max_wal_senders": 10})

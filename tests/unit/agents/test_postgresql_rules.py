@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 from postgresql_model import World
 
-from agents.postgresql import facts, record, rules
-from agents.postgresql.facts import NOWHERE, Copy, Notes, Past, Position, Report, Source, Stage, Vote
-from agents.postgresql.pace import Pace
-from agents.postgresql.record import Condition, Record
-from agents.postgresql.rules import Do, Knowledge, Mode, Repair, Store
+from agents.replicated import facts, record, rules
+from agents.replicated.facts import NOWHERE, Copy, Notes, Past, Position, Report, Source, Stage, Vote
+from agents.replicated.pace import Pace
+from agents.replicated.record import Condition, Record
+from agents.replicated.rules import Do, Knowledge, Mode, Repair, Store
 
 EVENTS = 1500
 NODES = ("n0", "n1")

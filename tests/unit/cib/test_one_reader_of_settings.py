@@ -18,7 +18,7 @@ ROOT = Path(__file__).resolve().parents[3]
 ALLOWED = {
     "crm/cib/settings.py": "the reader",
     "crm/cib/nvsets.py": "the reader's sets",
-    "agents/postgresql/cluster.py": "it writes its record, and agents may not import crm.cib",
+    "agents/replicated/cluster.py": "it writes its record, and agents may not import crm.cib",
     "fencing/checks.py": "it checks each written pair, and may not import crm",
     "crm/cib/checks.py": "it checks each written pair",
     "crm/cib/without_fencing.py": "it checks the pairs in the text of a change",

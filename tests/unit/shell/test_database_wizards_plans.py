@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from agents.postgresql.rules import PRIMARY_SCORE
 from agents.preparation import redis
 from agents.preparation.job import Found, Obstacle
+from agents.replicated.rules import PRIMARY_SCORE
 from crm.cib import xml
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar.statements import parse

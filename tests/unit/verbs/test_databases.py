@@ -9,9 +9,9 @@ from lxml import etree
 from test_postgresql_copies import ALONE, PAIR, database
 from test_replication import progress
 
-from agents.postgresql import record, rules
-from agents.postgresql.facts import Notes, Report
-from agents.postgresql.sight import Sight, checksum
+from agents.replicated import record, rules
+from agents.replicated.facts import Notes, Report
+from agents.replicated.sight import Sight, checksum
 from crm.policy import inject
 from crm.shell.commands.database import describe
 from crm.verbs import databases

@@ -8,7 +8,7 @@ import pytest
 from test_old_data import ADDRESS, Paper
 from test_replication import progress
 
-from agents.postgresql.record import Record
+from agents.replicated.record import Record
 from crm.cib import ownership
 from crm.commands.costs import Refused
 from crm.commands.nodes import Standby

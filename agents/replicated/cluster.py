@@ -15,12 +15,12 @@ from typing import Any, Final, NamedTuple
 from xml.etree import ElementTree
 
 from agents import measurement
-from agents.postgresql import facts, record, rules
-from agents.postgresql.account import privileged
-from agents.postgresql.facts import Report
-from agents.postgresql.parameters import Parameters
-from agents.postgresql.record import Condition, Record
-from agents.postgresql.sight import ATTRIBUTE as SIGHT
+from agents.replicated import facts, record, rules
+from agents.replicated.account import privileged
+from agents.replicated.facts import Report
+from agents.replicated.given import Given
+from agents.replicated.record import Condition, Record
+from agents.replicated.sight import ATTRIBUTE as SIGHT
 from agents.sdk import AgentFailure
 from crm.api import errors
 from crm.api.client import Client
@@ -60,7 +60,7 @@ class View(NamedTuple):
 class Cluster:
     """Each method can raise NotNow."""
 
-    def __init__(self, given: Parameters) -> None:
+    def __init__(self, given: Given) -> None:
         self._given = given
         self._client = Client(timeout_s=TIMEOUT_S)
         self._property = record.PROPERTY.format(given.instance)
@@ -108,7 +108,7 @@ class Cluster:
                 xml=ElementTree.tostring(holder, encoding="unicode"),
                 allow_create=True,
                 if_version=view.version,
-                client="ocf:vigil:PostgreSQL",
+                client=f"ocf:vigil:{self._given.product}",
             )
             doubted = any(item["code"] == "no-quorum" for item in answer["items"])
         except Unsaved as error:
@@ -159,11 +159,11 @@ class Cluster:
         nodes, present = _nodes(membership), membership["group"]
         if not membership["quorate"]:
             raise NoQuorum("this node has no quorum")
-        if not rules.binds(nodes, present, ()) and not rules.binds(nodes, present, self._off()):
+        if not rules.binds(nodes, present, ()) and not rules.binds(nodes, present, self.off()):
             raise NotNow(f"the fencing of {', '.join(sorted(set(nodes) - set(present)))} is not confirmed")
         return str(membership["view"])
 
-    def _off(self) -> list[str]:
+    def off(self) -> list[str]:
         """Return the nodes that are fenced, or have left cleanly."""
         # The first part keeps the query from failing if there are none.
         xpath = "/cib/configuration/nodes | /cib/status/node_state[@expected='down'][@crmd='offline']"

@@ -31,8 +31,8 @@ from collections.abc import Collection, Mapping
 from enum import Enum, StrEnum, auto
 from typing import Final, NamedTuple
 
-from agents.postgresql.facts import NOWHERE, Copy, Hold, Notes, Position, Report, Source, Vote
-from agents.postgresql.record import PROMOTABLE, Condition, Record
+from agents.replicated.facts import NOWHERE, Copy, Hold, Notes, Position, Report, Source, Vote
+from agents.replicated.record import PROMOTABLE, Condition, Record
 
 NOBODY: Final = "(no standby)"
 """A name that no standby has. A commit that waits for it is not acknowledged."""

@@ -1,0 +1,19 @@
+"""What the agents for replicated databases share: only a copy with every acknowledged write is promoted.
+
+Each instance has a background process, the keeper. The agent's actions only start it, ask it and end it.
+
+| module | job |
+|---|---|
+| `record` | what the cluster stores about the copies. The policy engine reads it, too |
+| `sight` | what `crm database` reads about a copy |
+| `facts` | what a node notes on its disk, tells the others, and sees of its copy |
+| `rules` | the safety protocol (sans-I/O). Read this first |
+| `pace` | finds the standbys that keep up (sans-I/O) |
+| `actions`, `given`, `verdict` | the OCF actions |
+| `keeping`, `background` | the keeper's loop, and its repairs |
+| `checks` | HTTP for load balancers |
+| `cluster` | the record and the node attributes, through the local API |
+| `files`, `account` | the notes, and the owner of the data |
+
+The words are PostgreSQL's. For MariaDB, WAL is the binary log, an LSN counts transactions, and there is one timeline.
+"""

@@ -1,0 +1,95 @@
+"""Runs the repair of a copy between the rounds of its keeper.
+
+Theory of operation. A repair is a generator that yields while a program works. It notes each stage before it begins
+it, so half-changed data never run. Former data are moved aside, not deleted. Only an unfinished copy is deleted at
+once, and superseded data when their replacement is entitled.
+"""
+
+from __future__ import annotations
+
+import subprocess
+import time
+from collections.abc import Callable, Generator, Iterator
+from pathlib import Path
+from typing import Final
+
+from agents.replicated.account import Account
+from agents.replicated.facts import Stage
+from agents.replicated.files import Notebook, last_lines
+from agents.replicated.record import Condition
+from agents.sdk import AgentFailure
+
+RETRY_S: Final = 2.0
+MAX_RETRY_S: Final = 30.0
+"""The pause after a failed repair doubles up to this time."""
+
+
+class Background:
+    """`doing`: the repair in progress. `problem`: why the last one has failed."""
+
+    def __init__(self, notebook: Notebook, account: Account, output: Path, log: Callable[[str], None]) -> None:
+        self.doing: Condition | None = None
+        self.problem = ""
+        self._notebook = notebook
+        self._account = account
+        self._output = output
+        self._log = log
+        self._work: Iterator[None] = iter(())
+        self._deleting: subprocess.Popen[bytes] | None = None
+        self._pause_s = RETRY_S
+        self._not_before_s = 0.0
+
+    @property
+    def may_begin(self) -> bool:
+        return self.doing is None and time.monotonic() >= self._not_before_s
+
+    def advance(self) -> None:
+        if self.doing is None:
+            return
+        try:
+            next(self._work)
+        except StopIteration:
+            self._log(f"{self.doing} has ended")
+            self.doing, self.problem, self._pause_s = None, "", RETRY_S
+        except (AgentFailure, OSError) as error:
+            self._log(f"{self.doing} has failed: {error}")
+            self.doing, self.problem = None, str(error)
+            self._not_before_s, self._pause_s = time.monotonic() + self._pause_s, min(2 * self._pause_s, MAX_RETRY_S)
+
+    def tidy(self) -> None:
+        """Forget the attempts, and delete the data that an entitled copy has replaced."""
+        self.problem, notes = "", self._notebook.notes
+        if notes.superseded and self._deleting is None:
+            self._log(f"deleting {', '.join(notes.superseded)}")
+            self._deleting = self._account.spawn(("rm", "-rf", "--", *notes.superseded), subprocess.DEVNULL)
+        elif self._deleting is not None and self._deleting.poll() is not None:
+            self._deleting = None
+            self._notebook.note(notes._replace(superseded=()))
+
+    def enter(self, stage: Stage) -> None:
+        self._notebook.note(self._notebook.notes._replace(stage=stage))
+
+    def _set_aside(
+        self, place: Path, content: list[Path], *, superseded: bool, precious: bool
+    ) -> Generator[None, None, Path]:
+        """Move files to a new folder beside their own, and return it."""
+        folder = self._notebook
+        aside = Path(f"{place}.aside-{time.strftime('%Y%m%dT%H%M%S')}")
+        self._account.make_folder(aside)
+        if superseded:
+            folder.note(folder.notes._replace(superseded=(*folder.notes.superseded, str(aside))))
+        elif precious:
+            folder.note(folder.notes._replace(kept=(*folder.notes.kept, str(aside))))
+        self._log(f"moving the contents of {place} to {aside}")
+        yield from self._run("mv", "-t", aside, "--", *content)
+        yield from self._run("sync", "--file-system", aside)
+        return aside
+
+    def _run(self, *words: object) -> Iterator[None]:
+        with self._output.open("wb") as output:
+            process = self._account.spawn(words, output)
+        while process.poll() is None:
+            yield
+        if process.returncode:
+            lines = last_lines(self._output) or [f"{words[0]} has ended with {process.returncode}"]
+            raise AgentFailure(next((line for line in lines if "error:" in line), lines[-1]))

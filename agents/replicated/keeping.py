@@ -1,0 +1,145 @@
+"""The part of a keeper that is the same for each database: its loop, and its dealings with agent and cluster."""
+
+from __future__ import annotations
+
+import select
+import socket
+import time
+from abc import ABC, abstractmethod
+from collections.abc import Callable
+from contextlib import chdir, suppress
+from typing import TYPE_CHECKING, Final
+
+from agents.replicated import rules, verdict
+from agents.replicated.account import privileged
+from agents.replicated.cluster import Cluster, NoQuorum, NotNow, View
+from agents.replicated.facts import Stage
+from agents.replicated.files import Notebook
+from agents.replicated.given import Given
+from agents.replicated.record import COPY_ANEW, RESTORE, TAKE_OVER, Condition
+from agents.replicated.rules import Knowledge
+from agents.replicated.verdict import Verdict
+from agents.sdk import AgentFailure, Misconfigured
+
+if TYPE_CHECKING:
+    from _typeshed import HasFileno
+
+    from agents.replicated.checks import Checks
+
+SIGHT_S: Final = 2.0
+"""Time between two reports for people, unless the copy is promoted."""
+CALM_S: Final = 0.5
+BUSY_S: Final = 0.1
+"""Time between two rounds: usually, and for `EAGER_S` after a change."""
+EAGER_S: Final = 2.0
+ROUND_LIMIT_S: Final = 30.0
+"""Time for a round, besides `server_timeout`. After it, the monitor replaces the keeper."""
+BROKEN: Final = (Condition.OLD, Condition.UNUSABLE, Condition.REWINDING, Condition.COPYING, Condition.STRANGER)
+UNREADABLE: Final = (*BROKEN, Condition.FAILED, Condition.RESTORED)
+
+
+class Keeping(ABC):
+    def __init__(self, given: Given, cluster: Cluster, notebook: Notebook) -> None:
+        self._given = given
+        self._me = given.node
+        self._cluster = cluster
+        self._notebook = notebook
+        self._checks: Checks | None = None
+        self._refusal: Verdict | None = None
+        self._trouble = ""
+        self._situation: object = None
+        self._changed_s = time.monotonic()
+
+    @abstractmethod
+    def round(self) -> None: ...
+
+    @abstractmethod
+    def serve(self, action: str, deadline: str) -> str:
+        """Return why a request of the agent has failed; empty after a success."""
+
+    @abstractmethod
+    def _watched(self) -> HasFileno | None:
+        """Return the connection to the server."""
+
+    def run(self, requests: socket.socket) -> None:
+        while True:
+            self.round()
+            pause_s = BUSY_S if time.monotonic() < self._changed_s + EAGER_S else CALM_S
+            # The connection becomes readable when the server ends.
+            watched = [each.fileno() for each in (requests, self._watched()) if each is not None]
+            if requests.fileno() in select.select(watched, [], [], pause_s)[0]:
+                with suppress(ConnectionError), requests.accept()[0] as agent:
+                    if request := agent.recv(256).decode():
+                        agent.sendall(f"{self.serve(*request.split())}\n".encode(errors="replace"))
+
+    def _notice(self, *situation: object) -> None:
+        """Let the next rounds follow sooner if the situation has changed."""
+        if situation != self._situation:
+            self._situation, self._changed_s = situation, time.monotonic()
+
+    def _learn(self, view: View) -> Knowledge:
+        notes = rules.learn(self._notebook.notes, view.reports.values())
+        with suppress(OSError):  # A node with a full disk still has to withdraw its score.
+            self._notebook.note(notes)
+        known = rules.know(self._me, view.stored, notes, view.reports, len(view.nodes), doubtful=view.doubtful)
+        return known._replace(outranked=True) if view.restored - {self._me} and not known.source else known
+
+    def _is_chosen(self, view: View, known: Knowledge) -> bool:
+        """Return whether the operator has named this copy as the database."""
+        if known.record is None:
+            return self._me == self._given.first_primary
+        served = any(report.source for report in view.reports.values())
+        return view.own.get(TAKE_OVER.format(self._given.instance)) in ("true", RESTORE) and not served
+
+    def _check_first_primary(self, view: View, known: Knowledge) -> Verdict | None:
+        if known.record is None and (first := self._given.first_primary) not in view.nodes:
+            return Verdict(Misconfigured.code, f"first_primary is {first!r}, expected one of {', '.join(view.nodes)}")
+        return None
+
+    def _end_requests(self, view: View, known: Knowledge, *, promoted: bool) -> None:
+        """Delete the operator's attributes that are carried out, or that have no effect."""
+        name, writable = self._given.instance, promoted and not self._refusal
+        if known.source or promoted:
+            self._cluster.set(view, TAKE_OVER.format(name), "")
+        for node in view.restored - {self._me} if writable else ():
+            self._cluster.forget(node, TAKE_OVER.format(name))  # It would hold up the next failover.
+        if writable or self._notebook.notes.stage in (Stage.CLEARING, Stage.COPYING):
+            self._cluster.set(view, COPY_ANEW.format(name), "")
+
+    def _open_checks(self) -> None:
+        if self._given.http_port and self._checks is None:
+            from agents.replicated.checks import Checks  # It loads much, and most keepers do not need it.
+
+            try:
+                self._checks = Checks(self._given.http_address, self._given.http_port, self._given.server_timeout)
+            except OSError as error:
+                raise AgentFailure(f"http_port {self._given.http_port} cannot be used: {error.strerror}") from None
+
+    def _write_verdict(self, found: Verdict) -> None:
+        with privileged():
+            valid_s = self._given.server_timeout + ROUND_LIMIT_S
+            verdict.write(self._given.file("verdict"), self._refusal or found, valid_s)
+
+    def _keep_trying(self, deadline: float, promote: Callable[[], None]) -> None:
+        problem = "its time was over"
+        while time.monotonic() < deadline:
+            try:
+                return promote()
+            except NotNow as error:
+                problem = str(error)
+                if isinstance(error, NoQuorum):
+                    break
+                time.sleep(BUSY_S / 2)
+        raise AgentFailure(f"{self._me} is not promoted: {problem}")
+
+
+def listen(given: Given) -> socket.socket:
+    """Return the socket for the agent's requests."""
+    path = given.file("socket")
+    path.unlink(missing_ok=True)
+    requests = socket.socket(socket.AF_UNIX)
+    with chdir(path.parent):  # The path of a socket has at most 107 bytes.
+        requests.bind(path.name)
+    path.chmod(0o600)
+    requests.listen()
+    return requests
