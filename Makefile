@@ -123,6 +123,11 @@ $(PATRONI):
 	$(PYTHON) -m venv $(VENV)/patroni
 	$(VENV)/patroni/bin/pip install --quiet 'patroni[etcd3,psycopg2-binary]==4.1.6'
 
+.PHONY: site
+site: setup
+	install/site
+	@echo "Open file://$(CURDIR)/build/site/index.html"
+
 # The code of cluster.proto, for clients and gateway.
 proto: setup
 	$(BIN)/python -m grpc_tools.protoc -I. --python_out=. --pyi_out=. crm/gateway/proto/cluster.proto

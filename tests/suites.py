@@ -30,7 +30,7 @@ EXTENDED: tuple[str, ...] = (
     "debian_13/",
     "simulation/test_cluster_named_seeds.py",
     "integration/test_lab_health_alerts.py::test_long_day",
-    *_labs("console_daily console_forms console_database console_protect"),
+    *_labs("console_daily console_forms console_database console_protect console_manual"),
     *(f"integration/test_protect.py::test_{each}" for each in ("a_return", "a_hang", "linked", "a_node", "long")),
     *_labs("database_wizards replicated_databases paf"),
     *_labs("hosting"),

@@ -30,7 +30,7 @@ def of_words(words: Iterable[str]) -> dict[str, str]:
         if not equals or not _NAME.fullmatch(name) or name.startswith("include") or not value.isprintable():
             raise ValueError(f"{word!r} is no setting; expected NAME=VALUE, such as work_mem=8MB")
         if OWN.fullmatch(name):
-            raise ValueError(f"{name} belongs to the agent; see its parameters in docs/agents/postgresql.md")
+            raise ValueError(f"{name} belongs to the agent; see its parameters in crm help agents/postgresql")
         found[name] = value
     return found
 

@@ -35,7 +35,7 @@ def render(config: Config) -> str:
     """Return a commented vigil.toml that loads to this configuration."""
     out = _Writer()
     out.comment("Vigil: the configuration of one node. The same on all nodes but for [node].")
-    out.comment("Every key is explained in docs/reference/vigil-toml.md. Check with: crm cluster check")
+    out.comment("Every key is explained in crm help reference/vigil-toml. Check with: crm cluster check")
     out.table("cluster")
     out.value("name", config.cluster_name)
     out.value("key_file", config.key_file, "mode 0600; the same on all nodes")

@@ -11,6 +11,7 @@ import importlib
 import logging
 import shlex
 from collections.abc import Awaitable, Callable, Mapping
+from pathlib import Path
 from typing import Final
 from urllib.parse import unquote
 
@@ -123,6 +124,7 @@ def application(console: Console) -> web.Application:
             web.get("/clusters", at("clusters")),
             web.get("/summary", at("clusters", "summary")),
             web.static("/static", STATIC),
+            *_manual(console.manual),
             web.get("/{path:.*}", for_users(console, nowhere)),
         ]
     )
@@ -136,6 +138,17 @@ def application(console: Console) -> web.Application:
 
     app.on_response_prepare.append(protect)
     return app
+
+
+def _manual(site: Path | None) -> list[web.AbstractRouteDef]:
+    """Return the routes of the manual. It needs no login, because a login needs a daemon that works."""
+    if site is None:
+        return []
+
+    async def contents(request: web.Request) -> web.StreamResponse:
+        return redirect("/manual/index.html")
+
+    return [web.get("/manual", contents), web.get("/manual/", contents), web.static("/manual", site)]
 
 
 async def nowhere(request: web.Request, visitor: Visitor) -> web.StreamResponse:

@@ -15,6 +15,7 @@ import re
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
+from pathlib import Path
 from typing import Final
 from urllib.parse import urlencode
 
@@ -28,6 +29,7 @@ from crm.console.html import Html
 from crm.console.jobs import Jobs
 from crm.console.live import ASK_AGAIN_S, Page, Snapshot, Watches, digest, take
 from crm.console.proxies import Network
+from crm.manual.site import installed_site
 from crm.verbs.logins import login_links
 
 COOKIE: Final = web.AppKey("cookie", str)
@@ -86,6 +88,8 @@ class Console:
     patience_s: float = 15.0
     """Time in seconds that a form waits for a daemon that restarts."""
     proxies: tuple[Network, ...] = ()
+    manual: Path | None = field(default_factory=installed_site)
+    """Folder of the manual's site, if it is installed."""
     watches: Watches = field(init=False)
     jobs: Jobs = field(init=False)
 
@@ -139,6 +143,7 @@ class Console:
             cluster=(self.name or self.cluster) if visitor else "",
             pages=(*PAGES, *((("/clusters", "Clusters"),) if self.clusters else ())),
             active=first,
+            manual=self.manual is not None,
             user=visitor.name if visitor else "",
             csrf=visitor.csrf if visitor else "",
             live=live,

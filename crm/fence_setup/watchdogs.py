@@ -136,7 +136,9 @@ def by_pills(target: Target, site: Site, request: Request, present: FenceConfigu
     if not path:
         raise NotPossible(NOT_YET, ["the disk is missing; expected --disk /dev/disk/by-id/..."])
     if others := [name for name, each in machines.items() if each.pill_disks and list(each.pill_disks) != [path]]:
-        raise NotPossible(NOT_YET, [f"vigil-sbd on {', '.join(others)} watches other disks; see docs/guide/fencing.md"])
+        raise NotPossible(
+            NOT_YET, [f"vigil-sbd on {', '.join(others)} watches other disks; see crm help guide/fencing"]
+        )
     found, timeout_s = _on_all(target, machines, "disk", disk=path), request.timeout_s or PILL_TIMEOUT_S
     made_s = found[site.here]["timeout_s"]
     if made_s and request.timeout_s not in (0, made_s):

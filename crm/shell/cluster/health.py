@@ -103,7 +103,7 @@ def _of_this_machine(shell: Shell, status: ClusterStatus) -> Iterator[Finding]:
         yield Finding(Code.LOCAL_FILES, Level.WARNING, status.here, text, Step(call.cure))
     for text in (*drbd_handlers.problems(commands), *drbd_handlers.misfits()):
         yield Finding(
-            Code.LOCAL_FILES, Level.WARNING, status.here, text, Step("It needs no restart: docs/recipes/drbd.md")
+            Code.LOCAL_FILES, Level.WARNING, status.here, text, Step("It needs no restart: crm help recipes/drbd")
         )
 
 

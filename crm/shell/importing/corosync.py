@@ -361,7 +361,7 @@ class _Conf:
         if device.get("model") != "net":
             self.note(
                 device.place,
-                f"quorum device of model {device.get('model')!r}: not known, left out; see docs/guide/quorum.md",
+                f"quorum device of model {device.get('model')!r}: not known, left out; see crm help guide/quorum",
             )
             return {}
         net = device.one("net")

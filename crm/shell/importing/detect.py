@@ -50,7 +50,7 @@ OTHERS = (
     ),
     (
         r"^\s*(\S*[#$]\s+)?(sudo\s+)?pcs\s+[a-z]",
-        "pcs drives a Vigil node as it is (docs/reference/tools.md): run the commands there",
+        "pcs drives a Vigil node as it is (crm help reference/tools): run the commands there",
     ),
     (r'^\s*(include\s+"\w*types\.cf"|system\s+\S+\s*\()', "the main.cf of Veritas Cluster Server is not read"),
 )

@@ -68,7 +68,7 @@ OWN_PROGRAMS: Final = {
     "dopd": "DRBD calls crm-fence-peer.9.sh in its place (handler fence-peer)",
     "ifcheckd": "use a clone of ocf:heartbeat:ethmonitor",
     "mgmtd": "it was for Heartbeat's window; `crm console` opens today's",
-    "hbagent": "metrics and events are described in docs/guide/events-and-metrics.md",
+    "hbagent": "metrics and events are described in crm help guide/events-and-metrics",
     **dict.fromkeys(
         ("ccm", "cib", "crmd", "lrmd", "stonithd", "attrd"), "it is a part of Heartbeat, and Vigil has its own"
     ),
@@ -192,7 +192,7 @@ class _Heartbeat:
                     f"{directive} {told}: configure  primitive fence stonith:{kind} ...  (crm ra info stonith:{kind})",
                 )
             case "serial":
-                self.note(place, f'the serial cable on {rest}: add a link with mode = "serial" (docs/guide/links.md)')
+                self.note(place, f'the serial cable on {rest}: add a link with mode = "serial" (crm help guide/links)')
             case _:
                 self.remainder.add(place, "", directive, f"{directive} {rest}".strip())
 

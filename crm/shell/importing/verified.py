@@ -74,7 +74,7 @@ def _without_fence_device(cib: etree._Element, found: Found) -> Iterator[Note]:
     yield Note(
         Place("site.crm"),
         "there is no fence device, and fencing is on, so nothing will start. Before you stop the old cluster, add a "
-        "device (docs/guide/fencing.md). If no service writes data, property fencing-enabled=false will do"
+        "device (crm help guide/fencing). If no service writes data, property fencing-enabled=false will do"
         + (accept if "quorum.tie_breaker" in found.settings else ""),
     )
 

@@ -17,7 +17,7 @@ from crm.verbs.status.model import Level, Notice
 from crm.verbs.status.postgresql import warnings
 from crm.verbs.status.remedy import Remedy, Step
 
-_GUIDE: Final = "docs/guide/replication.md"
+_GUIDE: Final = "crm help guide/replication"
 
 
 def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:

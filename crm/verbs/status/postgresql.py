@@ -37,7 +37,7 @@ _WARNINGS: Final = {
     record.KEPT: _Warning(
         Code.DATA_KEPT_ASIDE,
         "{} had data that the primary may lack. They are kept in {}",
-        "Take from them what you need, then delete them (docs/agents/postgresql.md).",
+        "Take from them what you need, then delete them (crm help agents/postgresql).",
     ),
     record.UNARCHIVED: _Warning(
         Code.WAL_UNARCHIVED,
@@ -60,7 +60,7 @@ _WARNINGS: Final = {
         Code.SLOTS_NOT_COPIED,
         "only {} has the logical replication slots {}",
         "The next primary would lack them. From PostgreSQL 17 on, standbys copy the slots with the option failover. "
-        "Drop those that nobody reads, because they keep WAL (docs/agents/postgresql.md).",
+        "Drop those that nobody reads, because they keep WAL (crm help agents/postgresql).",
         level=Level.NOTICE,
     ),
 }

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import ast
 import re
+from collections.abc import Iterator
 
 import pytest
 from hypothesis import given, settings
@@ -70,3 +72,29 @@ def test_no_page_loses_a_command() -> None:
 @given(st.lists(st.sampled_from(["word ", "\n", "\n\n", "    ", "- ", "1. ", "`", "```", "# ", "**", "[", "](a.md)"])))
 def test_broken_markup_loses_no_word(pieces: list[str]) -> None:
     assert terminal.render(topics.Topic("page", "".join(pieces)), 20).count("word") == pieces.count("word ")
+
+
+def messages() -> Iterator[tuple[str, str]]:
+    """Yield the product's strings that may cite the manual, each with its place. Docstrings are for developers."""
+    for package in ("crm", "agents", "fencing", "messaging"):
+        for path in (topics.CHECKOUT / package).rglob("*.py"):
+            if re.search("docs/|crm help ", source := path.read_text("utf-8")):
+                nodes = list(ast.walk(ast.parse(source)))
+                docstrings = {each.value for each in nodes if isinstance(each, ast.Expr)}
+                for each in nodes:
+                    if isinstance(each, ast.Constant) and each not in docstrings:
+                        yield f"{path}:{each.lineno}", str(each.value)
+
+
+def test_messages_cite_pages_that_a_server_has() -> None:
+    found = list(messages())
+    assert [place for place, text in found if re.search(r"docs/\S+\.md", text)] == [], "write: crm help guide/PAGE"
+    cited = {name for _, text in found for name in re.findall(r"crm help (\w+/[\w-]+)", text)}
+    assert cited and cited <= set(topics.pages())
+
+
+def test_each_alert_rule_names_its_entry() -> None:
+    rules = (topics.CHECKOUT / "install/monitoring/vigil.rules.yml").read_text("utf-8")
+    cited = re.findall(r'runbook: "crm help (.*)"', rules)
+    assert len(cited) == rules.count("- alert:")
+    assert {each for each in cited if not topics.find(each)} == {"{{ $labels.code }}"}

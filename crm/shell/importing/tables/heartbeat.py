@@ -18,9 +18,9 @@ HEARTBEAT: Final[Table] = table(
 = crm pacemaker: the resources are in the CIB
 = respawn: see the notes; ipfail becomes location rules
 ! mcast6 ucast6: give each node an IPv6 address: --node NAME=ADDRESS
-! serial: add a link with mode = "serial" (docs/guide/links.md)
+! serial: add a link with mode = "serial" (crm help guide/links)
 ! stonith stonith_host: configure a fence device:  crm ra list stonith
-! hbaping: Fibre Channel devices cannot be pinged; use another tie-breaker (docs/guide/quorum.md)
+! hbaping: Fibre Channel devices cannot be pinged; use another tie-breaker (crm help guide/quorum)
 ! autojoin: nodes are listed in vigil.toml;  crm cluster add  adds one while the cluster runs
 ! apiauth: api.group of vigil.toml says who may use the cluster's commands
 ! logfile: paths.log_file of vigil.toml, unless the journal is enough
@@ -28,7 +28,7 @@ HEARTBEAT: Final[Table] = table(
 . debugfile debug logfacility use_logd conn_logd_time: the journal has the log; paths.log_level of vigil.toml is its level
 . udpport baud hopfudge msgfmt compression compression_threshold traditional_compression hbgenmethod uuidfrom: Vigil's nodes have a protocol and a port of their own
 . use_apphbd realtime rtprio coredumps crm_daemon_dir crmd_spawns_pengine: it is about Heartbeat's own processes
-. memreserve quorum quorum_server cluster: Vigil keeps quorum itself (docs/guide/quorum.md)
+. memreserve quorum quorum_server cluster: Vigil keeps quorum itself (crm help guide/quorum)
 """,
 )
 

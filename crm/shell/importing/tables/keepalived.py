@@ -29,7 +29,7 @@ KEEPALIVED: Final[Table] = table(
 ! lvs_timeouts: set it on each node, for example in a unit that runs once: ipvsadm --set TCP TCPFIN UDP
 ! lvs_sync_daemon lvs_sync_daemon_interface: connections are not handed over when the address moves; start the kernel's daemon yourself: ipvsadm --start-daemon
 ! startup_script shutdown_script: make a unit of it that runs before vigild
-! notify_fifo notify_fifo_script vrrp_notify_fifo vrrp_notify_fifo_script lvs_notify_fifo lvs_notify_fifo_script: configure an alert (docs/guide/alerts.md)
+! notify_fifo notify_fifo_script vrrp_notify_fifo vrrp_notify_fifo_script lvs_notify_fifo lvs_notify_fifo_script: configure an alert (crm help guide/alerts)
 . default_interface: it is for static addresses, which stay in the network of each node
 = script_user: the user of vrrp_script and of the notify scripts of instances and sync groups
 ! nftables_ipvs nftables_ipvs_priority nftables_ipvs_start_fwmark: list the addresses in `virtual` of ocf:vigil:Director
@@ -46,7 +46,7 @@ KEEPALIVED: Final[Table] = table(
 . enable_script_security: agents and their parameters are changed by the cluster's administrators only
 . startup_script_timeout shutdown_script_timeout: it belongs to a script that is reported
 . snmp_socket enable_snmp_vrrp enable_snmp_checker enable_snmp_rfc enable_snmp_rfcv2 enable_snmp_rfcv3 enable_snmp_keepalived enable_traps enable_dbus
-    dbus_service_name: metrics and events are described in docs/guide/events-and-metrics.md
+    dbus_service_name: metrics and events are described in crm help guide/events-and-metrics
 . tmp_config_directory config_save_dir process_names process_name vrrp_process_name checker_process_name bfd_process_name max_auto_priority
     min_auto_priority_delay vrrp_priority checker_priority bfd_priority vrrp_no_swap checker_no_swap bfd_no_swap vrrp_cpu_affinity checker_cpu_affinity
     bfd_cpu_affinity vrrp_rt_priority checker_rt_priority bfd_rt_priority vrrp_rlimit_rttime checker_rlimit_rttime bfd_rlimit_rttime
