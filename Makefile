@@ -74,7 +74,7 @@ test-labs: setup undisturbed
 test-units: setup
 	$(PYTEST) -q --suite units -n 2 --dist worksteal tests/unit
 
-# DRBD, NFS and shared disks in emulated machines (docs/guide/storage.md).
+# DRBD, NFS and shared disks in emulated machines (docs/internals/testing.md).
 test-storage: setup
 	$(PYTEST) -v --tb=short $(PART) --durations 0 tests/storage
 

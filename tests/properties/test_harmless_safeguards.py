@@ -1,4 +1,4 @@
-"""The engine's own safeguards do no harm in random clusters (docs/conformance.md, "Further tests").
+"""The engine's own safeguards do no harm in random clusters (docs/internals/testing.md, "Further tests").
 
 To run more seeds than the built-in ones, set `VIGIL_POLICY_SEEDS=1000-2000`.
 """

@@ -1,4 +1,4 @@
-"""Compares the policy engine with Pacemaker's recorded answers, at the levels of docs/conformance.md.
+"""Compares the policy engine with Pacemaker's recorded answers, at the levels of docs/internals/testing.md.
 
     python tests/scenarios/conformance_levels.py [FOLDER | FILE.xml]...
 

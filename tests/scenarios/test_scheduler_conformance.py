@@ -51,9 +51,9 @@ def situations(name: str) -> list[Path]:
     return found
 
 
-def documented(section: str) -> dict[str, list[str]]:
+def documented(page: str, section: str) -> dict[str, list[str]]:
     """Return the cells of each table row in a section of the page, by the first one."""
-    text = (ROOT / "docs" / "conformance.md").read_text("utf-8").partition(f"\n## {section}\n")[2].partition("\n#")[0]
+    text = (ROOT / "docs" / page).read_text("utf-8").partition(f"\n## {section}\n")[2].partition("\n#")[0]
     rows = ([cell.strip() for cell in line.split("|")[1:-1]] for line in text.splitlines() if line.startswith("| "))
     return {first: rest for first, *rest in rows}
 
@@ -63,7 +63,7 @@ def test_only_the_named_situations_differ_and_the_documented_figures_hold(name: 
     found = {path.stem: differing_levels(path) for path in situations(name)}
     named = {(case, level) for rule in DIFFERENCES.values() for level, cases in rule.items() for case in cases}
     assert {(case, each[0]) for case, each in found.items() if each} == {each for each in named if each[0] in found}
-    table = documented("Results")
+    table = documented("internals/testing.md", "Recorded situations")
     column = table["level"].index(f"`{name}`")
     equal = {level: sum(level not in each for each in found.values()) for level in LEVELS}
     assert equal == {level: int(table[level][column]) for level in LEVELS}
@@ -90,7 +90,11 @@ def test_crm_simulate_gives_the_graph_of_the_policy_worker(
 
 
 def test_every_difference_is_documented_with_a_scenario() -> None:
-    rules = {rule: cells for rule, cells in documented("Differences").items() if rule != "rule" and any(cells)}
+    rules = {
+        rule: cells
+        for rule, cells in documented("conformance.md", "Differences").items()
+        if rule != "rule" and any(cells)
+    }
     assert DIFFERENCES.keys() <= rules.keys()
     known = {re.sub("^test_(scenarios_)?", "", path.stem) for path in ROOT.glob("tests/**/test_*.py")}
     known |= {path.stem for path in situations("recorded")}

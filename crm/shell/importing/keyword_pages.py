@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from crm.shell.importing.keywords import Fate, Keyword, Table
 
 MEANING: Final = {Fate.TRANSLATED: "becomes", Fate.BY_HAND: "by hand", Fate.UNNEEDED: "not needed"}
+MANY_SECTIONS: Final = 10
+"""A row that so many sections have is written once, in a section for all of them."""
 
 
 def render(table: Table) -> str:
@@ -26,9 +29,21 @@ def _blocks(table: Table) -> Iterator[str]:
     done: dict[tuple[tuple[str, str], ...], list[str]] = {}
     for block, keywords in table.blocks.items():
         done.setdefault(tuple((each.name, each.text) for each in keywords.values()), []).append(block)
-    for blocks in done.values():
-        title = ", ".join(f"`{block}`" for block in blocks if block) or "Outside of all blocks"
-        yield f"\n## {title}\n\n| keyword | | |\n|---|---|---|\n" + "".join(_rows(table.blocks[blocks[0]]))
+    sections = [(blocks, list(_rows(table.blocks[blocks[0]]))) for blocks in done.values()]
+    counts = Counter(row for _, rows in sections for row in rows)
+    for blocks, rows in sections:
+        yield _section(blocks, [row for row in rows if counts[row] < MANY_SECTIONS])
+    shared: dict[tuple[str, ...], list[str]] = {}
+    for row, count in counts.items():
+        if count >= MANY_SECTIONS:
+            owners = tuple(block for blocks, rows in sections if row in rows for block in blocks)
+            shared.setdefault(owners, []).append(row)
+    yield from (_section(owners, rows) for owners, rows in shared.items())
+
+
+def _section(blocks: Sequence[str], rows: Sequence[str]) -> str:
+    title = ", ".join(f"`{block}`" for block in blocks if block) or "Outside of all blocks"
+    return f"\n## {title}\n\n| keyword | | |\n|---|---|---|\n" + "".join(rows)
 
 
 def _rows(keywords: Mapping[str, Keyword]) -> Iterator[str]:
