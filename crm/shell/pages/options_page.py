@@ -52,18 +52,19 @@ def render() -> str:
     parts = [_HEAD]
     for title, where, table in _SECTIONS:
         lines = [f"\n## {title}\n", where, "", "| option | value | default | effect |", "|---|---|---|---|"]
-        lines += [_row(option, table is options.CLUSTER_PROPERTIES) for option in table.values()]
+        ignored = options.WITHOUT_EFFECT if table is options.CLUSTER_PROPERTIES else ()
+        lines += [_row(option) for option in table.values() if option.name not in ignored]
+        if ignored:
+            names = (f"`{each}`" for name in sorted(ignored) for each in (name, *table[name].aliases))
+            lines += ["", f"These are accepted, and have no effect in Vigil: {', '.join(names)}."]
         parts.append("\n".join(lines) + "\n")
     return "".join(parts)
 
 
-def _row(option: Option, is_property: bool) -> str:
+def _row(option: Option) -> str:
     names = f"`{option.name}`" + "".join(f", formerly `{alias}`" for alias in option.aliases)
-    effect = option.effect
-    if is_property and option.name in options.WITHOUT_EFFECT:
-        effect += " *Accepted; has no effect in Vigil.*"
     default = f"`{option.default}`" if option.default else ""
-    return f"| {names} | {_value(option.type)} | {default} | {effect} |"
+    return f"| {names} | {_value(option.type)} | {default} | {option.effect} |"
 
 
 def _value(kind: Type) -> str:

@@ -177,6 +177,8 @@ def _head(status: ClusterStatus, style: Style) -> Iterable[Text]:
         line.append(text, look)
     yield line
     yield from wrapped(Text(f"  health: {status.verdict.summary}", "green" if status.good else "yellow"), style, 4)
+    if problems := status.verdict.problems:
+        yield from wrapped(Text(f"  explained by: crm help {problems[0].code}", "dim"), style, 4)
     if status.quorum_reason:
         yield from wrapped(Text(f"  quorum: {status.quorum_reason}", "dim"), style, 4)
     if status.written and style.width >= WIDE:

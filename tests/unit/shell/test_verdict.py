@@ -67,6 +67,7 @@ def test_every_display_has_the_same_verdict(
     answer, metrics = status.to_json(), page(root, OVERVIEW | about)
     assert answer["health"] == headline(status).health == messages.status(status, ()).health == expected
     assert f"health: {expected}" in drawn(status)
+    assert ("explained by: crm help " in drawn(status)) == bool(status.verdict.problems)
     assert f'vigil_health{{state="{expected}"}} 1' in metrics
     assert (
         answer["good"]
