@@ -13,8 +13,8 @@ def _labs(names: str) -> tuple[str, ...]:
 SUITES: dict[str, tuple[str, ...]] = {
     "console": _labs("console"),
     "databases": _labs("postgresql paf data_faults database_wizards replicated_databases"),
-    "packages": _labs("packages installed ansible takeover pacemakers_place"),
-    "recipes": _labs("recipes beside_keepalived director booth two_sites monitoring"),
+    "packages": _labs("packages installed ansible closed_ports takeover pacemakers_place"),
+    "recipes": _labs("recipes beside_keepalived director routed_addresses booth two_sites monitoring"),
     "hosting": _labs("hosting"),
     "labs": ("integration/",),
     "contracts": ("contracts/",),
@@ -34,6 +34,8 @@ EXTENDED: tuple[str, ...] = (
     *(f"integration/test_protect.py::test_{each}" for each in ("a_return", "a_hang", "linked", "a_node", "long")),
     *_labs("database_wizards replicated_databases paf"),
     *_labs("hosting"),
+    "integration/test_routed_addresses.py::test_long",
+    *_labs("closed_ports"),
     *_labs("ansible installed pacemakers_place beside_keepalived"),
     *_labs("fencing_setup_ways console_fencing"),
     *(

@@ -176,8 +176,9 @@ def _neighbours(service: Service, table: tuple[Real, ...]) -> dict[str, str]:
     if service.forward is not Forward.DIRECT:
         return {}
     try:
-        found = {"": Path(f"/sys/class/net/{service.nic}/address").read_text(encoding="ascii").strip()}
-    except OSError:
+        # /sys shows the network namespace in which it was mounted, which may be another one.
+        found = {"": json.loads(_run(("ip", "-json", "link", "show", "dev", service.nic)))[0].get("address", "")}
+    except Refused:
         raise Refused(f"there is no interface {service.nic} on this node") from None
     shown = _run(("ip", f"-{service.version}", "neigh", "show", "dev", service.nic), check=False)
     for address, *words in (line.split() for line in shown.splitlines() if line.strip()):

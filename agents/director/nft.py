@@ -6,13 +6,15 @@ virtual address (dh), or at random (all others, because nftables does not count 
 this machine, because it is the sender of the packets (`masquerade`) or the servers' gateway. With persistence, another
 map remembers the server of each client. It is kept when the table changes.
 
-With `dr`, the frame is sent unchanged to the server's MAC address. Nothing is remembered. A flow stays with its server
-because its hash stays the same, until the table changes.
+With `dr`, the frame is sent unchanged to the server's MAC address. Nothing is remembered. The hash of a flow selects a
+bucket, and each bucket has a server. Both steps are the same on every node, so a flow may change to another Director.
 """
 
 from __future__ import annotations
 
+import hashlib
 import math
+import struct
 from collections.abc import Mapping
 from typing import Final
 
@@ -23,6 +25,10 @@ MOST_SLOTS: Final = 1024
 
 A server's weight sets its share of entries.
 """
+BUCKETS: Final = 4096
+SEED: Final = 0x76696769
+"""Without a seed, the kernel takes a random one for each rule. A new seed or number of buckets breaks the connections
+of a farm during its upgrade."""
 _IN_TURN: Final = frozenset(("rr", "wrr"))
 _BY_CLIENT: Final = frozenset(("sh", "mh"))
 
@@ -42,6 +48,20 @@ def slots(table: tuple[Real, ...], weighted: bool) -> list[Real]:
     # The servers alternate, instead of each getting all its slots in a row.
     order = [((number + 0.5) / weight, at) for at, weight in enumerate(weights) for number in range(weight)]
     return [table[at] for _, at in sorted(order)]
+
+
+def buckets(table: tuple[Real, ...], weighted: bool) -> list[Real]:
+    """Return the server of each bucket, by weighted rendezvous hashing.
+
+    Each server draws a number for each bucket from its own address, and the highest wins. So the order of the servers
+    does not matter, and one that leaves or returns changes only its own buckets.
+    """
+
+    def draws(real: Real) -> list[tuple[float, Real]]:
+        numbers = struct.unpack(f"!{BUCKETS}I", hashlib.shake_128(real.address.encode()).digest(4 * BUCKETS))
+        return [(math.log((each + 1) / 2**32) / (real.weight if weighted else 1), real) for each in numbers]
+
+    return [max(bucket)[1] for bucket in zip(*(draws(real) for real in table if real.weight), strict=True)]
 
 
 def rules(service: Service, table: tuple[Real, ...], macs: Mapping[str, str] | None = None) -> str:
@@ -117,7 +137,7 @@ def _choice(service: Service, ip: str, count: int) -> str:
     if service.scheduler in _IN_TURN:
         return f"numgen inc mod {count}"
     if service.scheduler in _BY_CLIENT:
-        return f"jhash {ip} saddr mod {count}"
+        return f"jhash {ip} saddr mod {count} seed {SEED:#x}"
     if service.scheduler == "dh":
         return f"jhash {ip} daddr mod {count}"
     return f"numgen random mod {count}"
@@ -128,7 +148,7 @@ def _direct(service: Service, table: tuple[Real, ...], macs: Mapping[str, str]) 
     ip = "ip6" if service.version == 6 else "ip"
     chain = f'add chain {family} {name} incoming {{ type filter hook ingress device "{service.nic}" priority -10 ; }}'
     lines = [f"add table {family} {name}", chain, f"flush chain {family} {name} incoming"]
-    found = [real for real in slots(table, service.scheduler != "rr") if real.address in macs]
+    found = buckets(tuple(real for real in table if real.address in macs), service.scheduler != "rr")
     if found:
         by = (
             f"{ip} saddr"
@@ -137,7 +157,7 @@ def _direct(service: Service, table: tuple[Real, ...], macs: Mapping[str, str]) 
         )
         targets = ", ".join(f"{number} : {macs[real.address]}" for number, real in enumerate(found))
         virtual = f"{ip} daddr {service.address} {service.protocol} dport {service.port}"
-        choice = f"ether daddr set jhash {by} mod {len(found)} map {{ {targets} }}"
+        choice = f"ether daddr set jhash {by} mod {BUCKETS} seed {SEED:#x} map {{ {targets} }}"
         target = f'ether saddr set {macs[""]} {choice} fwd to "{service.nic}"'
         lines.append(f"add rule {family} {name} incoming {virtual} {target}")
     return "\n".join(lines) + "\n"

@@ -9,7 +9,7 @@ from crm.cib.settings import Reader
 if TYPE_CHECKING:
     from lxml.etree import _Element
 
-AGENTS: Final = ("IPaddr", "IPv6addr")
+AGENTS: Final = ("IPaddr", "IPv6addr", "RoutedAddress")
 """The beginnings of the names of the agents for addresses."""
 NAMES: Final = ("ip", "ipv6addr")
 """Their parameters with the address."""

@@ -28,8 +28,6 @@ TABLE: Final[Table] = (
     "Options:",
     ("C", "no-cib", "", "Don't read or write the CIB"),
 )
-MAX_CHARACTERS: Final = 65_536
-"""Maximum length of a value from standard input. Agents get it in their environment."""
 _WORDS: Final = {"set": 3, "get": 2, "check": 2, "stash": 2, "unstash": 2, "delete": 2, "sync": 0}
 """Number of parameters of each command."""
 
@@ -69,17 +67,12 @@ def work(given: Given) -> int:
 
 
 def _from_input(name: str) -> str:
-    """Return a value from standard input, without its line end. Unlike an argument, it does not appear in `ps`."""
-    import getpass
+    from agents import secret_input
 
     try:
-        text = getpass.getpass(f"{name}: ") if sys.stdin.isatty() else sys.stdin.read(MAX_CHARACTERS + 1)
-    except (UnicodeDecodeError, EOFError):
-        text = ""
-    value = text.rstrip("\r\n")
-    if not value or len(text) > MAX_CHARACTERS:
-        usage(f"expected the value of {name} on standard input: a text of 1 to {MAX_CHARACTERS} characters")
-    return value
+        return secret_input.read(name)
+    except ValueError as error:
+        usage(str(error))
 
 
 def main(argv: list[str] | None = None) -> int:

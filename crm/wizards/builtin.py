@@ -15,6 +15,36 @@ primitive {id} ocf:heartbeat:IPaddr2 \\
   op start timeout=20s op stop timeout=20s op monitor interval=10s timeout=20s[[
 colocation {id}-with-service inf: {id} {resource}]]
 """,
+        # `crm.wizards.routed` finds the values that are no parameters.
+        "routed-ip": """An address that the nodes announce to routers, by BGP or OSPF
+%% id=routed: the resource
+%% ip 203.0.113.10: the address, outside the nodes' networks
+%% resource? shop: the service behind it
+%% mode? all: one node serves it, or all healthy ones; all is the default for a clone
+%% check? /usr/local/bin/ready: a URL or a command; a node withdraws the route while it fails
+%% routers? "192.0.2.1 198.51.100.1": each node uses those in its networks; the first address needs them
+%% protocol? ospf: bgp is the default
+%% local_as? 65001: the AS of the nodes, which BGP needs
+%% router_as? 65000: the AS of the routers; else any other one
+%% area? 1: of OSPF; else 0
+%% hello? 1: seconds between hellos; else 3 for BGP and 10 for OSPF
+%% bfd? true: lets the router notice a dead node within a second
+%% password?: of the sessions, kept as a secret; in the shell, - asks for it
+%% daemon? frr: bird or frr, if that daemon of the machine already has the sessions; else a separate BIRD runs
+[[primitive {new} ocf:vigil:Routing params routers={routers}]][[ protocol={protocol}]][[ local_as={local_as}]]\
+[[ router_as={router_as}]][[ area={area}]][[ hello={hello}]][[ bfd={bfd}]][[ daemon={daemon}]][[ password={secret}]]\
+[[ \\
+  op start timeout=60s op stop timeout=60s op monitor interval=10s timeout=30s
+clone {sessions} {new} meta interleave=true
+]]primitive {id} ocf:vigil:RoutedAddress params ip={ip}[[ check={check}]][[ directors={directors}]] \\
+[[  op start timeout=60s op stop timeout=60s op monitor interval=10s timeout=30s
+clone {clone} {id} meta interleave=true
+]][[  meta migration-threshold=1 failure-timeout=30s op monitor interval=2s timeout=20s
+location {id}-with-session {id} rule 100000: {connected} eq 1
+]][[order {id}-after-routing Optional: {sessions} {top}
+]][[colocation {id}-with-service inf: {top} {with}
+order {id}-after-service Mandatory: {after} {top}:start]]
+""",
         "filesystem": """A file system on storage that all nodes reach
 %% id=fs: the resource
 %% device /dev/vg/data: what is mounted

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING
 from agents.preparation.job import Found
 from agents.replicated import record
 from agents.replicated.rules import Mode as Replication
+from agents.routing import model as routing
 from crm.cib import addresses
 from crm.cib.nvpairs import PARAMETERS
 from crm.cib.settings import Reader
@@ -25,6 +26,7 @@ from crm.editing.review.lone_addresses import lone_addresses
 from crm.verbs import fence_reach, secrets
 from crm.verbs.resources import state_in
 from crm.verbs.target import read
+from crm.wizards import routed
 from crm.wizards.databases import STEPS
 from crm.wizards.recipes import Recipe, WizardError
 
@@ -33,7 +35,7 @@ if TYPE_CHECKING:
 
     from crm.verbs.target import Target
 
-CHOICES = {"replication": tuple(each.value for each in Replication)}
+CHOICES = {"replication": tuple(each.value for each in Replication), "mode": ("one", "all"), **routing.CHOICES}
 """The possible values of parameters that have only a few."""
 
 
@@ -51,9 +53,13 @@ class Plan:
     passwords: tuple[tuple[str, str], ...] = ()
     """The resources and parameters that get the database's password as a secret."""
     warnings: tuple[str, ...] = ()
+    given_secrets: tuple[tuple[str, str, str], ...] = field(default=(), repr=False)
+    """The resource, parameter and value of each secret that the user has given."""
 
     def prepare(self, target: Target) -> None:
         """Do the work on the nodes, if there is any. Raise ApiError."""
+        for secret in self.given_secrets:
+            secrets.hide(target, *secret, cib=False)
         if self.request:
             password = target.call("database.prepare", **self.request)["password"]
             for resource, name in self.passwords:
@@ -100,6 +106,8 @@ def plan(target: Target, recipe: Recipe, values: Mapping[str, str]) -> Plan:
 
 def of_statements(cib: _Element, recipe: Recipe, values: Mapping[str, str]) -> Plan:
     """Return the plan of a wizard that does not ask the nodes. Raise WizardError if its address is in use."""
+    if recipe.is_routed:
+        return _of_routed_address(cib, recipe, values)
     settings, service = Reader(cib), values.get("resource", "")
     promotable = {each.get("id") for each in cib.iterfind("configuration/resources/*") if settings.is_promotable(each)}
     is_address = (recipe.name, recipe.category) == ("virtual-ip", "Basic")
@@ -119,6 +127,27 @@ def of_statements(cib: _Element, recipe: Recipe, values: Mapping[str, str]) -> P
     if is_address and not service and not warnings:
         warnings = [f"this address belongs to no service. To give it one:  crm protect UNIT --ip {values['ip']}"]
     return Plan(text, warnings=tuple(warnings))
+
+
+def _of_routed_address(cib: _Element, recipe: Recipe, values: Mapping[str, str]) -> Plan:
+    given = recipe.complete(values)
+    found = routed.slots(cib, given)
+    if found is None:
+        return Plan("", warnings=(f"{given['id']} is set up already, so nothing is changed",))
+    text = recipe.fill(values, found)
+    if not found["secret"]:
+        return Plan(text)
+    absent = (node.name for node in state_in(cib).nodes if not node.online)
+    return Plan(
+        text,
+        steps=("Each node keeps the password in a file.",),
+        warnings=tuple(
+            f"{node} does not get the password. When it is back, type here:  "
+            f"cibsecret sync && crm resource cleanup {routed.ROUTING}"
+            for node in absent
+        ),
+        given_secrets=tuple((*each, given["password"]) for each in _new_secrets(cib, text)),
+    )
 
 
 def _addresses(cib: _Element) -> dict[str, str]:

@@ -53,6 +53,10 @@ class Recipe:
     def is_database(self) -> bool:
         return self.category == _DATABASE
 
+    @property
+    def is_routed(self) -> bool:
+        return (self.name, self.category) == ("routed-ip", "Basic")
+
     def complete(self, given: Mapping[str, str]) -> dict[str, str]:
         """Return the values with their defaults. Raise WizardError with all missing and unknown parameters."""
         known = {parameter.name: parameter for parameter in self.parameters}

@@ -42,6 +42,8 @@ ALLOWED: dict[str, set[str]] = {
         *("agents", "agents.durations", "agents.replicated"),
         *("agents.replicated.record", "agents.postgresql.shared", "agents.replicated.sight"),
     },
+    "agents.routing.model": set(),
+    "agents.routing": {"agents", "agents.routing.model", "crm.api"},
     "agents.application.facts": set(),
     "agents.application": {"agents", "agents.application.facts", "agents.preparation", "agents.preparation.job"},
     "agents.preparation.job": set(),
@@ -98,7 +100,13 @@ ALLOWED: dict[str, set[str]] = {
     "crm.warm": {"agents.dataclass_cache", "agents.output"},
     "crm.alerts": {"agents.exit_codes", "crm.availability", "crm.cib", "crm.events", "crm.policy", "crm.verbs.status"},
     "crm.metrics": {"crm.cib", "crm.policy", "crm.verbs", "crm.verbs.status"},
-    "crm.policy": {"crm.cib", "agents.replicated.record", "agents.durations", "agents.exit_codes"},
+    "crm.policy": {
+        "agents.routing.model",
+        "crm.cib",
+        "agents.replicated.record",
+        "agents.durations",
+        "agents.exit_codes",
+    },
     "crm.interlock": set(),
     "crm.rehearsal": {"crm.cib", "crm.controller", "crm.policy", "crm.verbs", "crm.verbs.status", "messaging"},
     "crm.controller": {"crm.attributes", "crm.cib", "crm.policy", "crm.events", "crm.interlock", "messaging"},
@@ -153,6 +161,7 @@ ALLOWED: dict[str, set[str]] = {
     },
     "crm.verbs.status": {
         "agents.replicated.record",
+        "agents.routing.model",
         *("crm.commands", "crm.verbs", "crm.api", "crm.cib", "crm.controller", "crm.events", "crm.policy"),
         *("crm.availability", "crm.config", "agents", "agents.durations", "fencing", "fencing.cluster", "messaging"),
     },
@@ -182,6 +191,7 @@ ALLOWED: dict[str, set[str]] = {
     },
     "crm.wizards": {
         *("agents.replicated", "agents.replicated.record", "agents.preparation.job", "crm.editing.review"),
+        *("agents", "agents.routing.model", "crm.commands", "crm.verbs.status"),
         *("crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.verbs"),
     },
     "crm.tools": {

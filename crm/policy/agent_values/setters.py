@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Final
 
+from agents.routing.model import CONNECTED
 from crm.policy.model import Clone, ClusterState, Node, Primitive
 from crm.policy.values import parse_integer
 
@@ -85,6 +86,11 @@ def _check(given: _Given, _: str) -> tuple[Setting, ...]:
     return (Setting(given.get("attribute") or "check", "1", (given.get("command", ""),)),)
 
 
+def _routing(given: _Given, _: str) -> tuple[Setting, ...]:
+    versions = sorted({6 if ":" in each else 4 for each in given.get("routers", "").replace(",", " ").split()})
+    return tuple(Setting(CONNECTED.format(each), "1", dampened=True) for each in versions)
+
+
 def _attribute(given: _Given, instance: str) -> tuple[Setting, ...]:
     active, inactive = given.get("active_value", "1"), given.get("inactive_value", "0")
     return (Setting(given.get("name") or f"opa-{instance}", active, stopped=inactive, measured=False),)
@@ -123,6 +129,7 @@ _AGENTS: Final[Mapping[str, _Describe]] = {
     "ovsmonitor": _link("ovsmonitor", "bond"),
     "ifspeed": _speed,
     "Check": _check,
+    "Routing": _routing,
     "attribute": _attribute,
     "HealthCPU": _health("cpu"),
     "HealthIOWait": _health("iowait"),
@@ -139,7 +146,7 @@ _SILENT: Final = frozenset((
     "VirtualDomain", "WebServer", "Xen", "ZFS", "anything", "apache", "controld", "docker", "exportfs",
     "iSCSILogicalUnit", "iSCSITarget", "iscsi", "lvmlockd", "lxc", "named", "nfsnotify", "nfsserver", "nginx",
     "podman", "portblock", "postfix", "remote", "rkt", "symlink", "tomcat", "ServiceCheck", "Container",
-    "VirtualMachine",
+    "VirtualMachine", "RoutedAddress",
 ))  # fmt: skip
 """Agents of the standard providers that set no attribute for rules."""
 

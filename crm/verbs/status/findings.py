@@ -63,6 +63,10 @@ class Code(StrEnum):
     SETTING_REJECTED = "setting-rejected"
     RESTART_PENDING = "restart-pending"
     SLOTS_NOT_COPIED = "slots-not-copied"
+    ROUTE_ANNOUNCED = "route-announced"
+    ROUTE_UNCONFIRMED = "route-unconfirmed"
+    ROUTE_WITHDRAWN = "route-withdrawn"
+    ROUTER_SESSION_DOWN = "router-session-down"
 
     NODE_LOST = "node-lost"
     NODE_OFFLINE = "node-offline"
@@ -111,7 +115,7 @@ class Code(StrEnum):
 
 _DOWN: Final = frozenset(
     (Code.SERVICE_DOWN, Code.NO_QUORUM, Code.NO_FENCE_DEVICE, Code.FENCING_REQUIRED, Code.CIB_LOST, Code.DLM_WAITS)
-)
+) | {Code.ROUTE_WITHDRAWN}
 """A service is down, or the cluster starts nothing."""
 UNCERTAIN: Final = frozenset((Code.RESTRICTED, Code.NO_DC, Code.NO_ANSWER))
 """The status is incomplete, or may be out of date."""

@@ -19,7 +19,7 @@ from crm.policy.reasons.facts import last_words
 from crm.policy.reasons.words import listed
 from crm.verbs import fence_reach, ticket_users
 from crm.verbs.hands_off import left_alone_on
-from crm.verbs.status import copies, fence_notices, spare, spare_checks, updating, waiting
+from crm.verbs.status import copies, fence_notices, routes, spare, spare_checks, updating, waiting
 from crm.verbs.status.findings import Code
 from crm.verbs.status.given_reason import earlier_reasons, given_reason
 from crm.verbs.status.model import BETWEEN, MAKE_SURE, REJOINING, REPAIR_FENCING, WAITS, Effect, Level, Notice
@@ -69,6 +69,7 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     found.extend(fence_notices.due_ons(about))
     found.extend(Notice(Level.WARNING, text, code=Code.TICKET_RISK) for text in ticket_users.warnings(state).values())
     found.extend(copies.read(state, about))
+    found.extend(routes.read(state))
     found.extend(_slow_stops(state))
     found.extend(_held_up(state))
     found.extend(spare.read(state))

@@ -64,6 +64,7 @@ _REMEDIES: Final = {
     Code.NEXT_FAULT_RISK: _DOCTOR,
     Code.LINK_SILENT: _DOCTOR,
     Code.LAST_CHANGE: Remedy(),
+    Code.ROUTE_ANNOUNCED: Remedy(),
 }
 """Remedies for notices without a hint of their own."""
 

@@ -245,7 +245,9 @@ def test_every_wizard_is_offered_with_all_its_parameters() -> None:
         assert list(entered(f"wizard {name}", {}).shown) == [f"p.{each.name}" for each in recipe.parameters]
 
 
-@pytest.mark.parametrize("name", [name for name, each in recipes.every().items() if not each.is_database])
+@pytest.mark.parametrize(
+    "name", [name for name, each in recipes.every().items() if not (each.is_database or each.is_routed)]
+)
 def test_the_form_of_a_wizard_adds_what_the_shell_adds(name: str) -> None:
     recipe, own = recipes.named(name), {"id": "new", "node": "n1", "resource": "a"}
     values = {
@@ -254,6 +256,12 @@ def test_the_form_of_a_wizard_adds_what_the_shell_adds(name: str) -> None:
     entries = entered(f"wizard {name}", {f"p.{key}": value for key, value in values.items()})
     assert text(result(entries)) == text(cluster(START + recipe.fill(values)))
     assert set(examined(entries, START + recipe.fill(values)).problems) in ({"p.id"}, {"p.node"})
+
+
+def test_the_form_of_a_routed_address_keeps_the_password_out_of_the_configuration() -> None:
+    values = {"ip": "203.0.113.10", "routers": "192.0.2.1", "protocol": "ospf", "password": "hidden-word"}
+    made = result(entered("wizard routed-ip", {f"p.{key}": value for key, value in values.items()}))
+    assert made.xpath("//primitive[@type='Routing']//@value") == ["192.0.2.1", "ospf", "lrm://"]
 
 
 def test_a_search_for_database_finds_their_wizards() -> None:

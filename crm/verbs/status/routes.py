@@ -1,0 +1,92 @@
+"""Translates the node attributes of `ocf:vigil:Routing` and `ocf:vigil:RoutedAddress`.
+
+A started address is of no use without its route, so these notices say whether the routers have it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from agents.routing import model
+from crm.commands.values import SetValue
+from crm.policy.model import ClusterState, Node, Primitive
+from crm.policy.reasons.words import listed
+from crm.verbs.status.findings import Code
+from crm.verbs.status.model import Level, Notice
+from crm.verbs.status.remedy import Remedy, Step
+
+_REMEDIES: Final = {
+    model.NO_SESSION: Step("Repair the session. It needs a started clone of ocf:vigil:Routing."),
+    model.NOT_EXPORTED: Step(f"Let BIRD or FRR export the routes of the interface {model.ANNOUNCING}."),
+}
+_REPAIR: Final = Step("Repair that. The route then returns by itself.")
+
+
+def read(state: ClusterState) -> Iterator[Notice]:
+    for name, (_, nodes) in running(state, "Routing").items():
+        for node in nodes:
+            yield from _sessions(name, node)
+    for name, (rsc, nodes) in running(state, "RoutedAddress").items():
+        yield from _route(name, state.operations.parameters(rsc, None).get("ip", name), nodes)
+
+
+def running(state: ClusterState, agent: str) -> Mapping[str, tuple[Primitive, list[Node]]]:
+    """Return an instance and the online nodes of each resource of this agent that runs."""
+    found: dict[str, tuple[Primitive, list[Node]]] = {}
+    for rsc in state.all_resources:
+        if isinstance(rsc, Primitive) and (rsc.type, rsc.provider) == (agent, "vigil") and not rsc.start_pending:
+            for node in rsc.active_nodes:
+                if node.online and not node.unclean:
+                    found.setdefault(rsc.config_id, (rsc, []))[1].append(node)
+    return found
+
+
+def _sessions(name: str, node: Node) -> Iterator[Notice]:
+    def notice(text: str, remedy: str) -> Notice:
+        step = Step(remedy, f"crm configure show {name}")
+        return Notice(Level.WARNING, text, step, about=(node.name,), code=Code.ROUTER_SESSION_DOWN)
+
+    said = node.attributes.get(model.SESSIONS, "")
+    if not said:
+        yield notice(f"{node.name} has not reported its sessions with routers.", "If that lasts, check the resource")
+    elif not model.reported(said):
+        yield notice(f"None of the routers is in a network of {node.name}.", "Add its router to the parameter routers")
+    for router, state in model.reported(said).items():
+        if state == model.UP_WITHOUT_BFD:
+            text = f"The router {router} has a session with {node.name}, but BFD is down."
+            yield notice(text, "Enable BFD on the router and open UDP port 3784, or remove bfd=true")
+        elif state != model.UP:
+            text = f"The router {router} has no session with {node.name}: {state}."
+            yield notice(text, "Check the firewall, and compare the router's settings and password")
+
+
+def _route(name: str, ip: str, nodes: list[Node]) -> Iterator[Notice]:
+    by_outcome: dict[str, list[Node]] = {}
+    for node in sorted(nodes, key=lambda node: node.name):
+        by_outcome.setdefault(node.attributes.get(model.ROUTE.format(name), ""), []).append(node)
+    may_work = any(not each or each.startswith(model.ANNOUNCED) for each in by_outcome)
+    for outcome, some in by_outcome.items():
+        who, level, code = listed([node.name for node in some]), Level.WARNING, Code.ROUTE_UNCONFIRMED
+        remedy: Remedy
+        if outcome == model.ANNOUNCED:
+            level, code, remedy = Level.NOTICE, Code.ROUTE_ANNOUNCED, Remedy()
+            text = f"{ip} is announced by {who}, in sessions with {listed(_routers(ip, some))}."
+        elif not outcome:
+            text, remedy = f"The route to {ip} on {who} is not confirmed yet.", Step("Wait a few seconds.")
+        elif outcome.startswith(model.UNCONFIRMED):
+            router = outcome.removeprefix(model.UNCONFIRMED)
+            text = f"{ip} is announced by {who}, but a ping through {router} does not reach it."
+            remedy = Remedy(
+                Step("Let the router's import filter accept this host route."),
+                Step("", SetValue(name, "param", "verify", "false"), condition="If only pings are blocked"),
+            )
+        else:
+            level, code = Level.WARNING if may_work else Level.ERROR, Code.ROUTE_WITHDRAWN
+            text, remedy = f"{ip} is not announced by {who}: {outcome}.", _REMEDIES.get(outcome, _REPAIR)
+        yield Notice(level, text, remedy, about=(name,), code=code)
+
+
+def _routers(ip: str, nodes: list[Node]) -> list[str]:
+    sessions = (each for node in nodes for each in model.reported(node.attributes.get(model.SESSIONS, "")).items())
+    return sorted({router for router, state in sessions if model.is_up(state) and (":" in router) == (":" in ip)})
