@@ -237,7 +237,7 @@ CLUSTER_PROPERTIES: Final = _table(
         INTERVAL,
         "deadtime + 1s",
         "Without fencing: how long the recovery waits after the loss of a node, "
-        "so that the node can stop its resources.",
+        "so that the node can stop its resources. With no-quorum-policy=ignore, the default is 0.",
     ),
     Option(
         "fencing-budget",

@@ -76,9 +76,13 @@ def cut_off_grace_ms(document: etree._Element, deadtime_ms: int) -> int:
     In this time, a node that is only cut off stops its resources. Both sides of a split notice it after `deadtime`,
     with a difference of at most one keepalive. Within another `deadtime`, the other side has noticed the split, agreed
     on a view and decided to stop. The rest is for the stops themselves.
+
+    A side that ignores quorum stops nothing, whatever its resources require. Then only a configured time counts.
     """
     grace = setting(document, "cut-off-grace")
-    return grace.ms if grace.is_valid else deadtime_ms + STOP_ALLOWANCE_MS
+    if grace.is_valid:
+        return grace.ms
+    return 0 if ignores_quorum(document) else deadtime_ms + STOP_ALLOWANCE_MS
 
 
 def start_failure_is_fatal(document: etree._Element) -> bool:
