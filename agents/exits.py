@@ -7,6 +7,7 @@ one monitor, and missing news costs one interval.
   has failed. One inotify(7) descriptor watches all units (docs/internals/decisions/0021-exits-without-dbus.md).
 * Agents that use `agents.sdk.Daemon` have a pid file with a known name. A pidfd becomes readable when that process
   ends.
+* An ocf:vigil:Check with the parameter `link` gets the same news when that link is lost (`agents.links`).
 
 Other agents are not watched. Log rotation and packages restart their daemons, and nothing tells that from a crash.
 """
@@ -21,6 +22,7 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Final
 
+from agents.links import Links
 from agents.syscalls import by_library, pidfd_open
 from agents.systemd import unit_name
 from agents.types import AgentId, Standard
@@ -29,6 +31,7 @@ UNITS: Final = Path("/run/systemd/units")
 MAX_PROCESSES: Final = 400
 """Maximum number of watched processes. Each needs a descriptor, and the daemon may have only 1024."""
 _WEB_SERVER: Final = AgentId("ocf", "vigil", "WebServer")
+_CHECK: Final = AgentId("ocf", "vigil", "Check")
 _IN_DELETE: Final = 0x200
 _IN_NEW: Final = 0x100 | 0x80
 """IN_CREATE and IN_MOVED_TO."""
@@ -51,15 +54,18 @@ class Exits:
         self._inotify: int | None = None
         self._refused = False
         self._links: dict[str, str] = {}
+        self._interfaces = Links(ended)
         self._pids: dict[str, int] = {}
         self._pidfds: dict[str, int] = {}
 
-    def watch(self, resource: str, agent: AgentId) -> None:
+    def watch(self, resource: str, agent: AgentId, link: str = "") -> None:
         """Watch a resource. Call this before each monitor: an earlier end is found by that, and a later one is told."""
         try:
             if agent.standard == Standard.SYSTEMD:
                 self._links[resource] = f"invocation:{unit_name(agent.type)}"
                 self._watch_units()
+            elif agent == _CHECK and link:
+                self._interfaces.watch(resource, link)
             elif agent.standard == Standard.OCF:
                 self._watch_process(resource, agent)
         except (FileNotFoundError, ProcessLookupError):
@@ -71,12 +77,14 @@ class Exits:
 
     def forget(self, resource: str) -> None:
         self._links.pop(resource, None)
+        self._interfaces.forget(resource)
         self._pids.pop(resource, None)
         _close(self._pidfds.pop(resource, None))
 
     def close(self) -> None:
         for resource in list(self._pids):
             self.forget(resource)
+        self._interfaces.close()
         _close(self._inotify)
         self._inotify = None
 

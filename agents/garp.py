@@ -120,7 +120,12 @@ def is_here(nic: str, address: str) -> bool:
     allows every address, and a link-local one exists on each link.
     """
     family = socket.AF_INET6 if ":" in address else socket.AF_INET
-    wanted, index = socket.inet_pton(family, address), socket.if_nametoindex(nic)
+    return (socket.if_nametoindex(nic), socket.inet_pton(family, address)) in ready_addresses(family)
+
+
+def ready_addresses(family: int) -> list[tuple[int, bytes]]:
+    """Return the usable addresses of a family, each after the index of its interface."""
+    found: list[tuple[int, bytes]] = []
     with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
         kernel.send(struct.pack("=IHHIIBBBBI", 24, _GET_ADDRESSES, _REQUEST_DUMP, 1, 0, family, 0, 0, 0, 0))
         while True:
@@ -128,24 +133,23 @@ def is_here(nic: str, address: str) -> bool:
             while len(data) >= 16:
                 length, kind = struct.unpack_from("=IH", data)
                 if kind != _NEW_ADDRESS:
-                    return False  # This is the end of the list.
-                flags, found = struct.unpack_from("=BxI", data, 18)
-                if found == index and not flags & _NOT_YET and _own(data[24:length]) == wanted:
-                    return True
+                    return found  # This is the end of the list.
+                its_family, flags, index = struct.unpack_from("=BxBxI", data, 16)
+                if its_family == family and not flags & _NOT_YET:
+                    # On a point-to-point link, `_ADDRESS` is that of the peer, and `_LOCAL` is our own.
+                    values = netlink_attributes(data[24:length])
+                    found.append((index, values.get(_LOCAL, values.get(_ADDRESS, b""))))
                 data = data[(length + 3) & ~3 :]
 
 
-def _own(attributes: bytes) -> bytes:
-    """Return the local address from the attributes of a netlink message.
-
-    On a point-to-point link, `_ADDRESS` is that of the peer, and `_LOCAL` is our own.
-    """
+def netlink_attributes(attributes: bytes) -> dict[int, bytes]:
+    """Return the attributes of a netlink message by their type."""
     found = {}
     while len(attributes) >= 4:
         length, kind = struct.unpack_from("=HH", attributes)
         found[kind] = attributes[4:length]
         attributes = attributes[max(4, (length + 3) & ~3) :]
-    return found.get(_LOCAL, found.get(_ADDRESS, b""))
+    return found
 
 
 def owner_of(nic: str, address: str, patience_ms: int) -> str | None:
