@@ -1,0 +1,54 @@
+"""What the speaker and the commands of a change-over both read from this machine."""
+
+from __future__ import annotations
+
+import fcntl
+import socket
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager, suppress
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Final
+
+from agents import garp
+from agents.vrrp.settings import Address
+
+_LOOPBACK: Final = 1
+_LEAVING: Final = "vrrp-leaving"
+
+
+def addresses() -> list[tuple[int, Address]]:
+    """Return each address with the index of its interface. Those on lo belong to a real server, and are left out."""
+    found = (each for family in (socket.AF_INET, socket.AF_INET6) for each in garp.ready_addresses(family))
+    return [(index, ip_address(packed)) for index, packed in found if index != _LOOPBACK]
+
+
+def keepalived(among: Iterable[int] | None = None) -> list[int]:
+    """Return the processes of keepalived in this network namespace, however they were started."""
+    if among is None:
+        among = (int(each.name) for each in Path("/proc").iterdir() if each.name.isdecimal())
+    found, network = [], Path("/proc/self/ns/net").readlink()
+    for pid in among:
+        with suppress(OSError):  # It has ended, or is a thread of the kernel.
+            program = Path(f"/proc/{pid}/exe").readlink().name.removesuffix(" (deleted)")
+            if program == "keepalived" and Path(f"/proc/{pid}/ns/net").readlink() == network:
+                found.append(pid)
+    return found
+
+
+@contextmanager
+def leaving(run_dir: Path) -> Iterator[None]:
+    """Ask this node's speakers to hand the addresses over. The request is a lock, so it ends with its process."""
+    (run_dir / _LEAVING).touch(mode=0o600)
+    with (run_dir / _LEAVING).open() as file:
+        fcntl.flock(file, fcntl.LOCK_EX)
+        yield
+
+
+def is_leaving(run_dir: Path) -> bool:
+    try:
+        with (run_dir / _LEAVING).open() as file:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
+    return False
