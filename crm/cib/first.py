@@ -36,6 +36,11 @@ def save(store: CibStore, cluster: str) -> None:
     (properties,) = xml.ensure_section(document, "crm_config")  # the set with the cluster's name
     for name, value in PROPERTIES.items():
         etree.SubElement(properties, "nvpair", {"id": f"{FIRST_OPTIONS}-{name}", "name": name, "value": value})
+    save_document(store, document)
+
+
+def save_document(store: CibStore, document: etree._Element) -> None:
+    """Write a document into an empty store, as its first version."""
     xml.set_version(document, Version(0, 1, 0))
     data = durable_bytes(document)
     store.load()

@@ -189,6 +189,7 @@ ALLOWED: dict[str, set[str]] = {
         *("agents", "agents.application.facts", "agents.durations", "crm.api", "crm.cib", "crm.editing"),
         *("crm.editing.review", "crm.policy", "crm.rehearsal", "crm.verbs", "crm.wizards"),
     },
+    "crm.keepalived": {"agents", "agents.preparation", "agents.preparation.job", "crm.cib", "crm.editing"},
     "crm.wizards": {
         *("agents.replicated", "agents.replicated.record", "agents.preparation.job", "crm.editing.review"),
         *("agents", "agents.routing.model", "crm.commands", "crm.verbs.status"),
@@ -200,6 +201,7 @@ ALLOWED: dict[str, set[str]] = {
         *("agents", "agents.durations"),
     },
     "crm.shell": {
+        *("crm.keepalived", "agents.preparation.job"),
         "crm.manual",
         "crm.fence_setup",
         "crm.availability",

@@ -202,7 +202,9 @@ def _split_brain(cib: etree._Element) -> Iterator[Advice]:
         return
     agents = {(each.get("provider"), each.get("type")) for each in cib.iterfind("configuration/resources//primitive")}
     # An import of keepalived has only these, and VRRP has no quorum either. The warning comes with the first service.
-    without_data = {("vigil", name) for name in ("IPaddr", "Check", "Notify", "Director", "Routing", "RoutedAddress")}
+    without_data = {
+        ("vigil", name) for name in ("IPaddr", "Check", "Notify", "VRRP", "Director", "Routing", "RoutedAddress")
+    }
     if len(cib.findall("configuration/nodes/node")) > 1 and agents - without_data:
         yield Advice(
             "split-brain",

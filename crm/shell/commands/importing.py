@@ -11,6 +11,7 @@ from typing import Annotated
 import typer
 
 from crm import config as configuration
+from crm.keepalived.folder import CHANGE_OVER
 from crm.shell.commands.exporting import write as write_files
 from crm.shell.importing import detect, write
 from crm.shell.importing.found import NotUnderstoodError
@@ -43,18 +44,29 @@ def import_files(
     except NotUnderstoodError as error:
         first, *others = str(error).splitlines()
         raise ShellError(first, tuple(others)) from None
+    if (unread := [str(note) for note in found.notes if note.unread]) and not shell.force:
+        unread += [f"also: {note}" for note in found.notes if note.needed and note.place.line and not note.unread]
+        raise ShellError(
+            "a part of the input cannot be read; nothing was written (--force leaves it out)", tuple(unread)
+        )
     texts = {"vigil.toml": configuration.render(config), "site.crm": write.site_crm(found)}
     if to is None:
         for title, text in texts.items():
             shell.say(f"# --- {title} ---\n{text}")
     else:
-        write_files(to, texts, force=shell.force)
+        more = {CHANGE_OVER: found.change_over.text()} if found.change_over else {}
+        write_files(to, texts | more, force=shell.force)
         shell.say(f"wrote {' and '.join(str(to / title) for title in texts)}")
     if found.notes:
         shell.warn("To look at:")
         for note in found.notes:
             shell.warn(f"  {note}")
-    if to is not None:
+    if to is not None and found.change_over and not found.change_over.obstacles:
+        shell.say(f"next, once:  crm cluster keygen --key-file {to}/keys")
+        shell.say(f"then copy {to} to each node, and there, one after the other:  crm takeover keepalived {to}")
+    elif to is not None:
+        for obstacle in found.change_over.obstacles if found.change_over else ():
+            shell.say(f"keepalived has to stop on all nodes first, because {obstacle}")
         shell.say(
             f"next, on each node:  crm cluster join --config {to}/vigil.toml --key KEYS --node NAME     (KEYS: "
             f"crm cluster keygen --key-file KEYS)"

@@ -1,4 +1,4 @@
-"""Implement `crm takeover`: change a running Pacemaker cluster to Vigil, and back, while the services continue."""
+"""Implement `crm takeover`: change from Pacemaker or keepalived to Vigil, and back, while the services continue."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from crm.shell.commandline.level import make_level
 from crm.shell.session import ShellError
 from crm.shell.shell import shell_of
 
-app = make_level("takeover", "Take over a running Pacemaker cluster without stopping a service.")
+app = make_level("takeover", "Take over from Pacemaker or keepalived without stopping a service.")
 
 FOLDER: Final = Path("/root/vigil-takeover")
 
@@ -24,11 +24,14 @@ Addresses = Annotated[
 ]
 Folder = Annotated[Path, typer.Option("--folder", help="Folder for the files that the steps share.")]
 CONF: Final = Path("/etc/corosync/corosync.conf")
+KEEPALIVED_CONF: Final = Path("/etc/keepalived/keepalived.conf")
 
 
 @contextmanager
 def _repeatable(step: str, *options: str | Path) -> Iterator[None]:
     """Add the command that continues a step to its error message, if it fails or is interrupted."""
+    from agents.preparation.job import Obstacle
+
     command = shlex.join(["crm", "takeover", step, *map(str, options)])
     try:
         yield
@@ -36,6 +39,8 @@ def _repeatable(step: str, *options: str | Path) -> Iterator[None]:
         raise ShellError(
             "interrupted; the services run on", (f"to go on:  {command}", "to go back:  crm takeover back")
         ) from None
+    except Obstacle as error:
+        raise ShellError(str(error), (f"to go on when this is fixed:  {command}",)) from None
     except ShellError as error:
         raise ShellError(error.message, (*error.items, f"to go on when this is fixed:  {command}")) from None
 
@@ -170,13 +175,34 @@ def commands(
         shell.say("/usr/sbin has Vigil's commands")
 
 
+@app.command("keepalived")
+def from_keepalived(
+    context: typer.Context,
+    folder: Annotated[Path, typer.Argument(help="What  crm import --to  has written, with the cluster's keys.")],
+    name: Annotated[str, typer.Option("--as", help="The name of this node. Default: found by its address.")] = "",
+    conf: Annotated[Path, typer.Option("--keepalived-conf", help="The file that runs here.")] = KEEPALIVED_CONF,
+) -> None:
+    """On each node in turn: replace keepalived by Vigil. The addresses stay where they are."""
+    from crm.shell.takeover import keepalived
+
+    options = (["--as", name] if name else []) + ([] if conf == KEEPALIVED_CONF else ["--keepalived-conf", str(conf)])
+    with _repeatable("keepalived", folder, *options):
+        keepalived.switch(shell_of(context), folder, name, conf)
+
+
 @app.command()
 def back(context: typer.Context, folder: Folder = FOLDER) -> None:
-    """On every node: stop Vigil, and start corosync and Pacemaker again. The services continue."""
-    from crm.shell.takeover import remotes, steps
+    """On every node: stop Vigil, and start Pacemaker or keepalived again. The services continue."""
+    from crm.shell.takeover import keepalived, remotes, steps
 
     shell = shell_of(context)
     with _repeatable("back", *_given(CONF, None, folder)):
+        if keepalived.KEPT.is_dir():
+            keepalived.back(shell)
+            return
+        if not folder.exists() and keepalived.runs_alone(shell):
+            shell.say("this node runs keepalived already")
+            return
         left = steps.back(shell, folder)
     for remote in remotes.with_certificate(folder):
         shell.say(

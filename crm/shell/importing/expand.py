@@ -77,6 +77,7 @@ class Expansion:
                         Note(
                             place,
                             f"{text}: there is no such file here, so its settings are missing; put it beside this one",
+                            unread=re.search(r"[*?[{]", pattern) is None,  # A pattern may stand for an empty folder.
                         )
                     )
                 for file in files:

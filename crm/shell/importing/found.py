@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from crm.editing.grammar.words import attribute, is_id
+from crm.keepalived.folder import ChangeOver
 
 MAX_ID: Final = 60
 
@@ -65,12 +66,13 @@ class Place:
 class Note:
     """A message about a setting without a counterpart, or one to check.
 
-    `needed` is False if the user has nothing to do.
+    `needed` is False if the user has nothing to do. `unread`: a part of the input is missing in the result.
     """
 
     place: Place
     text: str
     needed: bool = True
+    unread: bool = False
 
     def __str__(self) -> str:
         return f"{self.place}: {self.text}"
@@ -107,6 +109,7 @@ class Found:
     statements: tuple[str, ...] = ()
     notes: tuple[Note, ...] = ()
     places: Mapping[str, Place] = field(default_factory=dict)
+    change_over: ChangeOver | None = None
 
 
 class Names:

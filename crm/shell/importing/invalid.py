@@ -76,9 +76,10 @@ WEIGHT: Final = Number(-253, 253)
 SCHEDULER: Final = Word(("rr", "wrr", "lc", "wlc", "lblc", "lblcr", "dh", "sh", "sed", "nq", "mh", "fo", "ovf", "twos"))
 METHOD: Final = Word(("NAT", "DR", "TUN"))
 EXPECTED: Final[dict[str, dict[str, Number | Word | Codes]]] = {
-    "global_defs": {"vrrp_down_timer_adverts": Number(1, 100)},
+    "global_defs": {"vrrp_down_timer_adverts": Number(1, 100), "vrrp_startup_delay": Number(0, 3000, digits=True)},
     "vrrp_instance": {
         "state": Word(("MASTER", "BACKUP")),
+        "virtual_router_id": Number(1, 255),
         "priority": Number(1, 255),
         "advert_int": Number(0.01, 255, digits=True),
         "down_timer_adverts": Number(1, 100),
@@ -116,13 +117,18 @@ OF_SERVERS: Final[dict[str, Number | Word | Codes]] = {
 TRACKS: Final = frozenset(("track_script", "track_interface", "track_process"))
 
 
+def _is_valid(line: Block, wanted: Number | Word | Codes, block: Block) -> bool:
+    """Return whether a line has the expected value. Some keywords of servers may stand alone."""
+    return wanted.has(line.words[0]) if line.words else block.name not in ("global_defs", "vrrp_instance")
+
+
 def without_invalid(block: Block) -> Iterator[Note]:
     """Remove the invalid lines from a block and all blocks inside. Yield a note for each."""
     kept = []
     expected = EXPECTED.get(block.name, {}) | (OF_SERVERS if block.name in SERVERS else {})
     for line in block.inside:
         wanted = expected.get(line.name)
-        if wanted is not None and line.words and not wanted.has(line.words[0]):
+        if wanted is not None and not _is_valid(line, wanted, block):
             where = f"{block.whole}, line {line.place.line}: {line.whole}"
             yield Note(block.place, f"{where}: expected {wanted}; ignored, as by keepalived")
             continue

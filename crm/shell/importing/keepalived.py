@@ -2,15 +2,14 @@
 
 Each VRRP instance is a set of addresses that one node has. Its addresses become resources.
 
-`keepalived_conf` reads the files. `keepalived_election`, `keepalived_tracking`, `keepalived_alerts` and
-`virtual_servers` translate the other parts. `keepalived_scripts` and `keepalived_unread` report what is left.
+`keepalived_conf` reads the files. `keepalived_election`, `keepalived_tracking`, `keepalived_alerts`, `keepalived_vrrp`
+and `virtual_servers` translate the other parts. `keepalived_scripts` and `keepalived_unread` report what is left.
 tests/integration/beside_keepalived compares the result with the real keepalived.
 """
 
 from __future__ import annotations
 
 import ipaddress
-import math
 from collections.abc import Iterator, Sequence
 from typing import Final
 
@@ -35,11 +34,17 @@ from crm.shell.importing.keepalived_election import STAYS, Election
 from crm.shell.importing.keepalived_scripts import report_dependent_scripts
 from crm.shell.importing.keepalived_tracking import Tracking
 from crm.shell.importing.keepalived_unread import report_unread
+from crm.shell.importing.keepalived_vrrp import Speakers, virtual_mac
 from crm.shell.importing.virtual_servers import Owner, VirtualServers
 
 RECOVERY: Final = {"migration-threshold": "1", "failure-timeout": "5s"}
 """A node that loses an address gives it up, and takes part again soon, as in keepalived. Nobody has to clean up."""
 MIN_DEADTIME_MS: Final = 250
+DEADTIME_SHARE: Final = 0.5
+"""`deadtime` as a part of the time for VRRP's missed advertisements. Five heartbeats fit into it, where VRRP has three.
+
+The rest is for the decision and the start of the addresses, and after a boot for the start of the daemons.
+"""
 ADDRESS_OPTIONS: Final = ("dev", "label", "brd", "scope", "peer", "preferred_lft", "track_group")
 """Words after an address that are followed by a value."""
 
@@ -59,6 +64,7 @@ class _Translator:
         self.deadtime_ms = self._deadtime()
         self.units = self._units()
         self.tracking = Tracking(conf, self.units, self.deadtime_ms)
+        self.speakers = Speakers(conf)
         self.owners: list[Owner] = []
         self.nics: dict[str, str] = {}  # by address
 
@@ -93,9 +99,11 @@ class _Translator:
         self.conf.statements += balanced.statements
         self.conf.places |= balanced.places
         add_mail(self.conf)
-        settings = {"timers": {"deadtime_ms": self.deadtime_ms}}
+        settings = {
+            "timers": {"deadtime_ms": self.deadtime_ms, "initdead_ms": self.deadtime_ms + self._startup_delay()}
+        }
         # A node that boots alone has waited for `initdead_ms` already, and would wait for 20 s more.
-        options = f"fencing-enabled=false no-quorum-policy=ignore dc-deadtime={math.ceil(self.deadtime_ms / 1000)}s"
+        options = "fencing-enabled=false no-quorum-policy=ignore dc-deadtime=0s"
         report_unread(self.conf)
         return Found(
             name="",
@@ -106,6 +114,7 @@ class _Translator:
             statements=(f"property {options}", *self.conf.statements),
             notes=(*self.conf.notes, *self.conf.remainder.notes()),
             places=self.conf.places,
+            change_over=self.speakers.result(),
         )
 
     # --- nodes --------------------------------------------------------------------------------------------------------
@@ -159,10 +168,13 @@ class _Translator:
             return ""
         return own if is_address(own) else ""
 
+    def _startup_delay(self) -> int:
+        """Return the longest `vrrp_startup_delay` in milliseconds."""
+        blocks = [each for file in self.conf.files for each in file.root.all("global_defs")]
+        return round(1000 * max((float(each.first("vrrp_startup_delay") or 0) for each in blocks), default=0))
+
     def _deadtime(self) -> int:
-        """Return the time after which VRRP treats a node as lost: three advertisements, unless the file has another
-        number.
-        """
+        """Return `deadtime_ms`. VRRP waits for three advertisements, unless the file has another number."""
         usual = next(
             (
                 general.first("vrrp_down_timer_adverts")
@@ -178,14 +190,15 @@ class _Translator:
                 interval, count = block.first("advert_int") or "1", block.first("down_timer_adverts") or usual
                 times.setdefault(float(interval) * float(count), block)
         shortest = min(times, default=3.0)
+        deadtime_ms = max(MIN_DEADTIME_MS, round(shortest * 1000 * DEADTIME_SHARE))
         for time, block in times.items():
             if time != shortest:
                 self.conf.note(
                     block.place_of("advert_int", "down_timer_adverts"),
                     f"advert_int or down_timer_adverts of {block.text}: "
-                    f"a lost node is noticed after {time:g} s there; here after {shortest:g} s for all",
+                    f"a lost node is noticed after {time:g} s there; here after {deadtime_ms / 1000:g} s for all",
                 )
-        return max(MIN_DEADTIME_MS, round(shortest * 1000))
+        return deadtime_ms
 
     # --- addresses ----------------------------------------------------------------------------------------------------
 
@@ -239,6 +252,7 @@ class _Translator:
             sign, is_master = {"file": _state_file(whole)}, f"test -e {_state_file(whole)}"
         election.add(whole, self.tracking, is_master)
         add_notices(self.conf, unit, tracks, whole, sign)
+        self.speakers.add(unit, tracks, whole, sign.get("file", ""))
         for instance in unit.instances:
             self._preemption(instance)
             self._recovery(instance, unit.title, whole)
@@ -304,7 +318,9 @@ class _Translator:
                 network = ipaddress.ip_interface(line.name).network
             except ValueError:
                 self.conf.note(
-                    line.place, f"{line.whole} of vrrp_instance {instance.name}: {line.name!r} is no address, left out"
+                    line.place,
+                    f"{line.whole} of vrrp_instance {instance.name}: {line.name!r} is no address, left out",
+                    unread=True,
                 )
                 continue
             if prefix:
@@ -331,6 +347,8 @@ class _Translator:
                 "broadcast": options.get("brd", "").strip("+-"),
                 "iflabel": label.partition(":")[2] or alias,
             }
+            macs = [virtual_mac(self.conf, node, instance.blocks[node], each) for node, each in by_node.items()]
+            values |= next(filter(None, macs), {})
             name = self.conf.names.new(f"ip-{address}")
             self.nics[address] = values["nic"]
             statement = primitive(name, "ocf:vigil:IPaddr", values, operations=("monitor interval=5s timeout=20s",))
@@ -348,7 +366,7 @@ class _Translator:
                 self.conf.note(address.place, f"{address.whole}: {word} has no value, left out")
                 continue
             found[word] = words.pop(0) if word in ADDRESS_OPTIONS else "yes"
-            if word not in ("dev", "label", "brd", "no_track"):
+            if word not in ("dev", "label", "brd", "no_track", "use_vmac"):
                 self.conf.remainder.add(address.place, "address", word, of=address.name)
         return found
 

@@ -6,9 +6,10 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Final
 
+from agents.vrrp.settings import OWNER
 from crm.shell.importing.blocks import Block
 from crm.shell.importing.found import pairs, primitive
-from crm.shell.importing.keepalived_conf import DEFAULT_PRIORITY, OWNER, Conf, Unit, split_parameters
+from crm.shell.importing.keepalived_conf import DEFAULT_PRIORITY, Conf, Unit, split_parameters
 from crm.shell.importing.keepalived_scripts import user_of
 from crm.shell.importing.keepalived_tracking import Track, Tracks
 

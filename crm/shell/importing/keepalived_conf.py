@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import PurePath
 from typing import Final
 
+from agents.vrrp.settings import OWNER
 from crm.shell.importing.blocks import Block, parse
 from crm.shell.importing.expand import Expansion, Includes, nodes_of
 from crm.shell.importing.found import (
@@ -26,8 +27,6 @@ from crm.shell.importing.keywords import Remainder
 from crm.shell.importing.tables.keepalived import KEEPALIVED
 
 DEFAULT_PRIORITY: Final = 100
-OWNER: Final = 255
-"""Priority of a node that owns the address (RFC 9568). Weights and `nopreempt` have no effect on it."""
 ADDRESS_LISTS: Final = ("virtual_ipaddress", "virtual_ipaddress_excluded")
 INTERFACE: Final = re.compile(r"[\w.@:-]+")
 
@@ -120,9 +119,9 @@ class Conf:
         """Return the node's whole configuration."""
         return next(file.root for file in self.files if file.node == node)
 
-    def note(self, place: Place, text: str) -> None:
+    def note(self, place: Place, text: str, *, unread: bool = False) -> None:
         if all(note.text != text for note in self.notes):
-            self.notes.append(Note(place, text))
+            self.notes.append(Note(place, text, unread=unread))
 
     def say(self, name: str, place: Place, statement: str) -> None:
         """Add a statement, and store the line of the user's file that it comes from."""
@@ -165,7 +164,7 @@ def files_of(sources: Sequence[Source], includes: Includes, notes: list[Note]) -
             raise NotUnderstoodError(f"{source.name}: this file is given twice; expected one file for each node")
     if len({source.text for source in sources}) == 1 and (named := nodes_of(sources[0])):
         for node in named:
-            yield File(node, sources[0], _parsed(sources[0], includes, node, notes))
+            yield File(node, sources[0], parsed(sources[0], includes, node, notes))
         return
     roots = []
     for source in sources:
@@ -176,12 +175,13 @@ def files_of(sources: Sequence[Source], includes: Includes, notes: list[Note]) -
                 f"{source.name}: has settings for @{', @'.join(named)}, but not which of them it is; "
                 f"expected its name as that of its folder"
             )
-        roots.append(_parsed(source, includes, node, notes))
+        roots.append(parsed(source, includes, node, notes))
     for node, source, root in zip(_node_names(sources, roots, notes), sources, roots, strict=True):
         yield File(node, source, root)
 
 
-def _parsed(source: Source, includes: Includes, node: str, notes: list[Note]) -> Block:
+def parsed(source: Source, includes: Includes, node: str, notes: list[Note]) -> Block:
+    """Return a file as this node reads it, and add to `notes`."""
     expansion = Expansion(includes, node)
     root = parse(source, expansion)
     notes += [note for note in (*expansion.notes, *without_invalid(root)) if note not in notes]

@@ -14,7 +14,8 @@ from collections.abc import Iterator, Sequence
 from itertools import permutations, product
 from typing import Final
 
-from crm.shell.importing.keepalived_conf import OWNER, Conf, Unit
+from agents.vrrp.settings import OWNER
+from crm.shell.importing.keepalived_conf import Conf, Unit
 from crm.shell.importing.keepalived_tracking import Track, Tracking, Tracks
 
 CHECKED: Final = 600

@@ -13,11 +13,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from agents.vrrp.settings import OWNER
 from crm.shell.importing.blocks import Block
 from crm.shell.importing.found import Place, primitive
 from crm.shell.importing.keepalived_conf import (
     INTERFACE,
-    OWNER,
     Conf,
     Unit,
     address_lines,
@@ -179,7 +179,7 @@ class Tracking:
         # while it is still alone.
         has_vrrp = any(_own_interface(block) == nic for each in self.conf.instances for block in each.blocks.values())
         rise = {"rise": str(1 + math.ceil(self.deadtime_ms / 1000 / LINK_INTERVAL_S))} if has_vrrp else {}
-        more = {file.node: rise for file in self.conf.files}
+        more = {file.node: {"link": nic, **rise} for file in self.conf.files}
         return self.check(("track_interface", f"link-{nic}"), command, str(LINK_INTERVAL_S), place, more)
 
     def check(

@@ -9,7 +9,7 @@ from typing import Final
 from crm.shell.importing.keywords import Fate, Keyword, Table
 
 MEANING: Final = {Fate.TRANSLATED: "becomes", Fate.BY_HAND: "by hand", Fate.UNNEEDED: "not needed"}
-MANY_SECTIONS: Final = 10
+MANY_SECTIONS: Final = 5
 """A row that so many sections have is written once, in a section for all of them."""
 
 

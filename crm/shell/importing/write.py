@@ -44,6 +44,7 @@ def joined(parts: Sequence[Found]) -> Found:
         statements=tuple(dict.fromkeys(statement for part in parts for statement in part.statements)),
         notes=tuple(dict.fromkeys((*changed, *notes))),
         places=places,
+        change_over=next((part.change_over for part in parts if part.change_over), None),
     )
 
 

@@ -9,6 +9,7 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from beside_keepalived import gaps
 from beside_keepalived.comparison import Result, compare
 from beside_keepalived.scenarios import generate
 
@@ -35,7 +36,10 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("seeds", nargs="*", type=int, default=range(1, 51), help="default: 1 to 50")
     parser.add_argument("--jobs", type=int, default=3, help="configurations at a time")
+    parser.add_argument("--gaps", type=int, metavar="ROUNDS", help="measure how long each fault silences an address")
     options = parser.parse_args()
+    if options.gaps:
+        return gaps.report(options.gaps)
     with ThreadPoolExecutor(options.jobs) as pool:
         results = list(pool.map(play, options.seeds))
     failed = sum(bool(each.unannounced) for each in results)

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 import statistics
+import subprocess
 import sys
 import threading
 import time
@@ -19,11 +20,9 @@ from itertools import pairwise
 from pathlib import Path
 
 from beside_keepalived.room import SITE, Room, address
-from beside_keepalived.scenarios import Scenario, Step
+from beside_keepalived.scenarios import REAL_PORT, Scenario, Step
 from crm import config
-from crm.cib import xml
-from crm.cib.lineage import Lineage
-from crm.cib.replica import durable_bytes
+from crm.cib import first, xml
 from crm.cib.store import CibStore
 from crm.editing.configuration import Configuration, Mode
 from crm.editing.grammar.statements import parse
@@ -43,6 +42,15 @@ AGREED_S = 1.5
 """Time for which Vigil must show the same."""
 MAX_PACE = 1.5
 """Largest ratio between the intervals at which the two systems run a check."""
+THROUGH = """\
+import socket, sys
+real = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
+real.bind(("::", int(sys.argv[2])))
+real.settimeout(20)
+socket.socket(socket.AF_INET6 if ":" in sys.argv[1] else socket.AF_INET, socket.SOCK_DGRAM).sendto(b"?", (sys.argv[1], 53))
+real.recv(1)
+"""
+"""A client and a real server in one. Both are on the same machine, so it has to accept its own source address."""
 _IMPORTING = threading.Lock()
 
 Seen = dict[tuple[str, ...], list[str]]
@@ -66,11 +74,11 @@ def compare(scenario: Scenario, folder: Path, limit_s: float) -> Result:
         closing(Room(folder / "vigil", nodes, VIGIL)) as new,
     ):
         with _IMPORTING:
-            notes = _install(scenario, old, new)
+            notes = install(scenario, old, new)
         return _Play(scenario, old, new, notes, limit_s).result()
 
 
-def _install(scenario: Scenario, old: Room, new: Room) -> str:
+def install(scenario: Scenario, old: Room, new: Room) -> str:
     """Give each machine its files. Return the notes of the import."""
     paths = [old.folder / node / "keepalived.conf" for node in scenario.files]
     for path, text in zip(paths, scenario.files.values(), strict=True):
@@ -86,8 +94,7 @@ def _install(scenario: Scenario, old: Room, new: Room) -> str:
     (new.folder / "site.crm").write_text(write.site_crm(found))
     site = Configuration(xml.empty("vigil"))
     site.apply(parse(write.site_crm(found)), Mode.UPDATE)
-    xml.set_version(site.root, xml.Version(0, 1, 0))
-    data, keys = durable_bytes(site.root), keyring.generate()
+    keys = keyring.generate()
     for node in scenario.files:
         text = config.render(write.vigil_toml(found, "vigil", node))
         own = new.folder / node
@@ -96,9 +103,7 @@ def _install(scenario: Scenario, old: Room, new: Room) -> str:
         (own / "keys").touch(mode=0o600)
         (own / "keys").write_text(keys)
         (own / "state").mkdir()
-        store = CibStore(own / "state" / "cib")
-        store.load()
-        store.save(data, xml.version(site.root), xml.digest(data), str(Lineage().recorded((0, 0), False)))
+        first.save_document(CibStore(own / "state" / "cib"), site.root)
     return notes
 
 
@@ -125,7 +130,7 @@ class _Play:
             self.found.steps = number
             if self.found.unannounced:
                 return self.found
-        self.found.unannounced = list(self._differences_of_checks())
+        self.found.unannounced = [*self._differences_of_checks(), *self._unbalanced()]
         return self.found
 
     def _look(self, room: Room) -> Seen:
@@ -195,6 +200,15 @@ class _Play:
         else:
             self.excused.append((key, len(theirs)))
         return True
+
+    def _unbalanced(self) -> Iterator[str]:
+        """Try each virtual server of Vigil. Those of keepalived need IPVS, so only its addresses are compared."""
+        held = {each for node in self.scenario.files for each in self.new.addresses(node)}
+        subprocess.run(self.new.outside("sysctl", "-q", "net.ipv4.conf.all.accept_local=1"), check=True)
+        for each in held.intersection(self.scenario.balanced):
+            command = self.new.outside(sys.executable, "-I", "-c", THROUGH, each, str(REAL_PORT))
+            if subprocess.run(command, capture_output=True, check=False).returncode:
+                yield f"the virtual_server {each} does not lead to its real server"
 
     def _differences_of_checks(self) -> Iterator[str]:
         """Compare which checks ran on each node, as which user, and how often."""

@@ -15,6 +15,8 @@ from pathlib import Path
 
 SITE = "/run/site"
 NETWORKS = {"eth0": "10.81.0", "eth1": "10.81.1", "eth2": "10.81.2"}
+OUTSIDE = 254
+"""Host number of the clients and the real server."""
 SCRIPTS = {
     "note": f'echo "$* as $(id -un):$(id -gn)" >> {SITE}/notices\n',
     "check": f"""read -r now _ < /proc/uptime
@@ -29,13 +31,18 @@ echo "$1 $user:$id $now" >> {SITE}/checks
 BOOT = f"""mount -t tmpfs -o mode=755 tmpfs /run; mkdir {SITE}; mount --bind "$1" {SITE}; hostname "${{1##*/}}"; shift
 echo; read -r _
 "$@" >> {SITE}/log 2>&1 &
-read -r _
+while read -r _; do kill $!; done
 """
 
 
-def address(node: str, interface: str) -> str:
+def address(node: str, interface: str, ipv6: bool = False) -> str:
     """Return a machine's own address."""
-    return f"{NETWORKS[interface]}.{node[1:]}"
+    return host(int(node[1:]), interface, ipv6)
+
+
+def host(number: int, interface: str, ipv6: bool = False) -> str:
+    """Return an address in the network of an interface."""
+    return f"fd81:{int(interface[-1]) + 1}::{number}" if ipv6 else f"{NETWORKS[interface]}.{number}"
 
 
 class Room:
@@ -56,7 +63,16 @@ class Room:
                 (folder / node / name).touch()
                 (folder / node / name).chmod(0o666)
         self._switches = _started("unshare", "--net", "sh", "-c", "echo; read -r _")
-        _ip(self._switches, *(f"link add {name} up type bridge mcast_snooping 0" for name in NETWORKS))
+        for name in NETWORKS:
+            _ip(
+                self._switches,
+                f"link add {name} address 02:81:00:00:0{name[-1]}:fe up type bridge mcast_snooping 0",
+                *_addressed(OUTSIDE, name),
+            )
+
+    def outside(self, *words: str) -> list[str]:
+        """Return a command that runs beside the switches, where the clients and the real server are."""
+        return ["nsenter", "--target", str(self._switches.pid), "--net", *words]
 
     def close(self) -> None:
         for process in (*self._machines.values(), self._switches):
@@ -81,6 +97,12 @@ class Room:
             machine.communicate()
             _ip(self._switches, f"link delete group {node[1:]}")
 
+    def stop(self, node: str) -> None:
+        """Send SIGTERM to the program."""
+        machine = self._machines[node]
+        assert machine.stdin is not None
+        machine.stdin.write(b"\n")
+
     def pull(self, node: str, interface: str) -> None:
         self._pulled.add((node, interface))
         _ip(self._switches, f"link set {node}-{interface} down")
@@ -101,7 +123,7 @@ class Room:
             f"link add {port} group {node[1:]} type veth peer {inside}",
             f"link set {port} master {interface} {state}",
         )
-        _ip(machine, f"address add {address(node, interface)}/24 dev {interface}", f"link set {interface} up")
+        _ip(machine, *_addressed(int(node[1:]), interface), f"link set {interface} up")
 
     def fail(self, node: str, check: str) -> None:
         (self.folder / node / f"fail-{check}").touch()
@@ -117,16 +139,26 @@ class Room:
 
     def addresses(self, node: str) -> set[str]:
         """Return the addresses that the machine's kernel has."""
-        if node not in self._machines:
-            return set()
-        net = Path(f"/proc/{self._machines[node].pid}/net")
-        found = set(re.findall(r"([\d.]+)\n\s+/32 host LOCAL", (net / "fib_trie").read_text()))
-        lines = (net / "if_inet6").read_text().splitlines()
-        return found | {str(ipaddress.IPv6Address(int(line[:32], 16))) for line in lines}
+        return addresses_of(self._machines[node].pid) if node in self._machines else set()
 
     def lines(self, node: str, record: str) -> list[str]:
         """Return what the scripts of a machine have recorded: its `notices` or `checks`."""
         return (self.folder / node / record).read_text().splitlines()
+
+
+def addresses_of(pid: int) -> set[str]:
+    """Return the addresses in the network namespace of a process."""
+    net = Path(f"/proc/{pid}/net")
+    found = set(re.findall(r"([\d.]+)\n\s+/32 host LOCAL", (net / "fib_trie").read_text()))
+    lines = (net / "if_inet6").read_text().splitlines()
+    return found | {str(ipaddress.IPv6Address(int(line[:32], 16))) for line in lines}
+
+
+def _addressed(number: int, interface: str) -> tuple[str, str]:
+    return (
+        f"address add {host(number, interface)}/24 dev {interface}",
+        f"address add {host(number, interface, ipv6=True)}/64 dev {interface} nodad",
+    )
 
 
 def _started(*command: str) -> subprocess.Popen[bytes]:

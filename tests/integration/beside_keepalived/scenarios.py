@@ -10,8 +10,9 @@ import random
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from beside_keepalived.room import NETWORKS, SITE, address
+from beside_keepalived.room import NETWORKS, OUTSIDE, SITE, address, host
 
+REAL_PORT = 5300
 REPAIRS = {"cut": "boot", "pull": "plug", "remove": "create", "fail": "heal", "hang": "heal"}
 
 
@@ -27,13 +28,14 @@ class Step:
 class Scenario:
     """`routers`: the addresses of each instance or sync group. The first argument of its notify scripts is its name.
 
-    `interfaces`: those on which VRRP runs.
+    `interfaces`: those on which VRRP runs. `balanced`: the addresses with a `virtual_server`.
     """
 
     files: Mapping[str, str]
     routers: Mapping[str, list[str]]
     interfaces: list[str]
     steps: list[Step]
+    balanced: tuple[str, ...] = ()
 
 
 def block(head: str, *lines: str) -> str:
@@ -58,6 +60,8 @@ class _Generator:
         self.favourites: list[str] = []
         self.unicast = self.chance(0.4)
         self.count = 0
+        self.kinds = random.Random(f"kinds of addresses {seed}")
+        self.balanced: list[str] = []
 
     def chance(self, probability: float) -> bool:
         return self.random.random() < probability
@@ -72,7 +76,8 @@ class _Generator:
             self.files[node] = block("global_defs", f"router_id {node}", *general) + scripts
         for name in "AB"[: self.random.choice((1, 1, 1, 2))]:
             self.router(name)
-        return Scenario(self.files, self.routers, sorted(self.interfaces), [Step(text) for text in self.steps()])
+        steps = [Step(text) for text in self.steps()]
+        return Scenario(self.files, self.routers, sorted(self.interfaces), steps, tuple(self.balanced))
 
     def weight(self) -> str:
         weights = (-200, -20, -10, -2, 1, 2, 20, 200) if self.is_pair else (-30, -30, 30)
@@ -139,23 +144,33 @@ class _Generator:
     ) -> None:
         interface = self.random.choice(("eth0", "eth0", "eth1"))
         self.interfaces.add(interface)
-        lines = []
+        lines, ipv6 = [], self.kinds.random() < 0.3
         for _ in range(self.random.choice((1, 1, 2, 3))):
             self.count += 1
             device = self.maybe(0.15, "eth1")
-            self.routers[router].append(f"{NETWORKS[device or interface]}.{100 + self.count}")
-            lines.append(self.routers[router][-1] + self.maybe(0.7, "/24") + (device and f" dev {device}"))
+            self.routers[router].append(host(100 + self.count, device or interface, ipv6))
+            lines.append(
+                self.routers[router][-1] + self.maybe(0.7, "/64" if ipv6 else "/24") + (device and f" dev {device}")
+            )
+        if self.kinds.random() < 0.3:
+            self.virtual_server(self.routers[router][-1], host(OUTSIDE, "eth2", ipv6))
         for node in self.nodes:
-            peers = block("unicast_peer", *(address(other, interface) for other in self.nodes if other != node))
+            peers = block("unicast_peer", *(address(other, interface, ipv6) for other in self.nodes if other != node))
             self.files[node] += block(
                 f"vrrp_instance {name}{suffixes[node]}",
                 f"interface {interface}\nvirtual_router_id {self.count}",
                 election[node],
-                f"unicast_src_ip {address(node, interface)}\n{peers}" * self.unicast,
+                f"unicast_src_ip {address(node, interface, ipv6)}\n{peers}" * self.unicast,
                 block("virtual_ipaddress", *lines),
                 tracked.get(node, ""),
                 notices,
             )
+
+    def virtual_server(self, virtual: str, real: str) -> None:
+        self.balanced.append(virtual)
+        server = block(f"real_server {real} {REAL_PORT}", "weight 1")
+        for node in self.nodes:
+            self.files[node] += block(f"virtual_server {virtual} 53", "lb_algo rr\nlb_kind NAT\nprotocol UDP", server)
 
     def steps(self) -> Iterator[str]:
         """Yield the boots, and each kind of fault with its repair. Up to two faults last at the same time."""

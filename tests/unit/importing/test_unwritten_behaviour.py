@@ -58,10 +58,10 @@ def test_a_weight_in_a_sync_group_counts_only_on_demand(tmp_path: Path, switch: 
     assert ("because the instance is in a sync group" in said) is not bool(switch)
 
 
-@pytest.mark.parametrize(("advert_s", "rise"), [(1, 3), (4, 7)])
+@pytest.mark.parametrize(("advert_s", "rise"), [(1, 2), (4, 4)])
 def test_a_node_whose_cable_is_back_listens_before_it_takes_part(tmp_path: Path, advert_s: int, rise: int) -> None:
     site, _ = of(tmp_path, instance("A", 1, "192.0.2.1 dev eth3", f"advert_int {advert_s}"))
-    assert f"attribute=link-eth0 rise={rise} " in site and site.count("rise=") == 1
+    assert f"attribute=link-eth0 link=eth0 rise={rise} " in site and site.count("rise=") == 1
 
 
 def test_a_check_does_not_run_where_keepalived_ignores_it(tmp_path: Path) -> None:

@@ -16,7 +16,7 @@ KEEPALIVED: Final[Table] = table(
 ! bfd_instance: let a clone of ocf:heartbeat:ping or ocf:vigil:Check watch the neighbour, and use its node attribute in a location rule
 ! SSL: certificates of a check are not verified; for a check with a client's certificate use check=script with curl
 ! net_namespace net_namespace_ipvs: Vigil works in the namespace of the node
-! interface_up_down_delays: set fall and rise of the link's check: it runs every 2 seconds
+! interface_up_down_delays: set fall and rise of the link's check: it runs every 2 seconds, and when the link is lost
 . garp_group: IPaddr announces an address by itself (announce_count, announce_interval_ms)
 . namespace_with_ipsets instance use_pid_dir linkbeat_use_polling linkbeat_interfaces child_wait_time: it is about keepalived's own processes
 
@@ -33,14 +33,16 @@ KEEPALIVED: Final[Table] = table(
 . default_interface: it is for static addresses, which stay in the network of each node
 = script_user: the user of vrrp_script and of the notify scripts of instances and sync groups
 ! nftables_ipvs nftables_ipvs_priority nftables_ipvs_start_fwmark: list the addresses in `virtual` of ocf:vigil:Director
-! vrrp_startup_delay: timers.initdead_ms of vigil.toml is how long a node waits for the others when it starts
+= vrrp_startup_delay: timers.initdead_ms
+= vmac_prefix: `vmac_name` of the addresses
+. vrrp_mcast_group4 vrrp_mcast_group6 vrrp_version v3_checksum_as_v2: only `crm takeover keepalived` uses it, while it speaks VRRP
 ! rs_init_notifies: `notify` of ocf:vigil:Director runs when a server changes
 . smtp_connect_timeout smtp_helo_name no_checker_emails checker_log_all_failures: the alert agents have a time-out of their own, and the event log has every change
-. vrrp_mcast_group4 vrrp_mcast_group6 vrrp_version vrrp_skip_check_adv_addr vrrp_strict vrrp_check_unicast_src vrrp_lower_prio_no_advert
+. vrrp_skip_check_adv_addr vrrp_strict vrrp_check_unicast_src vrrp_lower_prio_no_advert
     vrrp_higher_prio_send_advert vrrp_notify_priority_changes log_unknown_vrids: Vigil's nodes have a protocol of their own
 . vrrp_garp_master_delay vrrp_garp_master_repeat vrrp_garp_lower_prio_delay vrrp_garp_lower_prio_repeat vrrp_garp_master_refresh
     vrrp_garp_master_refresh_repeat vrrp_garp_interval vrrp_gna_interval vrrp_min_garp vrrp_garp_extra_if: IPaddr announces an address by itself (announce_count, announce_interval_ms)
-. vrrp_iptables vrrp_ipsets vrrp_nftables nftables nftables_priority nftables_counters nftables_ifindex disable_local_igmp vmac_prefix vmac_addr_prefix
+. vrrp_iptables vrrp_ipsets vrrp_nftables nftables nftables_priority nftables_counters nftables_ifindex disable_local_igmp vmac_addr_prefix
     dynamic_interfaces: addresses are on the interfaces themselves, and no filter is needed for them
 . lvs_flush lvs_flush_on_stop: ocf:vigil:Director removes what it has made
 . enable_script_security: agents and their parameters are changed by the cluster's administrators only
@@ -93,14 +95,16 @@ KEEPALIVED: Final[Table] = table(
 ! track_file: let a clone of ocf:vigil:Check read the file, and use its node attribute in a location rule
 ! track_bfd: let a clone of ocf:heartbeat:ping watch the neighbour, and use its node attribute in a location rule
 ! track_src_ip: an address of the node's own that disappears moves nothing here
-! use_vmac use_vmac_addr vmac_xmit_base use_ipvlan: the address is on the interface itself; clients learn its new place by ARP
+= use_vmac use_vmac_addr: `vmac` of the addresses
+. virtual_router_id authentication version mcast_dst_ip v3_checksum_as_v2: only `crm takeover keepalived` uses it, while it speaks VRRP
+! use_ipvlan: the address is on the interface itself; clients learn its new place by ARP
 ! virtual_routes: use ocf:heartbeat:Route in the group of the addresses
 ! virtual_rules: use ocf:heartbeat:anything or a unit in the group of the addresses; it runs  ip rule add
 ! vrf: the address is on the interface `nic`, which may belong to a VRF
 ! notify_master_rx_lower_pri: two owners of an address are not possible while nodes see each other
 ! no_accept: filter packets to the address by nftables
 ! promote_secondaries: set it on each node: sysctl net.ipv4.conf.INTERFACE.promote_secondaries=1
-. virtual_router_id authentication version native_ipv6 accept mcast_dst_ip check_unicast_src unicast_ttl unicast_fault_no_peer old_unicast_checksum
+. vmac_xmit_base native_ipv6 accept check_unicast_src unicast_ttl unicast_fault_no_peer old_unicast_checksum
     lower_prio_no_advert higher_prio_send_advert skip_check_adv_addr strict_mode debug kernel_rx_buf_size linkbeat_use_polling
     notify_priority_changes lvs_sync_daemon_interface: Vigil's nodes have a protocol of their own
 . garp_master_delay garp_master_repeat garp_lower_prio_delay garp_lower_prio_repeat garp_master_refresh garp_master_refresh_repeat
@@ -114,7 +118,7 @@ KEEPALIVED: Final[Table] = table(
 = no_track: the link of `dev` is not watched
 ! peer: IPaddr has no peer address
 ! preferred_lft: use ocf:heartbeat:IPaddr2, which has `preferred_lft`
-! use_vmac: the address is on the interface itself
+= use_vmac: `vmac` of IPaddr
 ! track_group: an address of the node's own that disappears moves nothing here
 . scope home -nodad mngtmpaddr noprefixroute autojoin: IPaddr chooses it
 

@@ -1,0 +1,291 @@
+"""The steps that change one node from keepalived to Vigil, and back. `crm.keepalived` has their parts.
+
+Each step looks at the machine first, so a command can be repeated. At least one of the two systems starts at boot at
+any moment. If both run, keepalived decides and Vigil follows.
+"""
+
+from __future__ import annotations
+
+import shutil
+import time
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Final
+
+from lxml import etree
+
+from agents.paths import AgentPaths
+from agents.preparation.job import Obstacle
+from agents.vrrp import machine, settings
+from agents.vrrp.router import BANNED, BESIDE_KEEPALIVED
+from crm import config as configuration
+from crm.cib import first, schema, xml
+from crm.cib.settings import Reader
+from crm.cib.store import CibStore
+from crm.editing.configuration import Configuration, Mode
+from crm.keepalived import process, speakers
+from crm.keepalived.folder import CHANGE_OVER, ChangeOver
+from crm.shell import textfile
+from crm.shell.cluster import daemons, service, setup
+from crm.shell.cluster.level import CONFIG
+from crm.shell.importing import detect, texts
+from crm.shell.importing.found import NotUnderstoodError
+from crm.shell.importing.keepalived_conf import parsed
+from crm.shell.importing.keepalived_vrrp import fingerprint
+from crm.shell.loading import parse_text
+from crm.shell.session import ShellError
+from crm.shell.shell import Shell, wait_idle
+from crm.verbs.target import edit, open_target
+
+KEPT: Final = Path(CONFIG).with_name("from-keepalived")
+"""This node's copy of the import, for the way back. It exists from the change until the node has gone back."""
+SITE: Final = "site.crm"
+ORIGIN: Final = "origin"
+"""The file in `KEPT` with the path of keepalived.conf."""
+START_LIMIT_S: Final = 90.0
+MOVE_LIMIT_S: Final = 10.0
+"""Time for a move of the addresses, besides VRRP's own timers."""
+POLL_S: Final = 0.2
+
+
+@dataclass(frozen=True, slots=True)
+class _Import:
+    """The folder of an import. `cib` has its resources, with VRRP switched on."""
+
+    folder: Path
+    change: ChangeOver
+    cib: etree._Element
+
+    @classmethod
+    def read(cls, folder: Path, cluster: str) -> _Import:
+        try:
+            change = ChangeOver.read((folder / CHANGE_OVER).read_text(encoding="utf-8"))
+        except (OSError, ValueError) as error:
+            hint = f"to write it:  crm --force import lb1/keepalived.conf lb2/keepalived.conf --to {folder}"
+            raise ShellError(f"{folder / CHANGE_OVER} cannot be used: {error}", (hint,)) from None
+        if change.obstacles:
+            raise ShellError("these files allow no change node by node", tuple(change.obstacles))
+        site, source = Configuration(xml.empty(cluster, schema=schema.for_clients())), str(folder / SITE)
+        site.apply(parse_text(textfile.read(source), source, Mode.UPDATE), Mode.UPDATE)
+        speakers.switch_on(site, change)
+        return cls(folder, change, site.root)
+
+    def election_s(self, node: str) -> float:
+        """Return the time in which an election ends and the addresses move."""
+        given = (each["instances"] for each in speakers.resources(self.cib, "VRRP", node).values())
+        instances = [settings.read_instance(text) for each in given for text in each.split(";")]
+        return MOVE_LIMIT_S + max(((each.adverts + 1) * each.interval_ms / 1000 for each in instances), default=0)
+
+    def held(self, node: str) -> list[str]:
+        """Return the imported addresses that this machine has."""
+        present = {address for _, address in machine.addresses()}
+        wanted = (each["ip"] for each in speakers.resources(self.cib, "IPaddr", node).values())
+        return [each for each in wanted if ip_address(each) in present]
+
+
+def switch(shell: Shell, folder: Path, name: str, conf: Path) -> None:
+    """Change this node to Vigil. Switch VRRP off if it is the last one."""
+    _check_machine(shell)
+    given = daemons.load(str(folder / "vigil.toml"))
+    made = _Import.read(folder, given.cluster_name)
+    if not KEPT.is_dir():
+        _join(shell, made, name or _own_name(given), conf)
+    elif any(textfile.read(str(KEPT / each)) != textfile.read(str(folder / each)) for each in (SITE, CHANGE_OVER)):
+        raise ShellError(f"this node has changed with another import than {folder}; first:  crm takeover back")
+    config = daemons.load(CONFIG)
+    node, store = config.node.name, config.state_dir / "cib"
+    if not store.exists():  # Each node gets the whole configuration, because the others may be off.
+        first.save_document(CibStore(store), made.cib)
+    service.register()
+    daemons.bring_up(shell, CONFIG)
+    if machine.keepalived() or not process.DROP_IN.exists():
+        _await_speakers(shell, made, node)
+        _block_keepalived()
+        process.kill(speakers.virtual_macs(made.cib, node))
+    _until(lambda: not _states(shell, node) & set(BESIDE_KEEPALIVED), START_LIMIT_S)
+    shell.say(f"{node} runs Vigil, and has {', '.join(made.held(node)) or 'no service address'}")
+    _finish(shell, made, node)
+
+
+def _join(shell: Shell, made: _Import, node: str, conf: Path) -> None:
+    """Write this node's files, unless something stands in the way."""
+    keys = made.folder / "keys"
+    if not keys.exists():
+        raise ShellError(
+            f"{keys} is missing; all nodes need the same one",
+            (f"copy it from another node, or on the first one:  crm cluster keygen --key-file {keys}",),
+        )
+    joining = setup.joining(str(made.folder / "vigil.toml"), str(keys), node, Path(CONFIG), None)
+    store = joining.config.state_dir / "cib"
+    if store.exists() or daemons.are_started(shell.run_dir):
+        raise ShellError(f"this machine is a node of a cluster already ({store}); nothing was changed")
+    doubts = [*made.change.doubts, *_differences(made, node, conf)]
+    if pids := process.strangers():
+        doubts.append(f"{process.UNIT} has not started keepalived (process {pids[0]}), so it may be started again")
+    _accept(shell, doubts)
+    kept = {each: textfile.read(str(made.folder / each)) for each in (SITE, CHANGE_OVER)}
+    files = [setup.File(KEPT / each, text, 0o600) for each, text in {**kept, ORIGIN: str(conf.absolute())}.items()]
+    setup.write_all([*joining.files, *_told_states(made, node), *files], force=True)
+
+
+def _told_states(made: _Import, node: str) -> list[setup.File]:
+    """Return the files from which ocf:vigil:Notify learns that keepalived has run the scripts for this state."""
+    folder, held = AgentPaths.from_environment().rsctmp, made.held(node)
+    return [
+        setup.File(folder / f"Notify-{name}.kept", "MASTER\n" if values["address"] in held else "BACKUP\n", 0o644)
+        for name, values in speakers.resources(made.cib, "Notify", node).items()
+        if "address" in values and machine.keepalived()
+    ]
+
+
+def _finish(shell: Shell, made: _Import, node: str) -> None:
+    _until(lambda: node in _online(shell), START_LIMIT_S)
+    wait_idle(shell.live)
+    cib, online = shell.live.query_cib(), _online(shell)
+    if speakers.resources(cib, "VRRP"):
+        nodes = [each.name for each in daemons.load(CONFIG).nodes]
+        if waiting := [each for each in nodes if each not in online or not speakers.has_changed(cib, each)]:
+            shell.say(f"VRRP stays on. Next, on {' and on '.join(waiting)}:  crm takeover keepalived {made.folder}")
+            shell.say("if that is done already, repeat it when  crm status  shows all nodes online")
+            return
+        if not _until(lambda: not speakers.unelected(shell.live.query_cib(), nodes), made.election_s(node)):
+            names = ", ".join(speakers.unelected(shell.live.query_cib(), nodes))
+            why = f"no node is master of {names}: all checks fail, or another machine still runs keepalived"
+            _accept(shell, [why], "VRRP stays on")
+        _configure(shell, speakers.switch_off, made.change)
+    shell.say("the change is complete, and VRRP is off")
+
+
+def runs_alone(shell: Shell) -> bool:
+    """Return whether this machine runs keepalived, and not Vigil."""
+    return bool(machine.keepalived()) and not daemons.are_started(shell.run_dir)
+
+
+def back(shell: Shell) -> None:
+    """Hand this node's addresses to another one, stop Vigil, and start keepalived."""
+    _check_machine(shell)
+    config = daemons.load(CONFIG)
+    made, node = _Import.read(KEPT, config.cluster_name), config.node.name
+    process.check_startable()
+    doubts = _differences(made, node, Path(textfile.read(str(KEPT / ORIGIN))))
+    if runs_alone(shell):
+        service.disable()
+        process.allow()
+    elif daemons.are_started(shell.run_dir):
+        _leave(shell, made, config, doubts)
+    else:
+        unknown = "Vigil does not run here, so the other nodes may not speak VRRP; first:  crm cluster start"
+        _accept(shell, [*doubts, *([unknown] if process.DROP_IN.exists() else [])])
+        process.allow()
+        service.disable()
+    try:
+        process.start()
+    except Obstacle as error:
+        _block_keepalived()
+        service.register()
+        daemons.bring_up(shell, CONFIG)
+        raise ShellError(f"keepalived does not start, so Vigil runs again: {error}") from None
+    # A later change begins with its own import, or with the configuration of the nodes that still run.
+    with suppress(FileNotFoundError):
+        (config.state_dir / "cib").rename(config.state_dir / time.strftime("cib-until-%Y%m%d-%H%M%S"))
+    shutil.rmtree(KEPT)
+    shell.say(f"{node} runs keepalived. On each node that still runs Vigil:  crm takeover back")
+
+
+def _leave(shell: Shell, made: _Import, config: configuration.Config, doubts: list[str]) -> None:
+    node = config.node.name
+    daemons.bring_up(shell, CONFIG)
+    _until(lambda: node in _online(shell), START_LIMIT_S)
+    cib, online = shell.live.query_cib(), _online(shell)
+    if Reader(cib).option("maintenance-mode").is_true:
+        raise ShellError("the addresses cannot move during maintenance; first:  crm maintenance off")
+    doubts = [*doubts, *speakers.doubts_about_leaving(cib, made.cib)]
+    is_on = bool(speakers.resources(cib, "VRRP"))
+    if not is_on and (absent := [each.name for each in config.nodes if each.name not in online]):
+        doubts.append(f"{', '.join(absent)} is not online. It would return without VRRP, and take the addresses too")
+    _accept(shell, doubts)
+    if not is_on:
+        _configure(shell, speakers.switch_on, made.change)
+    with machine.leaving(config.run_dir):
+        if not machine.keepalived() and not _until(
+            lambda: not made.held(node) and _states(shell, node) <= {"", *BANNED}, made.election_s(node)
+        ):
+            held = ", ".join(made.held(node)) or "over"
+            why = f"no other node takes {held}, so clients would wait for keepalived's start and election"
+            _accept(shell, [why], f"{node} still runs Vigil, with VRRP on")
+        process.allow()
+        service.disable()
+        service.stop()
+
+
+def _check_machine(shell: Shell) -> None:
+    if shell.host:
+        raise ShellError(f"this changes the machine on which you type it: log in to {shell.host}")
+    if reason := service.why_not():
+        raise ShellError(f"{reason}; a takeover works on nodes whose services systemd runs")
+
+
+def _own_name(config: configuration.Config) -> str:
+    """Return which node this is. The names come from `router_id`, so the addresses say more than the host's name."""
+    present = {str(address) for _, address in machine.addresses()}
+    found = [each.name for each in config.nodes if any(end.host in present for end in each.endpoints)]
+    return found[0] if len(found) == 1 else setup.own_name([each.name for each in config.nodes])
+
+
+def _differences(made: _Import, node: str, conf: Path) -> list[str]:
+    try:
+        found = fingerprint(parsed(texts.read(conf), detect.included, node, []))
+    except NotUnderstoodError as error:
+        return [str(error)]
+    return [] if found == made.change.fingerprints.get(node) else [f"{conf} differs from what was imported for {node}"]
+
+
+def _accept(shell: Shell, doubts: Sequence[str], otherwise: str = "nothing was changed") -> None:
+    if doubts and not shell.force:
+        raise ShellError(f"{otherwise} (--force goes on nevertheless)", tuple(doubts))
+    for doubt in doubts:
+        shell.warn(f"accepted: {doubt}")
+
+
+def _await_speakers(shell: Shell, made: _Import, node: str) -> None:
+    if not _until(lambda: node in _online(shell) and all(_states(shell, node)), START_LIMIT_S):
+        raise ShellError(f"VRRP has not started on {node}, so keepalived was left alone; see  crm status")
+    wait_idle(shell.live)
+    managed = {each.get("ip") for each in speakers.resources(shell.live.query_cib(), "IPaddr", node).values()}
+    orphans = [f"the cluster has no resource for {each}" for each in made.held(node) if each not in managed]
+    _accept(shell, orphans, "keepalived was left alone")
+
+
+def _block_keepalived() -> None:
+    setup.write_all([setup.File(process.DROP_IN, process.DROP_IN_TEXT, 0o644)], force=True)
+
+
+def _configure(shell: Shell, step: Callable[[Configuration, ChangeOver], None], change: ChangeOver) -> None:
+    def action(cib: etree._Element) -> None:
+        edited = Configuration(cib)
+        step(edited, change)
+        cib[:] = list(edited.root)
+
+    edit(open_target(), action)
+    wait_idle(shell.live)
+
+
+def _online(shell: Shell) -> set[str]:
+    return {each["name"] for each in shell.live.call("status")["nodes"] if each["state"] == "online"}
+
+
+def _states(shell: Shell, node: str) -> set[str]:
+    return set(speakers.states(shell.live.query_cib(), node).values())
+
+
+def _until(condition: Callable[[], bool], limit_s: float) -> bool:
+    """Return whether the condition holds within the time."""
+    deadline = time.monotonic() + limit_s
+    while not condition():
+        if time.monotonic() > deadline:
+            return False
+        time.sleep(POLL_S)
+    return True
