@@ -17,13 +17,13 @@ from __future__ import annotations
 import asyncio
 import logging
 import os
-import struct
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
+from agents import inotify
 from agents.links import Links
-from agents.syscalls import by_library, pidfd_open
+from agents.syscalls import pidfd_open
 from agents.systemd import unit_name
 from agents.types import AgentId, Standard
 
@@ -32,11 +32,7 @@ MAX_PROCESSES: Final = 400
 """Maximum number of watched processes. Each needs a descriptor, and the daemon may have only 1024."""
 _WEB_SERVER: Final = AgentId("ocf", "vigil", "WebServer")
 _CHECK: Final = AgentId("ocf", "vigil", "Check")
-_IN_DELETE: Final = 0x200
-_IN_NEW: Final = 0x100 | 0x80
-"""IN_CREATE and IN_MOVED_TO."""
-_EVENT: Final = struct.Struct("iIII")
-_READ_BYTES: Final = 65536
+_IN_NEW: Final = inotify.CREATE | inotify.MOVED_TO
 
 _log = logging.getLogger("vigil.executor")
 
@@ -91,9 +87,9 @@ class Exits:
     def _watch_units(self) -> None:
         if self._inotify is not None or not self._folder.is_dir():
             return
-        descriptor = by_library("inotify_init1", os.O_NONBLOCK | os.O_CLOEXEC)
+        descriptor = inotify.create()
         try:
-            by_library("inotify_add_watch", descriptor, os.fsencode(self._folder), _IN_DELETE | _IN_NEW)
+            inotify.watch(descriptor, self._folder, inotify.DELETE | _IN_NEW)
         except OSError:
             os.close(descriptor)
             raise
@@ -101,7 +97,7 @@ class Exits:
         asyncio.get_running_loop().add_reader(descriptor, self._on_units, descriptor)
 
     def _on_units(self, descriptor: int) -> None:
-        events = list(_events(os.read(descriptor, _READ_BYTES)))
+        events = [(name, mask) for _, name, mask in inotify.read(descriptor)]
         added = {name for name, mask in events if mask & _IN_NEW}
         removed = {name for name, mask in events if not mask & _IN_NEW}
         overflow = "" in removed  # The kernel has dropped events.
@@ -126,16 +122,6 @@ class Exits:
     def _on_process(self, resource: str) -> None:
         _close(self._pidfds.pop(resource))  # The id stays known, so a zombie is told only once.
         self._ended(resource)
-
-
-def _events(events: bytes) -> Iterator[tuple[str, int]]:
-    """Yield the file name and the mask of each `struct inotify_event`."""
-    end = 0
-    while end < len(events):
-        begin = end + _EVENT.size
-        _, mask, _, length = _EVENT.unpack_from(events, end)
-        end = begin + length
-        yield os.fsdecode(events[begin:end].rstrip(b"\0")), mask
 
 
 def _close(descriptor: int | None) -> None:

@@ -27,6 +27,7 @@ class Measurement(NamedTuple):
     offset: int = 0
     lag_bytes: int | None = None
     problem: str = ""
+    lag_s: int | None = None
 
     @property
     def position(self) -> tuple[int, int]:
@@ -49,6 +50,7 @@ def parse(text: str) -> Measurement | None:
             int(fields["offset"]),
             int(fields["lag_bytes"]) if "lag_bytes" in fields else None,
             fields.get("problem", ""),
+            int(fields["lag_s"]) if "lag_s" in fields else None,
         )
     except (KeyError, ValueError):
         return None

@@ -37,6 +37,8 @@ EXTENDED: tuple[str, ...] = (
     *_labs("hosting"),
     "integration/test_routed_addresses.py::test_long",
     *_labs("closed_ports"),
+    *_labs("folders.py::test_long"),
+    *(f"integration/test_folder_transfers.py::test_{each}" for each in ("a", "random", "edits", "what")),
     *_labs("ansible installed pacemakers_place beside_keepalived"),
     *_labs("fencing_setup_ways console_fencing"),
     *(
@@ -55,6 +57,7 @@ WORKLOADS: dict[str, str] = {
     "DRBD": "storage/test_drbd.py::test_a_power_cut_loses_nothing",
     "load balancers": "integration/test_recipes.py::test_load_balancers_crosswise",
     "an import of keepalived": "integration/test_recipes.py::test_a_classic_setup_of_keepalived",
+    "folders": "integration/test_folders.py::test_files_follow_a_switchover",
     "bundles": "integration/test_bundles.py",
     "libvirt": "integration/test_hosting.py::test_the_recipe_for_a_machine",
     "podman": "integration/test_hosting.py::test_the_recipe_for_a_container",

@@ -29,12 +29,15 @@ def of_standbys(standbys: Iterable[Standby], epoch_s: int) -> list[Family]:
     """Return the metrics of replication. A lag that nothing has measured has no sample, because 0 would mean good."""
     state = gauge("vigil_replica_state", "How much data a standby has; 1 for the present state, 0 for the others")
     lag = gauge("vigil_replica_lag_bytes", "Changes that a standby lacked at the last measurement")
+    delay = gauge("vigil_replica_lag_seconds", "Age of the oldest change that a copy of folders may lack")
     measured = gauge("vigil_replica_measured_timestamp_seconds", "When the lag was measured, seconds since 1970")
     for each in standbys:
         labels = {"service": each.resource, "resource": each.instance, "node": each.node}
         for progress in Progress:
             state.add(int(progress is each.progress), **labels, state=progress)
-        if each.lag_bytes is not None and each.age_s is not None:
-            lag.add(each.lag_bytes, **labels)
+        known = [pair for pair in ((lag, each.lag_bytes), (delay, each.lag_s)) if pair[1] is not None]
+        for family, value in known:
+            family.add(value or 0, **labels)
+        if known and each.age_s is not None:
             measured.add(epoch_s - each.age_s, **labels)
-    return [state, lag, measured]
+    return [state, lag, delay, measured]

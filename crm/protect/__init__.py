@@ -11,5 +11,6 @@ interruption, and after edits by hand.
     resources  writes the resources
     taking     plans and carries out `crm protect`; `proof` ends it
     giving     plans and carries out `crm unprotect`
+    folders    lets files follow a service
     guests     does the same for virtual machines and containers
 """

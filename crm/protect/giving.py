@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from agents.application.facts import Order
@@ -24,6 +24,7 @@ from crm.editing import elements
 from crm.editing.configuration import Configuration
 from crm.editing.review.dependencies import GROUP, Dependencies
 from crm.protect import nodes, obstacles, resources
+from crm.protect.folders import resources as folders
 from crm.protect.nodes import Survey
 from crm.protect.service import Service, ids, services
 from crm.protect.work import Report, Work
@@ -49,9 +50,13 @@ class Return:
     staying: Mapping[str, str]
     checks: tuple[str, ...]
     """The ids of the checks that end. They stop like any deleted resource."""
+    mirror: folders.Mirror | None = field(default=None, kw_only=True)
+    """The folders that are no longer copied."""
 
     def set_aside(self, cib: _Element) -> None:
         Configuration(cib, cib).delete(self.checks)
+        if self.mirror:
+            folders.remove(Configuration(cib, cib), self.mirror)
         for name in self.leaving:
             element = resource_in(cib, name)
             resources.begin_leaving(Configuration(cib, cib), element)
@@ -65,8 +70,9 @@ class Return:
         """Change a configuration and its status to what they will be."""
         self.set_aside(configuration.root)
         configuration.delete(self.leaving)
+        gone = (*self.leaving, *self.checks, *([self.mirror.id] if self.mirror else []))
         for history in configuration.root.findall("status/node_state/lrm/lrm_resources/lrm_resource"):
-            if history.get("id") in (*self.leaving, *self.checks):
+            if history.get("id") in gone:
                 elements.remove(history)
 
     def perform(self, target: Target, client: str) -> Report:
@@ -79,7 +85,8 @@ class Return:
             edit(target, self._delete, client)
         except ApiError as error:
             raise WizardError(f"{error.message}. The resources are in maintenance. To go on:  {self.line}") from None
-        return Report(tuple(self._done(found)), remaining=tuple(self._remaining(found)))
+        stale = ["Files are no longer copied. The other nodes keep old copies."] if self.mirror else []
+        return Report(tuple(self._done(found)), remaining=(*self._remaining(found), *stale))
 
     def _hand_over(self, target: Target) -> Survey:
         settle(target)  # A move that was under way decides where the units run.
@@ -95,6 +102,8 @@ class Return:
         if known := [name for name in self.leaving if places(find(state, name))]:
             raise WizardError(f"the cluster has found {', '.join(known)} again, and would stop it")
         Configuration(cib, cib).delete(self.leaving)
+        if self.mirror:
+            folders.remove_record(cib, self.mirror)
 
     def _done(self, found: Survey) -> Iterator[str]:
         for unit in self.units:
@@ -125,7 +134,9 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
     staying = {unit: element.get("id", "") for unit, element in service.units.items() if unit not in units}
     checks = () if staying else tuple(ids(service.checks.values()))
     leaving = tuple(ids([*(() if staying else service.addresses.values()), *(service.units[unit] for unit in units)]))
-    problems = [*obstacles.unsettled(state), *_ties(cib, service, {*leaving, *(() if staying else (service.name,))})]
+    mirror = None if staying else folders.mirror_of(cib, service.name)
+    ending = {*leaving, *(() if staying else (service.name,)), *((mirror.id, mirror.clone) if mirror else ())}
+    problems = [*obstacles.unsettled(state), *_ties(cib, service, ending)]
     problems += [f"{unit} runs on {' and '.join(on)}; stop one" for unit in units if len(on := found.running(unit)) > 1]
     if problems:
         raise WizardError(f"{name} cannot go back to systemd yet; nothing was changed", problems)
@@ -137,6 +148,7 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
         leaving,
         staying,
         checks,
+        mirror=mirror,
     )
     work.assume(configuration)
     steps = tuple(

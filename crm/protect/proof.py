@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final
 from agents.health_check import port_of, url_of
 from crm.cib.settings import Reader
 from crm.protect import nodes, obstacles
+from crm.protect.folders.resources import mirror_of
 from crm.protect.service import Service, allowed
 from crm.protect.work import Report
 from crm.rehearsal.question import of_cluster
@@ -120,7 +121,7 @@ def _remaining(state: ClusterState, design: Design, service: Service, found: Sur
     yield from obstacles.differences(hosts, units)
     if not design.checks:
         yield f"A crash is noticed, but a hang is not:  {again} --check URL"
-    if not service.others:
-        yield f"Files are not copied. After a move, {design.name} has only the files of its new node."
+    if not service.others and mirror_of(state.cib, design.name) is None:
+        yield f"Files are not copied to the other nodes:  {again} --folder PATH"
     if state.cib.find("configuration/alerts/alert") is None:
         yield "Nobody is told about a failure:  crm alert add URL"

@@ -13,13 +13,14 @@ After an error, `home` gets its units back. After a kill at any point, no more c
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
 from agents.application.facts import Order
 from agents.health_check import url_of
+from agents.systemd import unit_name
 from crm.api import errors
 from crm.api.errors import ApiError
 from crm.api.node_names import spelled
@@ -32,11 +33,12 @@ from crm.editing.review.self_starting import units_of
 from crm.policy import inject
 from crm.policy.digests import DigestStore
 from crm.protect import nodes, obstacles, proof, resources
+from crm.protect.folders import taking as folders
 from crm.protect.nodes import Survey
 from crm.protect.resources import Design
 from crm.protect.service import LEAVING, Service, allowed, constraint, ids, services
 from crm.protect.wish import Wish
-from crm.protect.work import Report, Work
+from crm.protect.work import Report, Work, refusal
 from crm.verbs.lifecycle import ended_as_interrupted, uninterrupted
 from crm.verbs.resources import find, find_node, places, state_in
 from crm.verbs.target import edit, local_node
@@ -61,6 +63,7 @@ class Takeover:
     new_ip: str
     """The address, unless a resource sets it already."""
     replaces_ip: bool
+    files: folders.Arrangement | None = None
 
     @property
     def reserves(self) -> bool:
@@ -86,6 +89,7 @@ class Takeover:
                 yield f"The cluster takes over {unit}, which runs on {self.home}."
             if enabled := [node for node, each in self.found.of(unit).items() if each.enabled]:
                 yield f"systemd no longer starts {unit} at boot on {', '.join(enabled)}."
+        yield from self.files.steps if self.files else ()
 
     def questions(self) -> Iterator[str]:
         for node in self.found.machines:
@@ -97,6 +101,7 @@ class Takeover:
                 "running or enabled there, it runs twice until that node joins."
             )
         yield from obstacles.hazards(self.found, self.new_units, self.design.units, self.new_ip)
+        yield from self.files.questions if self.files else ()
 
     def failing_checks(self, target: Target, *, with_address: bool) -> list[str]:
         """Return the new checks that the running service fails. They would stop it on every node."""
@@ -106,6 +111,8 @@ class Takeover:
 
     def perform(self, target: Target, client: str) -> Report:
         with ended_as_interrupted(), ExitStack() as undo:
+            if self.files:
+                self.files.prepare(target, client)
             if self.reserves:
                 undo.callback(self._undo, target, "cancel", Order(ip=self.new_ip))
                 nodes.change(target, self.home, "reserve", Order(ip=self.new_ip))
@@ -122,12 +129,20 @@ class Takeover:
                 # A commit without an answer may have taken effect. Only a refusal is undone.
                 refused = undo.pop_all()
                 try:
-                    edit(target, lambda cib: resources.write(Configuration(cib, cib), self.design), client)
+                    edit(target, lambda cib: self.write(Configuration(cib, cib)), client)
                 except ApiError as error:
                     if error.code in (errors.INVALID, errors.CONFLICT, errors.PERMISSION_DENIED):
                         refused.close()
                     raise
-        return proof.report(target, self.design, fresh=not self.runs or self.replaces_ip)
+        copied = self.files.report(target, client) if self.files else Report(())
+        fresh = not self.runs or self.replaces_ip or bool(self.files and self.files.chosen not in ("", self.home))
+        return proof.report(target, self.design, fresh=fresh).followed_by(copied)
+
+    def write(self, configuration: Configuration) -> Service:
+        service = resources.write(configuration, self.design)
+        if self.files:
+            self.files.tie(configuration)
+        return service
 
     def _undo(self, target: Target, step: str, order: Order) -> None:
         with uninterrupted(), suppress(ApiError):  # The first error says more.
@@ -140,6 +155,8 @@ def plan(target: Target, configuration: Configuration, wish: Wish) -> Work:
     The status section of `configuration` gets what the probes will find, so that a review shows the true steps.
     """
     cib, state = configuration.base, state_in(configuration.base)
+    if existing := _only_folders(cib, wish):
+        return folders.plan(target, configuration, existing, wish.folders)
     members = [node.name for node in state.nodes if not node.is_remote]
     wish = replace(wish, nodes=tuple(spelled(name, members) for name in wish.nodes))
     first = nodes.survey(target, state, wish.units, wish.ip)
@@ -157,6 +174,9 @@ def plan(target: Target, configuration: Configuration, wish: Wish) -> Work:
         name, {unit: _limits(hosts, unit) for unit in units}, ip, checks if wish.checks is None else wish.checks, only
     )
     takeover = _decide(target, state, design, found, present)
+    usable = [node for node in members if node in (*hosts.machines, *hosts.absent)]
+    subject = folders.Subject(name, units, usable, takeover.home, [each.name for each in present])
+    takeover = replace(takeover, files=folders.arrange(target, state, subject, wish.folders))
 
     problems = [
         f"there is no node {node}; there are {', '.join(members)}" for node in wish.nodes if node not in members
@@ -164,7 +184,9 @@ def plan(target: Target, configuration: Configuration, wish: Wish) -> Work:
     problems += _problems(target, state, takeover, hosts, present)
     if problems:
         raise refusal(name, dict.fromkeys(problems))
-    service = resources.write(configuration, design)
+    if takeover.files:
+        takeover.files.assume(configuration, state.now)
+    service = takeover.write(configuration)
     if steps := difference.steps(cib, configuration.root):
         target.call("cib.check", steps=steps)
     _assume_probes(configuration.root, service, takeover, state.now)
@@ -173,8 +195,11 @@ def plan(target: Target, configuration: Configuration, wish: Wish) -> Work:
     return Work(name, wish.line, (*joining, *takeover.steps()), questions, takeover.perform)
 
 
-def refusal(name: str, problems: Iterable[str]) -> WizardError:
-    return WizardError(f"{name} is not ready for this; nothing was changed", problems)
+def _only_folders(cib: _Element, wish: Wish) -> Service | None:
+    """Return the resource that a wish names, if it is about nothing but folders."""
+    if not wish.folders.words or wish != Wish(wish.units[:1], folders=wish.folders):
+        return None
+    return next((each for each in services(cib) if wish.units[0] in map(unit_name, (each.name, *each.members))), None)
 
 
 def _with_triggers(found: Survey, units: Sequence[str]) -> tuple[str, ...]:
@@ -274,7 +299,10 @@ def _problems(
             yield f"{takeover.home}: it is in maintenance; see:  crm node ready {takeover.home}"
     if not hosts.machines:
         yield "none of its nodes is online; see:  crm status"
-    yield from obstacles.of_units(hosts, list(design.units), files=not any(each.others for each in present))
+    for text in obstacles.of_units(hosts, list(design.units), files=not any(each.others for each in present)):
+        missing, files = re.fullmatch(r"(\S+): .*? (/.*), which is missing", text), takeover.files
+        if not (missing and files and missing[1] != (files.chosen or takeover.home) and files.scope.has(missing[2])):
+            yield text
     yield from (f"{node}: {text}" for node, each in hosts.machines.items() for text in each.address.problems)
     if takeover.new_ip:
         yield from obstacles.of_new_address(takeover.found, design.ip, takeover.home)

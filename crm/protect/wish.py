@@ -6,12 +6,13 @@ import ipaddress
 import re
 import shlex
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from agents.application.facts import UNIT_NAME
 from agents.health_check import url_of
 from agents.systemd import unit_name
 from crm.cib.values import ID
+from crm.protect.folders.wish import FolderWish
 from crm.wizards.recipes import WizardError
 
 
@@ -24,6 +25,7 @@ class Wish:
     checks: tuple[str, ...] | None = None
     name: str = ""
     nodes: tuple[str, ...] = ()
+    folders: FolderWish = field(default_factory=FolderWish)
 
     @classmethod
     def of(
@@ -33,6 +35,7 @@ class Wish:
         checks: Sequence[str] | None = None,
         name: str = "",
         nodes: Sequence[str] = (),
+        folders: FolderWish | None = None,
     ) -> Wish:
         """Return the wish for what a user has typed. Raise WizardError with all mistakes."""
         problems = [text for each in units or [""] if (text := _mistake(each))]
@@ -51,13 +54,15 @@ class Wish:
         if problems:
             raise WizardError("nothing was changed", problems)
         asked = None if checks is None else tuple(dict.fromkeys(checks))
-        return cls(tuple(dict.fromkeys(map(unit_name, units))), ip, asked, name, tuple(dict.fromkeys(nodes)))
+        names = tuple(dict.fromkeys(map(unit_name, units)))
+        return cls(names, ip, asked, name, tuple(dict.fromkeys(nodes)), folders or FolderWish())
 
     @property
     def line(self) -> str:
         """The command as people type it."""
         options = {"--ip": [self.ip], "--check": self.checks or (), "--name": [self.name], "--node": self.nodes}
         words = [word for option, values in options.items() for value in values if value for word in (option, value)]
+        words += self.folders.words
         return shlex.join(("crm", "protect", *self.units, *words, *(["--no-check"] if self.checks == () else [])))
 
 

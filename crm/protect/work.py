@@ -2,15 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Final
+
+from crm.wizards.recipes import WizardError
 
 if TYPE_CHECKING:
     from crm.verbs.target import Target
 
 SETTLED: Final = frozenset(("starts-by-itself", "missing-agent"))
 """Codes of a review's warnings that do not apply, because the plan has asked every node and disables the units."""
+
+
+def refusal(name: str, problems: Iterable[str]) -> WizardError:
+    return WizardError(f"{name} is not ready for this; nothing was changed", problems)
 
 
 @dataclass(frozen=True, slots=True)
@@ -20,6 +26,9 @@ class Report:
     done: tuple[str, ...]
     failures: tuple[str, ...] = ()
     remaining: tuple[str, ...] = ()
+
+    def followed_by(self, other: Report) -> Report:
+        return Report(self.done + other.done, self.failures + other.failures, self.remaining + other.remaining)
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,8 +11,9 @@ from crm.rehearsal import assumed
 from crm.rehearsal.play import Times, recorded
 from crm.rehearsal.run import Question
 from crm.rehearsal.votes import Votes
-from crm.verbs import quorum
+from crm.verbs import quorum, replication
 from crm.verbs.fence_survey import survey
+from crm.verbs.resources import state_of
 from crm.verbs.target import read
 
 if TYPE_CHECKING:
@@ -37,6 +38,15 @@ def of_cluster(target: Target, cib: _Element, *, double: bool = False) -> Questi
         tie_breaker=bool(standing.rules.tie_breaker),
         tie_hosts=_tie_hosts(answer.get("evidence_detail") or {}),
         survey=survey(target, read(target)),
+        losses=_losses(target) if cib.find("configuration//primitive[@type='Folders']") is not None else (),
+    )
+
+
+def _losses(target: Target) -> tuple[str, ...]:
+    return tuple(
+        f"{each.resource}: if {each.primary} crashes now, {each.node} can lack the files of the last {each.lag_s} s."
+        for each in replication.read(state_of(target), target.call("status"))
+        if each.primary and each.lag_s is not None
     )
 
 

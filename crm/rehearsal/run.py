@@ -42,6 +42,8 @@ class Question:
     """Node attributes that the agents of new resources are assumed to set."""
     tie_hosts: frozenset[str] = frozenset()
     """The hosts or the disk of the tie-breaker."""
+    losses: tuple[str, ...] = ()
+    """Sentences about the files that a crash would lose now."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,6 +84,7 @@ class Rehearsal:
     """Sentences about the nodes and devices that are gone already."""
     awaited: tuple[str, ...] = ()
     """See `Question.awaited`."""
+    losses: tuple[str, ...] = ()
 
     @property
     def fails(self) -> bool:
@@ -101,6 +104,7 @@ class Rehearsal:
         if self.handicaps:
             found.append(f"Before any fault, {'; '.join(self.handicaps)}.")
         found += [f"No node has the attribute {name}. This assumes that an agent will set it." for name in self.awaited]
+        found += self.losses
         return (*found, *dict.fromkeys(text for result in self.results for text in result.depends_on))
 
 
@@ -207,6 +211,7 @@ def rehearse(question: Question, progress: Callable[[int, int], None] = lambda d
         idle=tuple(service for service in whole.services if service not in running),
         down_now=present.services_down(unpack(question.cib, question.now, masked=False), whole.state),
         handicaps=tuple(present.handicaps(whole.state, whole.start, question.votes)),
+        losses=question.losses,
         awaited=tuple(
             dict.fromkeys((*question.awaited, *(each.attribute for each in whole.start.doubts if each.known)))
         ),

@@ -50,6 +50,7 @@ READING: Final = frozenset(
         "application.inspect",
         "availability.record",
         "database.inspect",
+        "folders.inspect",
         "guest.inspect",
         *("fencing.devices", "fencing.monitor", "fencing.ask", "fencing.inspect", "fencing.probe"),
     }
@@ -127,7 +128,7 @@ class LiveSession:
             "fencing.trial",
             "database.prepare",
             "application.prepare",
-            *("guest.inspect", "guest.prepare"),
+            *("guest.inspect", "guest.prepare", "folders.inspect"),
         ):
             return self.call_patiently(method, **parameters)
         try:

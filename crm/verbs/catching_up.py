@@ -13,10 +13,11 @@ from contextlib import suppress
 from copy import deepcopy
 from typing import TYPE_CHECKING, Final
 
+from agents import measurement
 from crm.api.errors import ApiError
 from crm.policy.forecast import rounds
 from crm.policy.model import ClusterState, Node
-from crm.policy.replicas import copies, postgresql
+from crm.policy.replicas import copies, postgresql, records
 from crm.policy.replicas.copies import Copies
 from crm.verbs.data_loss import replicated
 from crm.verbs.documents import DocumentTarget
@@ -50,7 +51,9 @@ def wait(obstacle: Callable[[], str], limit_s: float, tell: Tell | None = None) 
 def matters(cib: _Element, change: Change) -> bool:
     """Return whether a new measurement or some patience could alter what a change costs."""
     # Most clusters need no forecast for this answer.
-    unsettled = any(data.meters or lacking([(data, data.standbys)]) for data in replicated(cib))
+    unsettled = any(
+        data.meters or data.agent == records.FOLDERS or lacking([(data, data.standbys)]) for data in replicated(cib)
+    )
     return unsettled and bool(successors(cib, change))
 
 
@@ -59,7 +62,30 @@ def before(target: Target, change: Change) -> str:
     found = successors(read(target), change)
     if _measure(target, (data for data, _ in found)):
         found = successors(read(target), change)
-    return lacking(found)
+    return lacking(found) or _unconfirmed(target, [each for each in found if each[0].agent == records.FOLDERS])
+
+
+def _unconfirmed(target: Target, spares: Collection[tuple[Copies, list[Node]]]) -> str:
+    """Wait until spares of folders have the files of this moment. Return sentences about those that do not get them.
+
+    A connection that has just stalled still counts as following. The service would stop, and wait for it in vain.
+    """
+    asked: dict[tuple[str, str], int] = {}
+
+    def silent() -> str:
+        measured, texts = target.call("status").get("measurements", {}), []
+        for data, node in ((data, node.name) for data, nodes in spares for node in nodes):
+            last = measurement.parse(measured.get(data.name, {}).get(node, ""))
+            # Both times are from the spare's clock.
+            if (
+                not last
+                or last.lag_s is None
+                or last.at_s - last.lag_s < asked.setdefault((data.name, node), last.at_s)
+            ):
+                texts.append(f"{data.clone.id}: {node} has not confirmed the latest files.")
+        return " ".join(texts)
+
+    return wait(silent, records.MAX_DELAY_S + 2) if spares and not isinstance(target, DocumentTarget) else ""
 
 
 def on_node(target: Target, node: str, clone: str | None = None) -> str:

@@ -36,6 +36,8 @@ class Standby:
     """Changes of the primary that the standby had not received at the last measurement."""
     age_s: int | None = field(default=None, compare=False)
     """Age of that measurement."""
+    lag_s: int | None = field(default=None, compare=False)
+    """At that measurement, the standby had all changes that were older than this."""
 
     @property
     def endangers(self) -> bool:
@@ -45,6 +47,8 @@ class Standby:
     @property
     def in_full(self) -> str:
         """The text with the numbers of the last measurement."""
+        if self.lag_s is not None:
+            return f"{self.text} (lag: up to {self.lag_s} s)"
         if self.lag_bytes is None:
             return self.text
         return f"{self.text} (lacked {size_text(self.lag_bytes)} {self.age_s} s ago)"
@@ -75,7 +79,7 @@ def _measured(standby: Standby, record: str, now_s: int) -> Standby:
     if last is None:
         return standby
     text = f"{standby.text} ({last.problem.rstrip('.')})" if last.problem else standby.text
-    return replace(standby, text=text, lag_bytes=last.lag_bytes, age_s=max(0, now_s - last.at_s))
+    return replace(standby, text=text, lag_bytes=last.lag_bytes, lag_s=last.lag_s, age_s=max(0, now_s - last.at_s))
 
 
 def size_text(count: int) -> str:

@@ -22,7 +22,7 @@ from crm.api import errors
 from crm.api.errors import ApiError
 from crm.cib.dates import show_utc
 from crm.policy.model import Bundle, Clone, ClusterState, Resource
-from crm.policy.replicas import copies, records
+from crm.policy.replicas import copies, folders, records
 from crm.policy.replicas.records import Progress
 from crm.verbs import catching_up, hands_off, lifecycle, moves
 from crm.verbs.bans import read_bans
@@ -49,9 +49,13 @@ class Switch:
     resource: str
     primaries: tuple[str, ...]
     node: str
+    service: str = ""
+    """The resource whose folders these are. Its own move would hold the primary back."""
 
     def begin(self, target: Target, lasts_s: float = SWAP_S) -> None:
         """Make the cluster swap the roles."""
+        if self.service:
+            moves.clear(target, self.service, force=True, node=self.primaries[0])
         until = show_utc(int(time.time() + lasts_s))
         moves.move(target, self.resource, self.node, until=until, promoted=True, may_stay=True)
 
@@ -103,6 +107,9 @@ def planned(cib: _Element, resource: str, node: str | None) -> Switch:
     """Return the switchover that a command means. Raise VerbError if the cluster would not make it, or not keep it."""
     state = state_in(cib)
     rsc = find(state, resource).outermost
+    mirrors = (data.clone for data in copies.read(state) if data.agent == records.FOLDERS)
+    services = {each.id: folders.service_of(cib, each.id) for each in mirrors}
+    rsc = next((find(state, name) for name, service in services.items() if service == rsc.id), rsc)
     clone = rsc.inner_clone if isinstance(rsc, Bundle) else rsc
     if not (isinstance(clone, Clone) and clone.promotable):
         raise _impossible(f"{rsc.id} is no promotable clone. To run it elsewhere:  crm resource move {rsc.id}")
@@ -118,7 +125,7 @@ def planned(cib: _Element, resource: str, node: str | None) -> Switch:
             raise VerbError(errors.EXISTS, f"{node} is the primary of {rsc.id} already", subject="resource")
         standbys = [each for each in standbys if each == node]
     obstacles = []
-    for switch in (Switch(rsc.id, primaries, each) for each in standbys):
+    for switch in (Switch(rsc.id, primaries, each, services.get(rsc.id, "")) for each in standbys):
         if not (obstacle := _obstacle(cib, state, switch)):
             return switch
         obstacles.append(obstacle)

@@ -25,9 +25,9 @@ from crm.policy.reasons.facts import constraint_element, depends_on_circumstance
 from crm.policy.reasons.hands_off import needs_connection
 from crm.policy.reasons.words import listed
 from crm.policy.related import related
-from crm.policy.replicas import copies, postgresql
+from crm.policy.replicas import copies, postgresql, records
 from crm.verbs.hands_off import how_to_end
-from crm.verbs.status import spare, waiting
+from crm.verbs.status import folders, spare, waiting
 from crm.verbs.status.copies import bans
 from crm.verbs.status.model import BETWEEN, MAKE_SURE, REPAIR_FENCING
 from crm.verbs.status.remedy import Layout, Step
@@ -188,7 +188,10 @@ def _about_data(found: _Explained) -> Iterator[str]:
             continue
         for notice in bans(data):
             yield from (Step(notice.text), notice.hint)
-        if not data.primaries and (entitled := postgresql.without_primary(data.state, data.name, data.running)):
+        if data.agent == records.FOLDERS:
+            if reason := folders.without_source(data):
+                yield from (Step(f"{data.clone.id}: {reason}."), folders.choice(data))
+        elif not data.primaries and (entitled := postgresql.without_primary(data.state, data.name, data.running)):
             yield Step(f"{data.clone.id}: {entitled}")
         if blocked := postgresql.blockade(data.name, data.primaries):
             yield Step(f"{data.clone.id}: {blocked}.")

@@ -38,6 +38,10 @@ ALLOWED: dict[str, set[str]] = {
     "agents.postgresql.shared": set(),
     "agents.replicated.sight": set(),
     "agents.replicated": {"agents", "agents.replicated.record", "agents.replicated.sight", "crm.api"},
+    "agents.folders.words": set(),
+    "agents.folders": {
+        *("agents", "agents.folders.words", "agents.replicated", "agents.replicated.record", "agents.syscalls"),
+    },
     "agents.postgresql": {
         *("agents", "agents.durations", "agents.replicated"),
         *("agents.replicated.record", "agents.postgresql.shared", "agents.replicated.sight"),
@@ -103,6 +107,7 @@ ALLOWED: dict[str, set[str]] = {
     "crm.policy": {
         "agents.routing.model",
         "crm.cib",
+        "agents.folders.words",
         "agents.replicated.record",
         "agents.durations",
         "agents.exit_codes",
@@ -160,6 +165,7 @@ ALLOWED: dict[str, set[str]] = {
         "messaging",
     },
     "crm.verbs.status": {
+        "agents.folders.words",
         "agents.replicated.record",
         "agents.routing.model",
         *("crm.commands", "crm.verbs", "crm.api", "crm.cib", "crm.controller", "crm.events", "crm.policy"),
@@ -186,6 +192,7 @@ ALLOWED: dict[str, set[str]] = {
     },
     "crm.commands": {"crm.api", "crm.cib", "crm.editing", "crm.policy", "crm.verbs"},
     "crm.protect": {
+        *("agents.folders", "agents.folders.words", "agents.replicated.record"),
         *("agents", "agents.application.facts", "agents.durations", "crm.api", "crm.cib", "crm.editing"),
         *("crm.editing.review", "crm.policy", "crm.rehearsal", "crm.verbs", "crm.wizards"),
     },

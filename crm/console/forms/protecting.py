@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import shlex
+
 from crm.api.errors import ApiError
 from crm.console.forms.cluster import node_names
 from crm.console.forms.model import Changes, Control, Field, Form, Section, Source, choice, several
 from crm.editing.configuration import Configuration
 from crm.protect import taking
+from crm.protect.folders.wish import FolderWish
 from crm.protect.guests import giving
 from crm.protect.guests.resources import guests
 from crm.protect.service import services
@@ -19,8 +22,13 @@ def protect(source: Source) -> Form:
         units, ip, check, name, nodes = (
             changes.get(each, "").strip() for each in ("units", "ip", "check", "name", "nodes")
         )
+        added, removed, exclude, triggers = (
+            _words(changes.get(each, "")) for each in ("folders", "no-folders", "exclude", "reload-on")
+        )
+        command = changes.get("reload-with", "").strip() or None
+        files = FolderWish.of(added, removed, exclude, triggers, command, changes.get("source", "").strip())
         try:
-            wish = Wish.of(units.replace(",", " ").split(), ip, [check] if check else None, name, nodes.split())
+            wish = Wish.of(units.replace(",", " ").split(), ip, [check] if check else None, name, nodes.split(), files)
             return taking.plan(source.target, configuration, wish)
         except ApiError as error:
             raise ValueError(error.message) from None
@@ -40,13 +48,31 @@ def protect(source: Source) -> Form:
             help="It finds a hang: a URL with http, https or tcp, or a command",
             hint="such as http://localhost:8080/health",
         ),
+        Field(
+            "folders",
+            "Folders",
+            help="Folders or files that are kept equal on all nodes. For these alone, Units can name any resource",
+            hint="such as /srv/shop /etc/shop",
+        ),
     )
     more = (
         Field("name", "Name", hint="default: that of the first unit"),
         several("nodes", "Nodes", [], node_names(source.cib), Control.SET, "Only these may run it. Default: all"),
+        Field("source", "Source", help="The node whose files count, if the nodes have different ones"),
+        Field("exclude", "Leave out", help="Patterns of files that are not copied", hint="such as *.tmp cache"),
+        Field("reload-on", "Reload on", help="Files whose change reloads the service"),
+        Field("reload-with", "Reload with", hint="default: systemd reloads it"),
+        Field("no-folders", "No longer copy", help="Each node keeps the files that it has"),
     )
     text = "A running unit is not restarted. For a protected unit, empty fields change nothing."
     return Form("Protect an application", text, (Section("", first, more),), write, True)
+
+
+def _words(text: str) -> list[str]:
+    try:
+        return shlex.split(text)
+    except ValueError:
+        raise ValueError(f"{text} has an open quote; expected words such as '/srv/my shop' /etc/shop") from None
 
 
 def unprotect(source: Source) -> Form:

@@ -21,6 +21,7 @@ from crm.daemon.methods.databases import STEP, DatabaseMethods
 from crm.daemon.methods.equipping import EquippingMethods
 from crm.daemon.methods.fence_trials import TrialMethods
 from crm.daemon.methods.fencing import FencingMethods
+from crm.daemon.methods.folders import FOLDERS_INSPECT, FolderMethods
 from crm.daemon.methods.gateway import GatewayMethods
 from crm.daemon.methods.guests import GUEST_STEP, GuestMethods
 from crm.daemon.methods.measuring import MEASURE, MeasuringMethods
@@ -47,6 +48,7 @@ def register(node: Node) -> None:
     report, turn = ReportMethods(node), Turn()
     equipping, trials = EquippingMethods(node, turn), TrialMethods(node)
     applications = ApplicationMethods(node)
+    folders = FolderMethods(node)
     guests = GuestMethods(node)
     measuring = MeasuringMethods(node)
     databases = DatabaseMethods(node)
@@ -62,6 +64,7 @@ def register(node: Node) -> None:
         "node.ping": cluster.ping,
         "application.inspect": applications.inspect,
         "application.prepare": applications.prepare,
+        FOLDERS_INSPECT: folders.inspect,
         "guest.inspect": guests.inspect,
         "guest.prepare": guests.prepare,
         MEASURE: measuring.measure,
@@ -116,6 +119,7 @@ def register(node: Node) -> None:
     node.peers.handler("report.files", report.peer_files)
     node.peers.handler(CURRENT, turn.current)
     node.peers.handler(APPLICATION_STEP, applications.here)
+    node.peers.handler(FOLDERS_INSPECT, folders.here)
     node.peers.handler(GUEST_STEP, guests.here)
     node.peers.handler(MEASURE, measuring.here)
     node.peers.handler(STEP, databases.here)

@@ -146,7 +146,7 @@ _SILENT: Final = frozenset((
     "VirtualDomain", "WebServer", "Xen", "ZFS", "anything", "apache", "controld", "docker", "exportfs",
     "iSCSILogicalUnit", "iSCSITarget", "iscsi", "lvmlockd", "lxc", "named", "nfsnotify", "nfsserver", "nginx",
     "podman", "portblock", "postfix", "remote", "rkt", "symlink", "tomcat", "ServiceCheck", "Container",
-    "VirtualMachine", "RoutedAddress",
+    "VirtualMachine", "RoutedAddress", "Folders",
 ))  # fmt: skip
 """Agents of the standard providers that set no attribute for rules."""
 

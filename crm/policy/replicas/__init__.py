@@ -6,6 +6,7 @@
 | `drbd_bans` | reads the constraints with which DRBD keeps old data from being promoted |
 | `drbd_states` | translates what DRBD itself says about a copy |
 | `postgresql` | reads the record and the attributes of `ocf:vigil:PostgreSQL` |
+| `folders` | does the same for `ocf:vigil:Folders` |
 | `copies` | judges the copy on each node, from all of this |
 | `holds` | finds the copies that no preference may promote |
 | `elections` | gives forecasts the promotion scores that agents will set |

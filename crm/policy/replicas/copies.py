@@ -13,7 +13,7 @@ from functools import cached_property
 
 from crm.cib.settings import Reader
 from crm.policy.model import Clone, ClusterState, Node, Primitive, Resource
-from crm.policy.replicas import drbd_bans, drbd_states, postgresql, records
+from crm.policy.replicas import drbd_bans, drbd_states, folders, postgresql, records
 from crm.policy.replicas.drbd_bans import DrbdBan
 from crm.policy.replicas.records import Progress, Reading
 from crm.policy.values import parse_score
@@ -68,7 +68,8 @@ class Copies:
     @property
     def dropped(self) -> list[Node]:
         """The nodes whose agents would refuse a promotion. Each withdraws its score a moment later."""
-        return postgresql.dropped(self.state, self.name, self.primaries) if self.agent == records.POSTGRESQL else []
+        recorded = self.agent in (records.POSTGRESQL, records.FOLDERS)
+        return postgresql.dropped(self.state, self.name, self.primaries) if recorded else []
 
     @cached_property
     def last_primary(self) -> Node | None:
@@ -97,6 +98,8 @@ class Copies:
             return Reading(Progress.BEHIND, f"does not run {self.name}, and gets no changes")
         if self.agent == records.POSTGRESQL:
             return postgresql.reading(self.state, self.name, node)
+        if self.agent == records.FOLDERS:
+            return folders.reading(self.state, self.name, node)
         for place in (node, *self.primaries) if self.meters else ():
             if self.meter_on(place) is None:
                 text = f"has an unknown delay, because {self.meters[0].config_id} is not monitored on {place.name}"

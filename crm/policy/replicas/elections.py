@@ -50,7 +50,7 @@ def may_get_score(state: ClusterState, rsc: Primitive, node: Node) -> bool:
     data = next((each for each in copies.read(state, rsc.top) if each.name == rsc.config_id), None)
     if data is None:
         return True
-    if data.agent in (records.REDIS, records.POSTGRESQL) or data.bans or data.primaries:
+    if data.agent in (records.REDIS, records.POSTGRESQL, records.FOLDERS) or data.bans or data.primaries:
         return False
     behind = data.agent == records.PGSQL and data.on(node).progress is records.Progress.BEHIND
     return not behind and data.last_primary in (None, node)
@@ -63,7 +63,7 @@ def _scores(data: Copies, places: list[Node]) -> dict[Node, int]:
         waits = last is not None and data.parameters.get("wait_last_known_master") in records.TRUE
         starting = [node for node in places if node not in data.running and (node is last or not waits)]
         return {node: ELECTED if node is last else ELIGIBLE for node in starting}
-    if data.agent == records.POSTGRESQL:
+    if data.agent in (records.POSTGRESQL, records.FOLDERS):
         record = postgresql.record_of(data.state, data.name)
         names = record.entitled if record else (data.parameters.get("first_primary", ""),)
         starting = [node for node in places if node not in data.running or data.running[node].failed]

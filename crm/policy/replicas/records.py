@@ -21,13 +21,14 @@ from crm.policy.values import parse_integer, parse_score
 
 PGSQL: Final = "ocf:heartbeat:pgsql"
 POSTGRESQL: Final = "ocf:vigil:PostgreSQL"
+FOLDERS: Final = "ocf:vigil:Folders"
 PGSQLMS: Final = "ocf:heartbeat:pgsqlms"
 DRBD: Final = "ocf:linbit:drbd"
 REDIS: Final = "ocf:heartbeat:redis"
 MARIADB: Final = "ocf:heartbeat:mariadb"
 SILENT: Final = frozenset((REDIS, MARIADB, "ocf:heartbeat:mysql"))
 """Agents that record nothing about their standbys."""
-SCORING: Final = frozenset((PGSQL, PGSQLMS, POSTGRESQL, DRBD))
+SCORING: Final = frozenset((PGSQL, PGSQLMS, POSTGRESQL, DRBD, FOLDERS))
 """Agents whose promotion scores follow the state of the data."""
 DATABASES: Final = SILENT | {PGSQL, PGSQLMS, POSTGRESQL}
 METER: Final = "ocf:vigil:Replication"

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from agents.guests.facts import MACHINE, Order
 from crm.editing.review.dependencies import Dependencies
 from crm.protect import giving, nodes, obstacles
+from crm.protect.folders.resources import mirror_of
 from crm.protect.guests import hosts, resources
 from crm.protect.service import allowed, ids
 from crm.protect.work import Report, Work
@@ -67,12 +68,15 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
         problems.append(f"its group also has {other}; see:  crm configure modgroup {service.name} remove {other}")
     if problems:
         raise WizardError(f"{name} cannot be given back yet; nothing was changed", problems)
-    own = {service.name, *leaving}
+    mirror = mirror_of(cib, service.name)
+    own = {service.name, *leaving, *((mirror.id, mirror.clone) if mirror else ())}
     ties = (each for each in Dependencies(cib).needs if each.firm and (each.first in own) != (each.second in own))
     questions = dict.fromkeys(
         f"The cluster will no longer know that {each.second} needs {each.first}." for each in ties
     )
-    work = GuestReturn(shlex.join(("crm", "unprotect", name)), (), tuple(service.addresses), leaving, {}, (), guest)
+    work = GuestReturn(
+        shlex.join(("crm", "unprotect", name)), (), tuple(service.addresses), leaving, {}, (), guest, mirror=mirror
+    )
     work.assume(configuration)
     step = f"{'libvirt' if guest.agent == MACHINE else 'podman'} takes {name} back, without a stop."
     return Work(service.name, work.line, (step,), tuple(questions), work.perform)

@@ -26,8 +26,8 @@ from crm.protect import nodes, obstacles, proof
 from crm.protect.guests import hosts, judgement, resources
 from crm.protect.guests.resources import Design, Guest
 from crm.protect.service import LEAVING, allowed, constraint, services
-from crm.protect.taking import assume_found, refusal
-from crm.protect.work import Report, Work
+from crm.protect.taking import assume_found
+from crm.protect.work import Report, Work, refusal
 from crm.verbs import catching_up
 from crm.verbs.lifecycle import settle
 from crm.verbs.resources import find, places, state_in

@@ -9,6 +9,7 @@ from __future__ import annotations
 import difflib
 import hashlib
 import os
+import re
 import shlex
 import subprocess
 import tomllib
@@ -24,11 +25,12 @@ import typer
 from crm import config as configuration
 from crm.shell.cluster.level import CONFIG, ConfigPath, app, program
 from crm.shell.session import ShellError
-from crm.shell.shell import shell_of
+from crm.shell.shell import Shell, shell_of
 
 LIMIT_S: Final = 600
 CONNECT_S: Final = 10
 AT_ONCE: Final = 16
+_SSH: Final = ("ssh", "-o", "BatchMode=yes", "-o", f"ConnectTimeout={CONNECT_S}")
 _STAT: Final = "stat -L -c %U:%u:%G:%g:%a"
 
 Nodes = Annotated[list[str] | None, typer.Argument(help="Only these nodes. Default: all other nodes.")]
@@ -64,7 +66,7 @@ def over_ssh(
     host: Host, command: str, given: bytes | None = None, *, limit_s: float = LIMIT_S
 ) -> subprocess.CompletedProcess[bytes]:
     """Run a shell command on another host. Without an ssh key it fails, and does not ask for a password."""
-    words = ["ssh", "-o", "BatchMode=yes", "-o", f"ConnectTimeout={CONNECT_S}", host.address, "--", command]
+    words = [*_SSH, host.address, "--", command]
     try:
         return subprocess.run(words, input=given or b"", capture_output=True, check=False, timeout=limit_s)
     except FileNotFoundError:
@@ -107,13 +109,19 @@ def run_everywhere(
 @app.command()
 def copy(
     context: typer.Context,
-    file: Annotated[Path, typer.Argument(help="The file on this node.")],
+    file: Annotated[Path, typer.Argument(help="The file or folder on this node.")],
     nodes: Nodes = None,
     config: ConfigPath = CONFIG,
 ) -> None:
-    """Copy a file to the same place on the other nodes, by ssh, with its owner, group and mode."""
+    """Copy a file or folder to the same place on the other nodes, by ssh, with owner, group and mode.
+
+    A folder needs rsync on all nodes. Nothing is deleted there.
+    """
     shell = shell_of(context)
     path = file.absolute()
+    if path.is_dir():
+        _copy_folder(shell, path, hosts(config, nodes or (), with_this=False), Path(config))
+        return
     try:
         data, (owner, mode) = path.read_bytes(), _rights(path)
     except OSError as error:
@@ -133,12 +141,68 @@ def copy(
         f"chmod {mode} {new} && mv -f {new} {place} || {{ rm -f {new}; exit 1; }}"
     )
     chosen = hosts(config, nodes or (), with_this=False)
+    _tell_copied(shell, chosen, _on_each(chosen, command, data))
+
+
+def _tell_copied(shell: Shell, chosen: Sequence[Host], results: Sequence[subprocess.CompletedProcess[bytes]]) -> None:
     failed = False
-    for host, ended in zip(chosen, _on_each(chosen, command, data), strict=True):
+    for host, ended in zip(chosen, results, strict=True):
         failed = failed or ended.returncode != 0
         shell.say(f"[{host.node}] {'copied' if ended.returncode == 0 else 'FAILED: ' + _words(ended.stderr)}")
     if failed:
         raise typer.Exit(1)
+
+
+def _copy_folder(shell: Shell, path: Path, chosen: Sequence[Host], config: Path) -> None:
+    if config.resolve().is_relative_to(path.resolve()) and _names_its_node(config.read_bytes()):
+        raise ShellError(f"{path} has {config}, which says which node this is; expected a folder without it")
+    # rsync would give the files of an unknown user to whoever has the same number there.
+    listed = subprocess.run(["find", f"{path}/", "-printf", r"passwd %u\ngroup %g\n"], capture_output=True, check=False)
+    checks = _making_folders(path)
+    for table, _, name in (line.partition(" ") for line in sorted(set(_words(listed.stdout).splitlines()))):
+        if not name.isdecimal():
+            lacks = shlex.quote(f"there is no {'user' if table == 'passwd' else table} {name}")
+            checks += f"{{ getent {table} {shlex.quote(name)} >/dev/null || {{ echo {lacks} >&2; false; }}; }} && "
+
+    def send(host: Host) -> subprocess.CompletedProcess[bytes]:
+        ready = over_ssh(host, f"{checks}true")
+        return ready if ready.returncode else _rsync(host, path)
+
+    with ThreadPoolExecutor(max_workers=AT_ONCE) as pool:
+        _tell_copied(shell, chosen, list(pool.map(send, chosen)))
+
+
+def _diff_folder(shell: Shell, path: Path, chosen: Sequence[Host]) -> None:
+    differs = False
+    for host in chosen:
+        ended = _rsync(host, path, "--dry-run", "--delete", "--itemize-changes", "--out-format=%i %n")
+        items = re.findall(r"^([<>ch.][fdLDS]\S{9}|\*deleting  ) (.*)$", _words(ended.stdout), re.MULTILINE)
+        lines = [f"  {path / name}: {text}" for code, name in items if (text := _meaning(code, host.node))]
+        differs = differs or bool(lines or ended.returncode)
+        verdict = f"FAILED: {_words(ended.stderr)}" if ended.returncode else "differs" if lines else "the same"
+        for line in (f"[{host.node}] {verdict}", *lines):
+            shell.say(line)
+    if differs:
+        raise typer.Exit(1)
+
+
+def _meaning(code: str, node: str) -> str:
+    """Return the words for a code of rsync's `--itemize-changes`. Times do not count."""
+    if code.startswith("*") or "+" in code:
+        return "only here" if "+" in code else f"only on {node}"
+    names = {"c": "content", "s": "content", "p": "mode", "o": "owner", "g": "group", "a": "ACL", "x": "attributes"}
+    return ", ".join(dict.fromkeys(names[letter] for letter in code[2:] if letter in names))
+
+
+def _rsync(host: Host, path: Path, *options: str) -> subprocess.CompletedProcess[bytes]:
+    address = f"[{host.address}]" if ":" in host.address else host.address
+    words = ["rsync", "-aAXs", "--checksum", f"--timeout={LIMIT_S}", f"--rsh={shlex.join(_SSH)}", *options]
+    try:
+        return subprocess.run([*words, "./", f"{address}:{path}/"], cwd=path, input=b"", capture_output=True)
+    except FileNotFoundError:
+        raise ShellError("rsync is not installed here; a folder needs it on all nodes") from None
+    except OSError as error:
+        raise ShellError(f"cannot read {path}: {error.strerror}") from None
 
 
 def _rights(path: Path) -> tuple[str, str]:
@@ -183,17 +247,20 @@ def _names_its_node(text: bytes) -> bool:
 @app.command()
 def diff(
     context: typer.Context,
-    file: Annotated[Path, typer.Argument(help="The file to compare.")],
+    file: Annotated[Path, typer.Argument(help="The file or folder to compare.")],
     nodes: Nodes = None,
     checksum: Annotated[bool, typer.Option("--checksum", help="Only say whether the files are equal.")] = False,
     config: ConfigPath = CONFIG,
 ) -> None:
-    """Show how a file of this node differs from the same file on the other nodes, by ssh.
+    """Show how a file or folder of this node differs from the same one on the other nodes, by ssh.
 
     Owner, group and mode count, too. Exit code 1: there is a difference.
     """
     shell = shell_of(context)
     path = file.absolute()
+    if path.is_dir():
+        _diff_folder(shell, path, hosts(config, nodes or (), with_this=False))
+        return
     try:
         mine, rights = path.read_bytes(), _rights(path)
     except OSError as error:

@@ -37,6 +37,24 @@ def protect(
     nodes: Annotated[
         list[str] | None, typer.Option("--node", metavar="NODE", help="Use only this node. Repeatable. Default: all.")
     ] = None,
+    folders: Annotated[
+        list[str] | None,
+        typer.Option("--folder", metavar="PATH", help="Keep this folder or file equal on all nodes. Repeatable."),
+    ] = None,
+    no_folders: Annotated[
+        list[str] | None, typer.Option("--no-folder", metavar="PATH", help="No longer copy it. Repeatable.")
+    ] = None,
+    exclude: Annotated[
+        list[str] | None, typer.Option("--exclude", metavar="PATTERN", help="Do not copy such files. Repeatable.")
+    ] = None,
+    source: Annotated[str, typer.Option("--source", metavar="NODE", help="The node whose files count.")] = "",
+    reload_on: Annotated[
+        list[str] | None,
+        typer.Option("--reload-on", metavar="PATH", help="Reload the service when this changes. Repeatable."),
+    ] = None,
+    reload_with: Annotated[
+        str | None, typer.Option("--reload-with", metavar="COMMAND", help="The command for that. Default: systemd's.")
+    ] = None,
     vm: Annotated[str, typer.Option("--vm", metavar="NAME", help="A virtual machine of libvirt.")] = "",
     live: Annotated[
         bool | None, typer.Option("--live/--no-live", help="Whether the machine moves by live migration.")
@@ -56,12 +74,13 @@ def protect(
     """Keep systemd units, a virtual machine or a container running.
 
     Checks every node, takes running units over without a restart, and asks the address from another node. Repeat it to
-    check or change the service. crm unprotect gives it back.
+    check or change the service. crm unprotect gives it back. With only options for folders, UNIT can be any resource.
 
     Example: crm protect shop.service --ip 10.0.0.100 --check http://localhost:8080/health
     """
     from agents.guests.facts import CONTAINER, MACHINE
     from crm.protect import taking
+    from crm.protect.folders.wish import FolderWish
     from crm.protect.guests import taking as guests
     from crm.protect.guests.wish import GuestWish
     from crm.protect.wish import Wish
@@ -75,7 +94,9 @@ def protect(
         )
     if sum(map(bool, (units, vm, container))) != 1:
         raise ShellError("expected either units, or --vm NAME, or --container NAME")
+    files = FolderWish.of(folders or (), no_folders or (), exclude or (), reload_on or (), reload_with, source)
     for given, fits, text in (
+        (files.words, units, "folders come in a second step:  crm protect RESOURCE --folder PATH"),
         (checks or no_check or name, units, "--check, --no-check and --name are only for units"),
         (image or publish or volume or env, container, "--image, --publish, --volume and --env need --container"),
         (live is not None, vm, "--live and --no-live need --vm"),
@@ -90,5 +111,5 @@ def protect(
         guest = GuestWish(agent, vm or container, tuple(nodes or ()), live, ip[0] if ip else "", image, options)
         carry_out(shell_of(context), partial(guests.plan, wish=guest), "Still unprotected:")
         return
-    wish = Wish.of(units, ip[0] if ip else "", () if no_check else checks or None, name, nodes or ())
+    wish = Wish.of(units, ip[0] if ip else "", () if no_check else checks or None, name, nodes or (), files)
     carry_out(shell_of(context), partial(taking.plan, wish=wish), "Still unprotected:")

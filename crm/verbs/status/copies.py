@@ -12,6 +12,7 @@ from crm.policy.replicas.copies import Copies
 from crm.policy.replicas.drbd_states import State
 from crm.verbs import replication
 from crm.verbs.replication import Progress, Standby
+from crm.verbs.status import folders
 from crm.verbs.status.findings import Code
 from crm.verbs.status.model import Level, Notice
 from crm.verbs.status.postgresql import warnings
@@ -28,6 +29,7 @@ def read(state: ClusterState, about: Mapping[str, Any]) -> Iterator[Notice]:
         yield from _suspended(data)
         yield from bans(data)
         yield from (_notice(data, *each) for each in warnings(data))
+        yield from (_notice(data, *each) for each in folders.warnings(data))
         explained = {*_split(data), *(node for ban in data.bans for node in ban.banned)}
         for each in standbys:
             if each.instance == data.name and each.endangers and each.node not in explained:
@@ -112,6 +114,9 @@ def _unsafe(data: Copies, standby: Standby) -> Notice:
     if data.agent == records.POSTGRESQL and postgresql.is_reserve(data.state, data.name, node):
         reason = f"{state}. It has every acknowledged write, but a failover to it may be slow or fail"
         return _notice(data, Code.REPLICA_BEHIND, reason, Step(f"Check the log of {data.name} on {standby.node}."))
+    if data.agent == records.FOLDERS:
+        reason = f"{state}. It may lack files of {standby.primary}"
+        return _notice(data, Code.REPLICA_BEHIND, reason, folders.remedy_for(data, node))
     if standby.progress is Progress.BEHIND:
         reason = f"{state}. It cannot replace {standby.primary} without a loss"
         remedy = Step(

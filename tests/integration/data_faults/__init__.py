@@ -5,6 +5,7 @@ stores    connections to the databases
 clients   the recording clients
 services  sets a database up, and says what it promises
 administrator  what a person does to PostgreSQL
+folders   a service that writes files, and the checks for them. `uploads` is its server
 site      the lab and its faults
 trial     carries out the steps, and judges them
 """

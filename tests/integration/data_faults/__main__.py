@@ -12,11 +12,12 @@ from collections import deque
 from pathlib import Path
 
 from crm.lab.layout import Timers
-from data_faults import plans
-from data_faults.services import SERVICES
+from data_faults import folders, plans, services
 from data_faults.site import Site, built
 from data_faults.trial import Check, Result, Trial
 
+SERVICES = {**services.SERVICES, "folders": folders.SERVICE}
+TRIALS = {"folders": folders.FolderTrial}
 LASTING = {Check.HEALING, Check.COPIES, Check.STATUS, Check.PLANNED}
 """After these findings the run goes on in a new lab."""
 KEPT_WRITES = 10_000
@@ -87,7 +88,7 @@ def main() -> int:
             while waiting:
                 number, line = waiting.popleft()
                 say(f"{number:3} {time.strftime('%T')} '{line}'")
-                results.append(result := Trial(site, line).run())
+                results.append(result := TRIALS.get(options.service, Trial)(site, line).run())
                 say(f"    {result.acknowledged} acknowledged, {len(result.lost)} lost, gap {result.gap_s:.1f} s")
                 if result.wrongs:
                     say("\n".join(f"    WRONG: {wrong}" for wrong in result.wrongs))

@@ -71,3 +71,25 @@ def test_a_node_is_reached_over_its_first_network() -> None:
     wired = replace(made, links=(line, *made.links, *made.links), nodes=(node,))
     assert wired.reachable_at(node) == "10.0.1.1"
     assert made.reachable_at(made.nodes[0]) == "10.0.0.1"
+
+
+@pytest.mark.needs("rsync")
+def test_a_folder_is_compared_and_copied_and_nothing_is_deleted(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The other node is another working folder, which the path reaches through /proc."""
+    here, there, path = tmp_path / "a/my shop", tmp_path / "b/my shop", "/proc/self/cwd/my shop"
+    for folder in (here, there):
+        folder.mkdir(parents=True)
+        (folder / "both").write_text(folder.parent.name)
+        (folder / folder.parent.name).touch()
+    (here / "both").chmod(0o400)
+    (tmp_path / "ssh").write_text(f'#!/bin/sh\nshift 5; [ "$1" != -- ] || shift; cd {there.parent}; exec sh -c "$*"\n')
+    (tmp_path / "ssh").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    monkeypatch.chdir(here.parent)
+    monkeypatch.setattr(everywhere, "hosts", lambda *_, **__: [everywhere.Host("b", "b.invalid")])
+    assert [tree.run(["cluster", verb, path], Shell()) for verb in ("diff", "copy", "diff")] == [1, 0, 1]
+    before, after = capsys.readouterr().out.split("[b] copied\n")
+    assert "/both: content, mode" in before and "/a: only here" in before
+    assert after == f"[b] differs\n  {path}/b: only on b\n"

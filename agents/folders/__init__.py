@@ -1,0 +1,19 @@
+"""ocf:vigil:Folders: keeps the folders of a service equal on the spare nodes.
+
+The promoted instance is the source. Each spare connects to it and fetches, so no node can write to another one. rsync
+puts files into a place beside the folder. The spare renames those that nobody has written meanwhile.
+
+| module | job |
+|---|---|
+| `words` | what the cluster stores about the copies. The policy engine reads it, too |
+| `rules` | which copy may serve, and which file may be replaced (sans-I/O). Read this first |
+| `scope`, `tree`, `mounts` | the configured paths, their files, and their file systems |
+| `journal` | the changes that the kernel reports |
+| `ledger`, `copy` | what this node should have, and how its disk differs from that |
+| `source`, `spare` | the two ends of a connection |
+| `link`, `rsync`, `rsh` | TLS, and rsync inside it |
+| `placing`, `shelves` | change the files of a spare, and keep those that nobody else has |
+| `agent` | the parameters and the OCF actions |
+| `keeper`, `cluster`, `service` | the background process, its view of the cluster, and of the application |
+| `survey` | what `crm protect` asks a node |
+"""

@@ -1,0 +1,82 @@
+"""Reads and writes what the copies of some folders tell each other. The record is kept like that of a database."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from contextlib import closing, suppress
+from ipaddress import ip_address
+from pathlib import Path
+from typing import Any, NamedTuple
+
+from agents import measurement
+from agents.folders import words
+from agents.folders.ledger import Ledger
+from agents.folders.rules import Report
+from agents.replicated import facts, record, rules
+from agents.replicated.cluster import Cluster, View
+from agents.replicated.record import Record
+
+
+class Sight(NamedTuple):
+    """`record`: the newest one. `agreed`: the newest whose writer has seen it stored. `informed`: none is later."""
+
+    view: View
+    record: Record | None
+    agreed: Record | None
+    informed: bool
+    reports: Mapping[str, Report]
+
+    @property
+    def chosen(self) -> frozenset[str]:
+        return self.view.restored
+
+
+class Members(Cluster):
+    @property
+    def home(self) -> Path:
+        return Path(self._settings()["paths"]["state_dir"], "folders", self._given.instance)
+
+    @property
+    def key_file(self) -> Path:
+        return Path(self._settings()["cluster"]["key_file"])
+
+    def hosts_of(self, node: str) -> list[str]:
+        """Return a node's address on each link."""
+        if node in self._given.given_addresses:
+            return [self._given.given_addresses[node]]
+        settings, found = self._settings(), []
+        for host in (end["host"] for each in settings["nodes"] if each["name"] == node for end in each["endpoints"]):
+            with suppress(ValueError):  # a serial line
+                found.append(str(ip_address(settings.get("hosts", {}).get(host, host))))
+        return found or [node]
+
+    def sight(self, noted: str) -> Sight:
+        """Return the cluster as a node sees it that has this record in its notes."""
+        values, view = self._call("attribute.query", lifetime="reboot", held=True)["values"], self.view()
+        notes = rules.learn(facts.Notes(record.parse(noted)), view.reports.values())
+        known = rules.know(self._given.node, view.stored, notes, view.reports, len(view.nodes), doubtful=view.doubtful)
+        reports = {}
+        for node in view.present:
+            with suppress(KeyError, TypeError, ValueError):
+                reports[node] = Report(*json.loads(values[node][f"{self._given.instance}-copy"])[: len(Report._fields)])
+        return Sight(view, known.record, notes.record, known.informed, reports)
+
+    def tell(self, sight: Sight, report: Report, public: Mapping[str, str], measured: str = "") -> None:
+        """Set the attributes of this node. `public` has their names with {} for the resource."""
+        name, view = self._given.instance, sight.view
+        shared = facts.Report(sight.agreed, informed=sight.informed, running=bool(report.health))
+        self.set(view, f"{name}-copy", json.dumps(report), private=True)
+        self.set(view, self._report, facts.text_of(shared), private=True)
+        self.set(view, f"{measurement.PREFIX}{name}", measured, private=True)
+        for each in (*words.WARNINGS, words.SCORE, words.CONDITION):
+            self.set(view, each.format(name), words.printable(public.get(each, "")))
+
+    def report_rest(self) -> None:
+        """Tell the others what this node knows, although its instance is stopped."""
+        with closing(Ledger(self.home / "ledger")) as ledger:
+            notes = ledger.notes()
+        self.tell(self.sight(notes.record), Report(position=notes.position), {})
+
+    def _settings(self) -> Any:
+        return json.loads(Path(self._client.path).with_name("resolved.json").read_bytes())

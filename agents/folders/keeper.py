@@ -1,0 +1,342 @@
+"""The background process of an instance. It gives the copy its role, and tells the cluster about it.
+
+Threads do all work on files, so changes flow while the cluster does not answer. A demoted source goes on sending until
+another node is promoted. So a spare that has missed the last transfer can still get it.
+"""
+
+from __future__ import annotations
+
+import math
+import os
+import select
+import socket
+import threading
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+from agents.folders import rules, shelves, words
+from agents.folders.agent import Folders
+from agents.folders.cluster import Members, Sight
+from agents.folders.copy import Copy
+from agents.folders.link import Certificates
+from agents.folders.rules import Health, Report
+from agents.folders.service import Service
+from agents.folders.source import Source
+from agents.folders.spare import InUse, Spare
+from agents.folders.words import Condition
+from agents.measurement import Measurement
+from agents.replicated import verdict
+from agents.replicated.cluster import NoQuorum, NotNow
+from agents.replicated.keeping import BUSY_S, CALM_S, listen
+from agents.replicated.record import TAKE_OVER, Record
+from agents.replicated.rules import NEVER, PRIMARY_SCORE
+from agents.replicated.verdict import Verdict
+from agents.sdk import AgentFailure, State
+
+ROUND_LIMIT_S: Final = 60.0
+"""After this time without a round, the monitor replaces the keeper."""
+FIRST_CHECK_S: Final = 10.0
+"""Time for which a start waits for the check of the files, so that the cluster knows all scores when it chooses."""
+PATIENCE_S: Final = 10.0
+"""Time for which a demotion waits for a spare that does not get on, and a promotion for its entitlement."""
+SHELVES_S: Final = 2.0
+
+
+class Keeper:
+    def __init__(self, given: Folders) -> None:
+        self._given, self._me, self._members = given, given.node, Members(given)
+        self._service = Service(given)
+        self._copy = Copy(given.scope, self._members.home, given.compare_every, self._service.changed)
+        self._certificates = Certificates(self._members.key_file, self._me)
+        self._source: Source | None = None
+        self._spare: Spare | None = None
+        self._end: int | None = None
+        """The last tick of the service, after a demotion."""
+        self._deposed, self._deaf, self._aside, self._stopped = "", "", "", False
+        self._bell = os.eventfd(0)
+
+    @property
+    def _promoted(self) -> bool:
+        return self._given.file("promoted").exists()
+
+    def run(self, requests: socket.socket) -> None:
+        threading.Thread(target=self._tend_shelves, daemon=True).start()
+        self._await_check(time.monotonic() + FIRST_CHECK_S)
+        while True:
+            with suppress(NotNow):
+                self._round()
+            self._service.tend(promoted=self._promoted)
+            self._write_verdict()
+            ready = select.select([requests.fileno(), self._bell], [], [], CALM_S)[0]
+            if self._bell in ready:
+                os.eventfd_read(self._bell)
+            if requests.fileno() in ready:
+                with suppress(ConnectionError), requests.accept()[0] as agent:
+                    if request := agent.recv(256).decode():
+                        agent.sendall(f"{self._serve(*request.split())}\n".encode(errors="replace"))
+
+    def _serve(self, action: str, until: str) -> str:
+        self._write_verdict(float(until) - time.monotonic())
+        try:
+            {"promote": self._promote, "demote": self._demote, "stop": self._stop}[action](float(until))
+        except (AgentFailure, OSError) as error:
+            return str(error)
+        finally:
+            with suppress(NotNow):
+                self._round()
+            self._write_verdict()
+        return ""
+
+    # --- roles --------------------------------------------------------------------------------------------------------
+
+    def _round(self) -> None:
+        if self._stopped:
+            return
+        sight = self._look()
+        with suppress(NotNow):
+            if self._copy.health is not Health.CHECKING:
+                sight = self._act(sight)
+        self._publish(sight)
+
+    def _look(self) -> Sight:
+        copy = self._copy
+        sight = self._members.sight(copy.notes.record)
+        if sight.agreed:
+            copy.note(record=sight.agreed.text())
+        if copy.unmounted and (self._me in sight.chosen or (sight.record and sight.record.era != copy.notes.era)):
+            copy.note(mounts=[])  # The operator begins anew. Only fstab still counts.
+        return self._with_own(sight)
+
+    def _with_own(self, sight: Sight) -> Sight:
+        copy, health = self._copy, self._copy.health
+        is_last = sight.record is not None and sight.record.primary == self._me
+        if health is Health.CHECKING and copy.problem:
+            health = Health.OLD  # Nobody has to wait for files that cannot be read.
+        elif (
+            health not in (Health.CHECKING, Health.UNMOUNTED) and copy.notes.scope != copy.scope.digest and not is_last
+        ):
+            health = Health.INCOMPLETE
+        own = Report(sight.informed, health, copy.notes.position, self._source is not None)
+        return sight._replace(reports={**sight.reports, self._me: own})
+
+    def _act(self, sight: Sight) -> Sight:
+        record, copy = sight.record, self._copy
+        if self._promoted and self._me in sight.chosen and not copy.unmounted:
+            self._take_over(sight)
+            return self._look()
+        if record and record.primary == self._me and (self._promoted or copy.term) and not copy.unmounted:
+            self._lead(sight, record)
+            return self._look() if self._store_standbys(sight, record) else self._with_own(sight)
+        self._resign()
+        if self._promoted and record and record.primary != self._me:
+            self._deposed = f"{record.primary} has become the primary"
+        free = not self._promoted and self._me not in sight.chosen
+        self._follow(record.primary if record and free and record.primary != self._me else "", sight)
+        return self._with_own(sight)
+
+    def _lead(self, sight: Sight, record: Record) -> None:
+        if not self._copy.term:
+            self._copy.lead(record.version)
+        others = [node for node in sight.view.nodes if node != self._me]
+        if self._source is None:
+            try:
+                ring = partial(os.eventfd_write, self._bell, 1)
+                self._source, self._deaf = Source(self._copy, self._listen(), self._certificates, others, ring), ""
+            except OSError as error:
+                self._deaf = f"cannot listen on TCP port {self._given.port}: {os.strerror(error.errno or 0)}"
+                return
+        self._source.members, self._source.final = others, self._end is not None
+
+    def _listen(self) -> socket.socket:
+        if socket.has_dualstack_ipv6():
+            return socket.create_server(("", self._given.port), family=socket.AF_INET6, dualstack_ipv6=True)
+        return socket.create_server(("", self._given.port))
+
+    def _store_standbys(self, sight: Sight, record: Record) -> bool:
+        digest, spares = self._copy.scope.digest, self._source.progress() if self._source else {}
+        running = [node for node, each in sight.reports.items() if each.health]
+        named = record.standbys if record.database == digest else ()
+        fit = rules.standbys(named, spares, running, self._given.max_lag, self._end)
+        new = record._replace(database=digest, standbys=fit)
+        if new == sight.agreed == sight.view.stored and not sight.view.doubtful:
+            return False
+        self._store(new._replace(serial=record.serial + 1), sight)
+        return True
+
+    def _store(self, record: Record, sight: Sight) -> None:
+        self._members.store(record, sight.view)
+        self._copy.note(record=record.text())
+
+    def _resign(self) -> None:
+        if self._source is not None:
+            self._source.close()
+        self._source, self._end, self._deaf = None, None, ""
+        if self._copy.term:
+            self._copy.resign()
+
+    def _follow(self, node: str, sight: Sight | None = None) -> None:
+        if self._spare is not None and self._spare.source != node:
+            self._spare.close()
+            self._spare = None
+        if sight and node and sight.reports.get(node, Report()).sending:
+            addresses = [(host, self._given.port) for host in self._members.hosts_of(node)]
+            self._spare = self._spare or Spare(self._copy, node, addresses, self._certificates, self._service.user)
+            self._spare.addresses = addresses
+
+    def _take_over(self, sight: Sight) -> None:
+        chosen, digest = self._me in sight.chosen, self._copy.scope.digest
+        record = rules.promoted(self._me, sight.record, digest, chosen=chosen, now_s=int(time.time()))
+        self._store(record, sight)
+        self._resign()
+        self._copy.lead(record.version)
+        self._given.file("promoted").touch()
+        for node in sight.chosen:
+            self._members.forget(node, TAKE_OVER.format(self._given.instance))
+
+    # --- requests of the agent ----------------------------------------------------------------------------------------
+
+    def _promote(self, deadline: float) -> None:
+        self._await_check(deadline)
+        # The cluster has planned this promotion before the last transfer.
+        patience = time.monotonic() + PATIENCE_S
+        with suppress(NotNow):
+            while time.monotonic() < patience and self._condition(self._look()) is not Condition.ENTITLED:
+                self._round()
+                time.sleep(BUSY_S)
+        self._follow("")
+
+        def attempt() -> None:
+            with suppress(OSError):  # The health has what matters.
+                self._copy.settle()
+            if (found := self._condition(sight := self._look())) is not Condition.ENTITLED:
+                raise AgentFailure(f"{self._me} {words.MEANINGS[found]}")
+            self._take_over(sight)
+
+        _keep_trying(attempt, deadline)
+
+    def _demote(self, deadline: float) -> None:
+        if self._promoted and not self._failure():
+            self._await_check(deadline)
+            with suppress(NotNow):
+                self._round()
+            with suppress(OSError):  # A full disk is a good reason to move.
+                self._copy.settle(fully=True)
+            self._end = self._copy.journal.drain()
+            # A node that cannot store the record is cut off. To the others, that is a crash.
+            with suppress(NotNow):
+                _keep_trying(partial(self._await_spares, self._end, deadline - PATIENCE_S), deadline - PATIENCE_S)
+            with suppress(NotNow):
+                _keep_trying(self._store_end, deadline)
+        self._given.file("promoted").unlink(missing_ok=True)
+        self._deposed = ""
+
+    def _await_spares(self, end: int, deadline: float) -> None:
+        began = time.monotonic()
+        while self._source is not None and (now := time.monotonic()) < deadline:
+            self._source.final, sight = True, self._look()
+            named = sight.record.standbys if sight.record and not sight.chosen else ()
+            running = {node for node in self._source.members if sight.reports.get(node, Report()).health}
+            # Directly after a promotion, the record has no spare yet.
+            spares = map(self._source.standing, running.intersection(named) or (() if sight.chosen else running))
+            if not any(
+                (each.tick is None or each.tick < end) and (each.busy or now - max(began, each.heard) < PATIENCE_S)
+                for each in spares
+            ) or (not named and now - began > PATIENCE_S):
+                return
+            if select.select([self._bell], [], [], CALM_S)[0]:
+                os.eventfd_read(self._bell)
+
+    def _store_end(self) -> None:
+        sight = self._look()
+        if sight.record and sight.record.primary == self._me and not self._copy.unmounted:
+            self._store_standbys(sight, sight.record)
+
+    def _stop(self, _: float) -> None:
+        self._stopped = True
+        self._follow("")
+        self._resign()
+
+    def _await_check(self, deadline: float) -> None:
+        while self._copy.health is Health.CHECKING and not self._copy.problem and time.monotonic() < deadline:
+            time.sleep(BUSY_S / 5)
+
+    # --- what the cluster hears ---------------------------------------------------------------------------------------
+
+    def _condition(self, sight: Sight) -> Condition:
+        return rules.condition(self._me, sight.record, sight.reports, sight.chosen)
+
+    def _failure(self) -> str:
+        return f"{', '.join(self._copy.unmounted)} is not mounted" if self._copy.unmounted else self._deposed
+
+    def _write_verdict(self, busy_s: float = 0) -> None:
+        found = Verdict(State.RUNNING)
+        if self._promoted:
+            found = Verdict(State.FAILED_PROMOTED, why) if (why := self._failure()) else Verdict(State.PROMOTED)
+        verdict.write(self._given.file("verdict"), found, ROUND_LIMIT_S + busy_s)
+
+    def _publish(self, sight: Sight) -> None:
+        spare, condition, measured = self._spare, self._condition(sight), ""
+        score = rules.score(self._me, sight.record, sight.reports, sight.chosen)
+        if self._promoted and not self._failure():
+            condition, score = Condition.ENTITLED, NEVER if sight.chosen - {self._me} else PRIMARY_SCORE
+        elif spare and sight.reports.get(spare.source, Report()).sending:
+            lag_s = None if spare.as_of is None else math.ceil(time.monotonic() - spare.as_of)
+            if spare.is_full or isinstance(spare.error, InUse):
+                condition = Condition.FULL if spare.is_full else Condition.IN_USE
+            elif condition is Condition.ENTITLED and (lag_s is None or lag_s > words.FOLLOWS_S):
+                condition = Condition.BEHIND if lag_s is None else Condition.LAGGING
+            problem = words.printable(str(spare.error or "").rpartition("] ")[2])
+            measured = Measurement(int(time.time()), problem=problem, lag_s=lag_s).text()
+        public = {
+            words.CONDITION: condition,
+            words.SCORE: score,
+            words.ASIDE: self._aside,
+            words.WITHHELD: ", ".join(spare.withheld_roots) if spare else "",
+            words.TROUBLE: self._trouble(),
+            words.RELOAD: self._service.failure,
+        }
+        self._members.tell(sight, sight.reports[self._me], public, measured)
+
+    def _trouble(self) -> str:
+        copy, source = self._copy, self._source
+        if copy.problem and not copy.unmounted:
+            return f"cannot keep track of its files: {copy.problem}"
+        if copy.journal.blind:
+            return f"finds some changes only late: {copy.journal.blind}"
+        if source and (name := max((source.standing(node).restless for node in source.members), default="")):
+            return f"cannot send {name}, because it is rewritten all the time"
+        return self._spare.flaw if self._spare else self._deaf
+
+    def _tend_shelves(self) -> None:
+        while True:
+            with suppress(OSError):
+                found = shelves.Shelves(self._copy.scope, self._copy.home)
+                self._aside = ", ".join(found.with_files_aside())
+                for each in found.existing():
+                    shelves.tidy(each)
+            time.sleep(SHELVES_S)
+
+
+def _keep_trying(attempt: Callable[[], None], deadline: float) -> None:
+    while True:
+        try:
+            return attempt()
+        except NotNow as error:
+            if isinstance(error, NoQuorum) or time.monotonic() > deadline:
+                raise
+            time.sleep(BUSY_S)
+
+
+def _end_all(failure: threading.ExceptHookArgs) -> None:
+    """End the keeper if one of its threads fails. Otherwise the copy would look good while nobody tends it."""
+    threading.__excepthook__(failure)
+    os._exit(1)
+
+
+def main() -> None:
+    threading.excepthook = _end_all
+    given = Folders()
+    Keeper(given).run(listen(given))

@@ -1,0 +1,266 @@
+"""Serves the files of this node to the spares. Each has a thread and a feed, so a slow one holds nobody up.
+
+A connection is a series of rounds:
+
+    spare    wishes: the names that it has found different
+    source   the entries of the changed and wished names, and the next page of a full comparison
+    spare    fetches some of them with rsync, and hears which of those were written meanwhile. This can be repeated
+    source   the names that are gone, and the tick that the spare has reached
+
+Deletions come last, so a renamed file is never missing. A file that is being written waits for a later round.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import signal
+import socket
+import threading
+import time
+from collections.abc import Callable, Collection, Iterator
+from contextlib import closing, suppress
+from itertools import islice
+from typing import Final
+
+from agents.folders import rsync, tree
+from agents.folders.copy import Copy
+from agents.folders.journal import Change, Feed
+from agents.folders.link import BROKEN, VERSION, Certificates, Link
+from agents.folders.rules import Progress
+from agents.folders.tree import Entry
+
+PAGE: Final = 2000
+IDLE_S: Final = 0.5
+GATHER_S: Final = 0.05
+OPEN_S: Final = 30.0
+"""A file that stays open, such as a log, is sent as it is after this time."""
+WISHED_OPEN_S: Final = 3.0
+"""The same for a file without which the spare is not complete."""
+QUIET_S, REMOVAL_S = 0.4, 5.0
+"""Deletions wait for a pause, up to a limit. So the spare sees the whole of an `rm -r`."""
+MAX_CONNECTIONS: Final = 64
+_WISHED: Final = 0
+"""The tick of a wish. Nobody knows when that file has changed."""
+
+
+class Standing:
+    """What a spare has confirmed. It has all files that were closed before `as_of`.
+
+    `heard`: when it has last got on. `restless`: a file that changes during each transfer.
+    """
+
+    def __init__(self, now: float) -> None:
+        self.as_of = self.heard = now
+        self.tick: int | None = None
+        self.link: Link | None = None
+        self.busy, self.restless = False, ""
+
+
+class Source:
+    """`final`: the service has stopped, so nothing waits any longer. `wake` is called when a spare has caught up."""
+
+    def __init__(
+        self,
+        copy: Copy,
+        listener: socket.socket,
+        certificates: Certificates,
+        members: Collection[str],
+        wake: Callable[[], None],
+    ) -> None:
+        self.copy, self.members, self.wake, self.final = copy, members, wake, False
+        self._listener, self._certificates = listener, certificates
+        self._began = time.monotonic()
+        self._spares: dict[str, Standing] = {}
+        self._serving: dict[Link, threading.Thread] = {}
+        self._closed = threading.Event()
+        self._acceptor = threading.Thread(target=self._accept, daemon=True)
+        self._acceptor.start()
+
+    def close(self) -> None:
+        self._closed.set()
+        self._listener.shutdown(socket.SHUT_RDWR)
+        self._acceptor.join()
+        self._listener.close()
+        for link, thread in self._serving.copy().items():
+            link.cut()
+            thread.join()
+
+    def standing(self, node: str) -> Standing:
+        return self._spares.setdefault(node, Standing(self._began))
+
+    def progress(self) -> dict[str, Progress]:
+        spares = {node: self.standing(node) for node in self.members}
+        return {node: Progress(time.monotonic() - each.as_of, each.tick) for node, each in spares.items()}
+
+    def _accept(self) -> None:
+        while not self._closed.is_set():
+            try:
+                with self._listener.accept()[0] as plain:
+                    if len(self._serving) < MAX_CONNECTIONS:
+                        link = Link(plain, self._certificates.context(server=True))
+                        self._serving[link] = thread = threading.Thread(target=self._serve, args=(link,), daemon=True)
+                        thread.start()
+            except OSError:
+                self._closed.wait(GATHER_S)
+
+    def _serve(self, link: Link) -> None:
+        with closing(link), suppress(*BROKEN):
+            standing, hello = self.standing(link.identify(self.members)), link.receive()
+            if standing.link is not None:
+                standing.link.cut()
+            standing.link = link
+            try:
+                if (hello["version"], hello["scope"]) != (VERSION, self.copy.scope.digest):
+                    raise ValueError("the nodes have different folders, or versions of Vigil that do not fit")
+                with self.copy.journal.feed() as feed:
+                    _Session(self, link, feed, standing).run()
+            except BROKEN as error:
+                standing.busy = False
+                link.send(refused=f"on the primary: {error}")
+        del self._serving[link]
+
+
+class _Session:
+    def __init__(self, source: Source, link: Link, feed: Feed, standing: Standing) -> None:
+        self._source, self._link, self._feed, self._standing = source, link, feed, standing
+        self._copy, self._journal, self._scope = source.copy, source.copy.journal, source.copy.scope
+        self._term = source.copy.term
+        self._listing: Iterator[Entry] | None = None
+        self._compared = 0.0
+        self._catching_up = True
+        """The feed does not have all that the spare lacks."""
+        self._changes: dict[str, Change] = {}
+        self._deferred: dict[str, Change] = {}
+
+    def run(self) -> None:
+        notes, standing = self._copy.notes, self._standing
+        self._link.send(term=self._term, position=notes.position[:3], history=notes.history)
+        request = self._link.receive()
+        while True:
+            as_of, tick = self._round(request["wishes"])
+            request = self._link.receive()
+            standing.busy = False
+            if request["reached"] and tick is not None:
+                if self._catching_up or tick != standing.tick:
+                    standing.heard = time.monotonic()
+                news = self._catching_up or (self._source.final and tick != standing.tick)
+                standing.as_of, standing.tick, self._catching_up = as_of, tick, False
+                if news:
+                    self._source.wake()
+
+    def _round(self, wishes: list[str]) -> tuple[float, int | None]:
+        """Return the time and the tick that the spare has reached if it has no more wishes."""
+        asked = time.monotonic()
+        if not all(map(self._scope.has, wishes)):
+            raise ValueError("a wish is outside the configured paths")
+        self._journal.put_back(self._feed, dict.fromkeys(wishes, Change(_WISHED, asked)))
+        if not (wishes or self._feed.gap or (self._listing and self._catching_up)):
+            self._feed.news.wait(GATHER_S if self._source.final and self._deferred else IDLE_S)
+            time.sleep(GATHER_S)
+        page, began = self._page(), time.monotonic()
+        (self._changes, tick), self._deferred = self._journal.take(self._feed), {}
+        found = {name: tree.look(name) for name in self._changes}
+        offered = {name: entry for name, entry in found.items() if entry and not self._waits(entry)}
+        moved = [name for name in offered if self._changes[name].moves_folder]
+        self._standing.busy = bool(offered or page)
+        again = (each for each in offered.values() if each.kind == tree.FILE and self._changes[each.name].deletes)
+        unpacked = any(each.mtime_ns < each.ctime_ns - 10**9 for each in again)
+        self._tell(entries=list(offered.values()), moved=moved, unpacked=unpacked, **page)
+        while names := self._link.receive()["fetch"]:
+            self._transfer([offered[name] for name in names])
+        gone = [name for name, entry in found.items() if entry is None and self._is_gone(name)]
+        self._journal.put_back(self._feed, self._deferred)
+        overdue = (name for name, each in self._deferred.items() if found[name] and began - each.since > 2 * OPEN_S)
+        self._standing.restless = min(overdue, default="")
+        tick = min([tick, *(each.tick - 1 for each in self._deferred.values())])
+        unknown = self._feed.gap or (self._catching_up and (self._listing is not None or tick < _WISHED))
+        reached = None if unknown else max(tick, self._standing.tick or 0)
+        empty = [root for root in self._scope.roots if tree.is_empty(self._scope, root)]
+        self._tell(gone=gone, empty=empty, reached=reached, waited_s=began - asked)
+        return began, reached
+
+    def _tell(self, **message: object) -> None:
+        """Send what was read from the disk, unless the folders were swapped meanwhile."""
+        self._copy.check_ground()
+        if self._copy.term != self._term:
+            raise OSError("a new term has begun")
+        self._link.send(tick=self._journal.drain(), **message)
+
+    def _page(self) -> dict[str, object]:
+        gap = self._feed.gap
+        if gap:
+            self._feed.gap, self._catching_up = False, True
+        first = gap or (self._listing is None and time.monotonic() - self._compared > self._copy.compare_s)
+        if first:
+            self._journal.drain()  # After an overflow, this waits for the new watches.
+            self._listing = tree.walk(self._scope)
+        if self._listing is None:
+            return {}
+        entries = list(islice(self._listing, PAGE))
+        self._standing.heard = time.monotonic()
+        if len(entries) < PAGE:
+            self._listing, self._compared = None, time.monotonic()
+        return {"page": entries, "first": first, "last": self._listing is None}
+
+    def _is_overdue(self, name: str) -> bool:
+        change = self._changes[name]
+        limit_s = WISHED_OPEN_S if change.tick == _WISHED and self._catching_up else OPEN_S
+        return self._source.final or time.monotonic() - change.since > limit_s
+
+    def _waits(self, entry: Entry) -> bool:
+        name, change = entry.name, self._changes[entry.name]
+        recent = entry.kind == tree.FILE and time.time() - entry.ctime_ns / 1e9 < OPEN_S
+        if recent and not change.closed and not self._is_overdue(name) and _has_writer(name):
+            self._deferred[name] = change
+        return name in self._deferred
+
+    def _transfer(self, entries: list[Entry]) -> None:
+        # A busy log changes during each transfer. If its former content is still there, that part is whole.
+        growing = (each for each in entries if each.kind == tree.FILE and self._is_overdue(each.name))
+        sums = {each.name: tree.checksum(each.name, each.size) for each in growing}
+        complaint = rsync.send(self._link, (each.name for each in entries))
+        after = [tree.look(each.name) for each in entries]
+        self._journal.drain()
+        spoilt, grown = [], {}
+        for entry, now in zip(entries, after, strict=True):
+            if self._is_spoilt(entry, now):
+                name = entry.name
+                if sums.get(name) and now and now.size > entry.size and tree.checksum(name, entry.size) == sums[name]:
+                    grown[name] = sums[name]
+                else:
+                    spoilt.append(name)
+                    self._deferred[name] = self._changes[name]
+        if len(spoilt) < len(entries):
+            self._standing.heard = time.monotonic()
+        self._tell(spoilt=spoilt, grown=grown, complaint=complaint)
+
+    def _is_spoilt(self, entry: Entry, now: Entry | None) -> bool:
+        if now is None or now.kind != entry.kind or self._has_moved(entry.name):
+            return True
+        if change := self._feed.pending.get(entry.name):
+            return change.spoils or self._feed.gap
+        return now.stamp != entry.stamp
+
+    def _has_moved(self, name: str) -> bool:
+        return any(each and each.moves_folder for each in map(self._feed.pending.get, self._scope.lineage(name)))
+
+    def _is_gone(self, name: str) -> bool:
+        """Return whether the spare may delete a missing file now. Its new name may be in a later round."""
+        now, change = time.monotonic(), self._changes[name]
+        unfinished = now - self._journal.last_removal < QUIET_S or name in self._feed.pending or self._has_moved(name)
+        patient = now - change.since < REMOVAL_S and not self._source.final
+        if (unfinished and patient) or self._feed.gap or (self._catching_up and self._listing is not None):
+            self._deferred[name] = change
+        return name not in self._deferred
+
+
+def _has_writer(name: str) -> bool:
+    """Return whether a file is open for writing. The kernel refuses a read lease just then (fcntl(2))."""
+    try:
+        with tree.opened(name) as file:
+            fcntl.fcntl(file, fcntl.F_SETSIG, signal.SIGURG)  # The usual signal about a new writer would end us.
+            fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_RDLCK)
+            fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_UNLCK)
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
+    return False

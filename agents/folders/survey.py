@@ -1,0 +1,146 @@
+"""Tells `crm protect` what a node has in some folders. Order and result are JSON on the standard streams."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import re
+import shutil
+import sys
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Final
+
+from agents.folders import mounts, tree
+from agents.folders.scope import Scope, is_within, parent_of
+from agents.folders.tree import Entry
+from agents.folders.words import printable
+
+LIMIT_S: Final = 15
+MAX_LISTED: Final = 2000
+MAX_READ_BYTES: Final = 1 << 20
+"""Larger files, and those that are not listed, are compared by size and time."""
+_DATABASES: Final = {
+    "PostgreSQL": re.compile(r"/global/pg_control$|/PG_VERSION$"),
+    "MariaDB": re.compile(r"/(ibdata1|aria_log_control)$"),
+    "Redis": re.compile(r"/(dump\.rdb|appendonly\.aof[^/]*)$"),
+}
+_SERVERS: Final = {"postgres": "PostgreSQL", "mariadbd": "MariaDB", "mysqld": "MariaDB", "redis-server": "Redis"}
+"""These programs work in the folder of their data."""
+_SHARED: Final = re.compile(r"nfs4?|cifs|smb3|gfs2|ocfs2|ceph|virtiofs|9p|fuse\.(glusterfs|sshfs|ceph.*)")
+
+
+@dataclass(slots=True)
+class Content:
+    """What one root has. `listed`: a short text for each of the first files. `rest`: a digest of the others."""
+
+    exists: bool = False
+    files: int = 0
+    size: int = 0
+    newest_s: int = 0
+    listed: dict[str, str] = field(default_factory=dict)
+    rest: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Stock:
+    """The answer of a node. `owners`: texts such as `www-data:adm`."""
+
+    contents: Mapping[str, Content]
+    problems: Sequence[str] = ()
+    open_sqlite: Sequence[str] = ()
+    owners: Sequence[str] = ()
+
+
+def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
+    """Inspect the folders. `owners`: those of the source's files, which this node needs."""
+    problems, contents, seen = list(_of_places(scope)), {}, set()
+    databases: dict[str, str] = {}
+    for root in scope.roots:
+        contents[root] = content = Content()
+        deadline = time.monotonic() + LIMIT_S / len(scope.roots)
+        for entry in tree.walk(scope, root):
+            _count(content, entry)
+            seen.add(f"{entry.owner}:{entry.group}")
+            for product in (product for product, sign in _DATABASES.items() if sign.search(entry.name)):
+                databases.setdefault(product, entry.name)
+            if time.monotonic() > deadline:
+                content.rest = os.urandom(8).hex()  # What is unknown counts as different.
+                break
+    sqlite = set()
+    for program, name, is_folder in _in_use(scope):
+        if is_folder and program in _SERVERS:
+            databases[_SERVERS[program]] = name
+        elif not is_folder and re.match(r"qemu|kvm$", program):
+            problems.append(f"a running virtual machine uses {name}; put it on shared storage, then:  crm protect --vm")
+        elif not is_folder and _is_sqlite(name):
+            sqlite.add(name)
+    problems += [
+        f"{name} belongs to {product}, and a copy of its files would be corrupt; use:  crm script run {product.lower()}"
+        for product, name in databases.items()
+    ]
+    lacking = {each for pair in owners for each in tree.strangers(*pair.partition(":")[::2])}
+    problems += [f"{each} is missing, and owns some of the files" for each in sorted(lacking)]
+    return Stock(contents, list(map(printable, problems)), sorted(map(printable, sqlite)), sorted(seen))
+
+
+def _count(content: Content, entry: Entry) -> None:
+    content.exists = True
+    if entry.kind == tree.FOLDER:
+        return
+    content.files, content.size = content.files + 1, content.size + entry.size
+    content.newest_s = max(content.newest_s, entry.mtime_ns // 10**9)
+    mark = entry.traits if entry.kind == tree.LINK else f"{entry.size} {entry.mtime_ns // 10**9}"
+    if len(content.listed) < MAX_LISTED:
+        readable = entry.kind == tree.FILE and entry.size <= MAX_READ_BYTES
+        content.listed[printable(entry.name)] = tree.checksum(entry.name, entry.size)[:16] if readable else mark
+    else:
+        content.rest = hashlib.sha256(ascii((content.rest, entry.name, mark)).encode()).hexdigest()
+
+
+def _of_places(scope: Scope) -> Iterator[str]:
+    if shutil.which("rsync") is None:
+        yield "the program rsync is not installed"
+    for root in scope.roots:
+        if (real := os.path.realpath(root)) != root:
+            yield f"{root} leads through a link, and links are never followed; expected {real} or {parent_of(real)}"
+    yield from (f"{point} is in /etc/fstab, but not mounted" for point in mounts.missing(scope))
+    kinds = mounts.mounted()
+    deepest = {max((each for each in kinds if is_within(root, each)), key=len, default="") for root in scope.roots}
+    for point, kind in kinds.items():
+        if (point in deepest or scope.has(point)) and _SHARED.fullmatch(kind):
+            yield f"{point} is shared storage ({kind}), which needs no copy"
+
+
+def _in_use(scope: Scope) -> Iterator[tuple[str, str, bool]]:
+    """Yield program and name of the working folders (True) and the open files (False)."""
+    for process in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):
+            program = (process / "comm").read_text(errors="replace").strip()
+            for link in (process / "cwd", *(process / "fd").iterdir()):
+                with suppress(OSError):
+                    if scope.has(name := os.readlink(link)):
+                        yield program, name, link.name == "cwd"
+
+
+def _is_sqlite(name: str) -> bool:
+    with suppress(OSError):
+        if tree.look(name):  # A read from a pipe would take the application's data.
+            with tree.opened(name) as file:
+                return file.read(16) == b"SQLite format 3\0"
+    return False
+
+
+if __name__ == "__main__":
+    order = json.load(sys.stdin)
+    wanted = Scope(tuple(order["paths"]), tuple(order["exclude"]))
+    try:
+        if mistakes := wanted.mistakes():
+            raise SystemExit(mistakes[0])
+        json.dump(asdict(take_stock(wanted, order["owners"])), sys.stdout)
+    except OSError as error:
+        raise SystemExit(str(error)) from None

@@ -1,0 +1,60 @@
+"""Defines the node attributes of `ocf:vigil:Folders`. Its record has the same form as that of a database."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Final
+
+PORT: Final = 5420
+FOLLOWS_S: Final = 10
+"""Lag up to which a spare is fit for a planned switch."""
+MAX_LAG_S: Final = 60
+"""Default of the lag beyond which a spare does not serve unasked."""
+
+SCORE: Final = "master-{}"
+CONDITION: Final = "replication-{}"
+ASIDE: Final = "{}-kept"
+"""The folders with files that only this node had."""
+WITHHELD: Final = "{}-withheld"
+"""The paths that are empty on the source, and that this spare has not emptied."""
+TROUBLE: Final = "{}-trouble"
+"""A sentence about something that is not copied as it should be."""
+RELOAD: Final = "{}-reload-failed"
+WARNINGS: Final = (ASIDE, WITHHELD, TROUBLE, RELOAD)
+
+
+class Condition(StrEnum):
+    """Value of the node attribute `replication-RESOURCE`."""
+
+    ENTITLED = "entitled"
+    LAGGING = "lagging"
+    BEHIND = "behind"
+    CHECKING = "checking"
+    INCOMPLETE = "incomplete"
+    OLD = "old"
+    UNMOUNTED = "unmounted"
+    FULL = "full"
+    IN_USE = "in-use"
+    UNINFORMED = "uninformed"
+    OUTRANKED = "outranked"
+
+
+MEANINGS: Final = {
+    Condition.ENTITLED: "follows the primary; a crash of the primary can lose the last files",
+    Condition.LAGGING: f"is more than {FOLLOWS_S} s behind the primary",
+    Condition.BEHIND: "has not yet caught up with the primary",
+    Condition.CHECKING: "still checks its files",
+    Condition.INCOMPLETE: "has not had a complete copy yet",
+    Condition.OLD: "has lost files, or has got older ones",
+    Condition.UNMOUNTED: "lacks the file system of a folder",
+    Condition.FULL: "has no room for the primary's files",
+    Condition.IN_USE: "fetches no files, because its own are in use outside the cluster's control",
+    Condition.UNINFORMED: "cannot know whether an absent node has gone on without it",
+    Condition.OUTRANKED: "leaves the service to another copy",
+}
+"""Each text continues a sentence that begins with the name of the node."""
+
+
+def printable(text: str) -> str:
+    """Return a text with escapes for line breaks and the like. File names can have any bytes."""
+    return "".join(each if each.isprintable() else ascii(each)[1:-1].replace("\\udc", "\\x") for each in text)

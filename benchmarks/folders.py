@@ -1,0 +1,88 @@
+"""Compare how soon a changed file arrives with Vigil and with lsyncd, and what one change costs. Needs root.
+
+Both watch the same folder, so each change is one sample for both. Vigil's source and spare run without a cluster, over
+TLS on loopback. lsyncd has `delay = 1` and a local target. CPU time is that of both ends with their rsync processes.
+"""
+
+from __future__ import annotations
+
+import argparse
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from contextlib import ExitStack
+from pathlib import Path
+
+from messaging import keyring
+
+sys.path.insert(0, str(Path(__file__).parents[1] / "tests/integration"))
+from folder_nodes import Node
+
+PER_FOLDER = 100
+INTERVAL_S = 2.0
+LIMIT_S = 600
+LSYNCD = 'sync {{ default.rsync, source = "{}", target = "{}", delay = 1, rsync = {{ archive = true }} }}'
+
+
+def arrivals(source: Path, copies: list[Path], name: str) -> list[float]:
+    (source / name).write_bytes(bytes(4096))
+    began, found = time.monotonic(), {}
+    while len(found) < len(copies):
+        if (passed := time.monotonic() - began) > LIMIT_S:
+            raise SystemExit(f"{name} has not arrived")
+        found |= {each: passed for each in copies if each not in found and (each / name).exists()}
+        time.sleep(0.005)
+    time.sleep(max(0, began + INTERVAL_S - time.monotonic()))
+    return [found[each] for each in copies]
+
+
+class Pair:
+    def __init__(self, stack: ExitStack, files: int) -> None:
+        place = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        (keys := place / "keys").touch(0o600)
+        keys.write_text(keyring.generate())
+        source, spare = self.nodes = [Node(place, name, keys) for name in "ab"]
+        for node in self.nodes:
+            stack.callback(node.crash)
+        for number in range(files):
+            (folder := source.shop / str(number // PER_FOLDER)).mkdir(exist_ok=True)
+            (folder / str(number)).write_text(str(number))
+        (place / "lsyncd.conf").write_text(LSYNCD.format(source.shop, place / "lsyncd"))
+        command = ["lsyncd", "-nodaemon", place / "lsyncd.conf"]
+        stack.callback(stack.enter_context(subprocess.Popen(command, stdout=subprocess.DEVNULL)).terminate)
+        spare.do("follow", "a", source.do("lead", 1))
+        while not source.do("has_reached", "b"):
+            time.sleep(1)
+        self.files, self.copies = files, [spare.shop, place / "lsyncd"]
+        self.samples: list[list[float]] = []
+        for name in ("first", "second"):
+            arrivals(source.shop, self.copies, name)
+
+    def change(self, number: int) -> None:
+        before = self._cpu_s()
+        self.samples.append([*arrivals(self.nodes[0].shop, self.copies, f"0/new-{number}"), self._cpu_s() - before])
+
+    def _cpu_s(self) -> float:
+        return float(sum(node.do("cpu_s") for node in self.nodes))
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--files", type=int, nargs="+", default=[1000, 100_000])
+    parser.add_argument("--changes", type=int, default=20)
+    options = parser.parse_args()
+    with ExitStack() as stack:
+        pairs = [Pair(stack, files) for files in options.files]
+        for number in range(options.changes):
+            for pair in pairs:
+                pair.change(number)
+        for pair in pairs:
+            ours, theirs, cpu = zip(*pair.samples, strict=True)
+            times = (f"{statistics.median(each):.2f} s (at most {max(each):.2f})" for each in (ours, theirs))
+            print(pair.files, "files: Vigil {}, lsyncd {},".format(*times), f"CPU {statistics.mean(cpu) * 1000:.0f} ms")
+
+
+if __name__ == "__main__":
+    main()

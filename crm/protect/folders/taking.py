@@ -1,0 +1,331 @@
+"""Lets folders follow a service, without a restart.
+
+Theory of operation. The cluster restarts a service that is ordered after a promotion which has yet to happen. So the
+clone comes first, and the constraints follow when it is promoted. The choice of the source is a transient attribute.
+No saved configuration can repeat it later, when that node's files are old.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, Final
+
+from agents.folders import words
+from agents.folders.scope import Scope, is_within
+from agents.folders.survey import Stock
+from agents.replicated.record import RESTORE, TAKE_OVER
+from crm.api.errors import ApiError
+from crm.api.node_names import spelled
+from crm.cib.settings import Reader
+from crm.editing.configuration import Configuration
+from crm.policy.forecast import rounds
+from crm.policy.model import INFINITY
+from crm.policy.replicas import copies
+from crm.policy.replicas.copies import Copies
+from crm.policy.replicas.postgresql import record_of
+from crm.protect import obstacles, proof
+from crm.protect.folders import resources, stocks
+from crm.protect.folders.resources import Mirror
+from crm.protect.folders.wish import FolderWish
+from crm.protect.service import Service, allowed, only_on
+from crm.protect.work import Report, Work, refusal
+from crm.verbs import catching_up, hands_off, replication
+from crm.verbs.documents import DocumentTarget
+from crm.verbs.lifecycle import forget, settle
+from crm.verbs.resources import find, find_node, places, state_in, state_of
+from crm.verbs.target import edit, read
+from crm.wizards.recipes import WizardError
+
+if TYPE_CHECKING:
+    from crm.policy.model import ClusterState
+    from crm.verbs.target import Target
+
+PROMOTION_S: Final = 300
+FIRST_COPY_S: Final = 30
+"""Time for which the command waits for the spares. A longer copy goes on without it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Arrangement:
+    """All that was decided. `chosen`: the node that becomes the source; "" to leave that to the cluster."""
+
+    mirror: Mirror
+    nodes: tuple[str, ...] = ()
+    chosen: str = ""
+    moves: bool = False
+    """The cluster runs the service on another node than `chosen`."""
+    steps: tuple[str, ...] = ()
+    questions: tuple[str, ...] = ()
+    remaining: tuple[str, ...] = ()
+
+    @property
+    def scope(self) -> Scope:
+        return Scope(self.mirror.listed("paths"), self.mirror.listed("exclude"))
+
+    def assume(self, configuration: Configuration, now_s: int) -> None:
+        """Change a configuration and its status to what they are after `prepare`."""
+        self._write(configuration)
+        if self.chosen and not self.moves:
+            copy, own = DocumentTarget(configuration.root, check=False), self.mirror.id
+            for name, value in {words.SCORE.format(own): "1001", f"fail-count-{own}#start_0": None}.items():
+                copy.call("attribute.update", node=self.chosen, name=name, value=value, lifetime="reboot")
+            list(rounds(configuration.root, now_s, masked=False, hopeful=False))
+
+    def prepare(self, target: Target, client: str) -> None:
+        """Commit the clone, and wait until the chosen node is its source."""
+        before = record_of(state_of(target), self.mirror.id)
+        failure = WizardError(f"{self.chosen} has not become the source. See:  crm why {self.mirror.clone}")
+
+        def waiting() -> str:
+            state = state_of(target)
+            data, record = _copies(state, self.mirror), record_of(state, self.mirror.id)
+            if self._cannot_start(state):
+                raise failure
+            begun = record is not None and (before is None or record.era > before.era)
+            done = begun and data is not None and [node.name for node in data.primaries] == [self.chosen]
+            return "" if done or _is_held(state, self.mirror, self.chosen) else self.chosen
+
+        with ExitStack() as undo:
+            if self.chosen:
+                undo.callback(self._withdraw, target)
+                self._choose(target, self.chosen)
+            if self.moves and hands_off.reason(read(target), self.mirror.service):
+                # The source would otherwise return to the node where the cluster has last seen the service.
+                forget(target, self.mirror.service, everything=True)
+            edit(target, lambda cib: self._write(Configuration(cib, cib)), client)
+            if self.chosen and self._cannot_start(state_of(target)):
+                forget(target, self.mirror.clone)
+                settle(target)
+            if self.chosen and catching_up.wait(waiting, PROMOTION_S):
+                raise failure
+            undo.pop_all()
+
+    def tie(self, configuration: Configuration) -> None:
+        if self.scope.roots:
+            resources.tie(configuration, self.mirror)
+
+    def report(self, target: Target, client: str) -> Report:
+        """Wait for the first copy."""
+        settle(target)
+        if not self.scope.roots:
+            edit(target, lambda cib: resources.remove_record(cib, self.mirror), client)
+            return Report(("No files are copied any longer. Each node keeps those that it has.",))
+        if self.chosen and (why := _is_held(state_of(target), self.mirror, self.chosen)):
+            return Report((f"{self.chosen} is the source as soon as the cluster can promote it: {why}.",))
+        catching_up.wait(lambda: self._lacking(state_of(target)), FIRST_COPY_S)
+        found = replication.read(state_of(target), target.call("status"))
+        spares, paths = [each for each in found if each.instance == self.mirror.id], ", ".join(self.scope.roots)
+        done = (f"{each.node} has a copy of {paths}." for each in spares if each.progress.is_safe)
+        behind = (f"{each.node} {each.text}. See:  crm status" for each in spares if not each.progress.is_safe)
+        loss = "A crash loses the files of the last moments, and a mirror is no backup."
+        return Report(tuple(done), remaining=(*behind, *self.remaining, loss))
+
+    def _cannot_start(self, state: ClusterState) -> bool:
+        node = find_node(state, self.chosen)
+        return any(each.fail_counts.get(node, 0) >= INFINITY for each in find(state, self.mirror.clone).leaves())
+
+    def _lacking(self, state: ClusterState) -> str:
+        data, record = _copies(state, self.mirror), record_of(state, self.mirror.id)
+        if data is None or record is None or not data.primaries:
+            return ""
+        return catching_up.lacking([(data, data.standbys)]) if record.database == self.scope.digest else "the record"
+
+    def _write(self, configuration: Configuration) -> None:
+        if not self.scope.roots:
+            resources.remove(configuration, self.mirror)
+            return
+        resources.write(configuration, self.mirror, self.nodes)
+        if self.moves:
+            self.tie(configuration)
+
+    def _choose(self, target: Target, chosen: str) -> None:
+        name = TAKE_OVER.format(self.mirror.id)
+        for node in state_of(target).nodes:
+            if node.name == chosen or name in node.attributes:
+                value = RESTORE if node.name == chosen else None
+                target.call("attribute.update", node=node.name, name=name, value=value, lifetime="reboot")
+
+    def _withdraw(self, target: Target) -> None:
+        with suppress(ApiError):
+            self._choose(target, "")
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """The service. `home`: the node where it runs, or "". `names`: its present resources at the top level."""
+
+    name: str
+    units: Sequence[str]
+    nodes: Sequence[str]
+    home: str
+    names: Sequence[str]
+
+
+def plan(target: Target, configuration: Configuration, service: Service, wish: FolderWish) -> Work:
+    """Plan the folders of a resource that exists already, whatever its agents are."""
+    state, name = state_in(configuration.base), service.name
+    if service.is_cloned:
+        raise refusal(name, [f"{name} runs on several nodes; expected a resource or a group that runs on one"])
+    hosts = allowed(state.cib, name, (node.name for node in state.nodes if not node.is_remote))
+    home = next((place.node for place in places(find(state, name))), "")
+    made = arrange(target, state, Subject(name, list(service.units), hosts, home, [name]), wish)
+    if made is None:
+        return Work(name, "", (), (), lambda *_: Report((f"{name} has no folders.",)))
+    made.assume(configuration, state.now)
+    made.tie(configuration)
+
+    def perform(target: Target, client: str) -> Report:
+        made.prepare(target, client)
+        edit(target, lambda cib: made.tie(Configuration(cib, cib)), client)
+        found, now = made.report(target, client), state_of(target)
+        return found.followed_by(proof.not_running(now, name) or Report(()))
+
+    return Work(name, shlex.join(("crm", "protect", name, *wish.words)), made.steps, made.questions, perform)
+
+
+def arrange(target: Target, state: ClusterState, subject: Subject, wish: FolderWish) -> Arrangement | None:
+    """Check all nodes. Return None if the service has no folders, and gets none. Raise WizardError."""
+    present = resources.mirror_of(state.cib, subject.name, *subject.names)
+    if present is None and not wish.added:
+        if wish.words and not wish.removed:
+            raise refusal(subject.name, [f"{subject.name} has no folders; expected --folder PATH"])
+        return None
+    before = present or resources.proposed(state.cib, subject.name)
+    limited = len(subject.nodes) < len(state.nodes) or only_on(state.cib, before.clone) is not None
+    made = Arrangement(_changed(before, subject, wish), tuple(subject.nodes) if limited else ())
+    steps = [f"{each} is no longer copied." for each in wish.removed if each in before.listed("paths")]
+    if not made.scope.roots:
+        return replace(made, steps=tuple(steps))
+    online = [node.name for node in state.nodes if node.name in subject.nodes and node.online and not node.unclean]
+    named = wish.source and spelled(wish.source, subject.nodes)
+    if problems := [*_mistakes(state, made, subject, wish), *_unfit(state, named, online)]:
+        raise refusal(subject.name, problems)
+
+    data = _copies(state, before)
+    primary = next((node.name for node in data.primaries), "") if data else ""
+    first = present is None or record_of(state, before.id) is None
+    new = [each for each in made.scope.roots if first or each not in before.listed("paths")]
+    found = stocks.ask(target, online, made.scope, named or primary or subject.home)
+    source = named or primary or subject.home or max(found, key=lambda node: _files(found[node]))
+    chooses = first or bool(named and data and _needs_choice(data, named))
+    problems = [f"{node}: {text}" for node, each in found.items() for text in each.problems]
+    remaining = [
+        *_sqlite(found),
+        *(f"{n} is offline, and has no current copy." for n in subject.nodes if n not in found),
+    ]
+    if not new:  # An obstacle on one node must not prevent the choice of another.
+        remaining, problems = [*remaining, *(f"{each}." for each in problems)], []
+    if new or chooses:
+        problems += obstacles.of_cluster(state) if first else obstacles.unsettled(state)
+        problems += _unfit(state, source, online)
+    if new and not chooses and source != primary:
+        problems.append(f"a new folder comes from the node of the service; first let {subject.name} run on {source}")
+    absent = (each for each in new if source in found and not found[source].contents[each].exists)
+    if problems := [*problems, *(f"{each} does not exist on {source}, which would be the source" for each in absent)]:
+        raise refusal(subject.name, problems)
+
+    compared = made.scope.roots if chooses else new
+    differences = list(stocks.conflicts(found, source, compared))
+    if differences and not named:
+        advice = "choose whose files count with --source NODE; the other nodes set aside what differs"
+        raise WizardError("the nodes have different files; nothing was changed", [*differences, advice])
+    steps += [
+        f"{source} is the source of {each} ({stocks.summary(found[source].contents[each])})." for each in compared
+    ]
+    steps += [*differences, "The other nodes set aside what differs."] if differences else []
+    if named and primary not in ("", named) and not chooses:
+        remaining.append(f"--source has no effect, because {named} follows {primary}.")
+    moves = chooses and subject.home not in ("", source)
+    questions = [f"{subject.name} will run on {source} instead of {subject.home}."] if moves else []
+    if chooses and not first:
+        questions.append(f"{subject.name} goes on with the files of {source}, even if another node has newer ones.")
+    return replace(
+        made,
+        chosen=source if chooses else "",
+        moves=moves and subject.name in subject.names,
+        steps=tuple(steps),
+        questions=tuple(questions),
+        remaining=tuple(remaining),
+    )
+
+
+def _changed(before: Mirror, subject: Subject, wish: FolderWish) -> Mirror:
+    paths = tuple(each for each in dict.fromkeys((*before.listed("paths"), *wish.added)) if each not in wish.removed)
+    given = {}
+    for name, listed in {"paths": paths, "exclude": wish.exclude, "reload_on": wish.reload_on}.items():
+        left = (each for each in before.listed(name) if not each.startswith("/") or Scope(paths).root_of(each))
+        if (value := tuple(left) if listed is None else listed) != before.listed(name):
+            given[name] = " ".join(
+                each if set(each).isdisjoint(" '\"\\") and each else shlex.quote(each) for each in value
+            )
+    if wish.reload_with is not None:
+        given["reload_with"] = wish.reload_with
+    parameters = {**before.parameters, **given, "service": subject.name, "units": " ".join(subject.units)}
+    return replace(before, service=subject.name, parameters=parameters)
+
+
+def _mistakes(state: ClusterState, made: Arrangement, subject: Subject, wish: FolderWish) -> Iterator[str]:
+    scope, mirror, settings = made.scope, made.mirror, Reader(state.cib)
+    yield from scope.mistakes()
+    yield from (f"{each} is part of a folder; expected --exclude {each}" for each in wish.removed if scope.has(each))
+    for each in mirror.listed("reload_on"):
+        if not scope.has(each):
+            yield f"--reload-on has {each!r}; expected a path in {', '.join(scope.roots)}"
+    if not (command := mirror.parameters.get("reload_with", "")).isprintable():
+        yield f"--reload-with is {command!r}; expected a command in one line"
+    if mirror.listed("reload_on") and not (subject.units or command):
+        yield f"{subject.name} has no unit that systemd could reload; expected --reload-with COMMAND"
+    others = (each for each in resources.mirrors(state.cib) if each.id != mirror.id)
+    taken = {path: f"follows {each.service} already" for each in others for path in each.listed("paths")}
+    for element in state.cib.iterfind("configuration/resources//primitive[@type='Filesystem']"):
+        taken[settings.parameter(element, "directory").text] = f"is mounted by {element.get('id')}, and needs no copy"
+    for path, why in taken.items():
+        if path and (scope.has(path.rstrip("/")) or any(is_within(root, path.rstrip("/")) for root in scope.roots)):
+            yield f"{path} {why}"
+
+
+def _unfit(state: ClusterState, source: str, online: Sequence[str]) -> Iterator[str]:
+    if not online:
+        yield "none of its nodes is online; see:  crm status"
+    elif source and source not in online:
+        yield f"the source is {source}; expected one of its nodes that are online: {', '.join(online)}"
+    elif source and find_node(state, source).standby:
+        yield f"{source} is in standby, and cannot be the source; see:  crm node online {source}"
+
+
+def _needs_choice(data: Copies, named: str) -> bool:
+    """Return False if `--source` only repeats the command of the set-up."""
+    if (node := find_node(data.state, named)) in data.primaries:
+        unmounted = (each.attributes.get(words.CONDITION.format(data.name)) for each in data.running)
+        withheld = (words.WITHHELD.format(data.name) in each.attributes for each in data.running)
+        return any(withheld) or words.Condition.UNMOUNTED in unmounted
+    return not data.primaries or not data.on(node).progress.is_safe
+
+
+def _is_held(state: ClusterState, mirror: Mirror, node: str) -> str:
+    """Return why the cluster may not promote a node at present."""
+    if find(state, mirror.clone).meta.get("target-role", "").lower() == "stopped":
+        return f"{mirror.clone} is stopped"
+    names = (mirror.clone, *(each.id for each in state.resources if each.id == mirror.service))
+    data = _copies(state, mirror)
+    leading = data is not None and all(each.name == node for each in data.primaries)
+    return next(filter(None, (hands_off.reason(state.cib, each, node) for each in names[: 1 if leading else 2])), "")
+
+
+def _copies(state: ClusterState, mirror: Mirror) -> Copies | None:
+    return next((each for each in copies.read(state) if each.name == mirror.id), None)
+
+
+def _files(stock: Stock) -> int:
+    return sum(each.files + each.exists for each in stock.contents.values())
+
+
+def _sqlite(found: Mapping[str, Stock]) -> Iterator[str]:
+    for name in sorted({name for each in found.values() for name in each.open_sqlite}):
+        yield (
+            f"{name} is an open SQLite database. It survives a planned move, but after a crash its copy can be old or "
+            "corrupt. Let a timer write a backup of it into the folder, or use PostgreSQL."
+        )

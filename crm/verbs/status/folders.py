@@ -1,0 +1,76 @@
+"""Translates the node attributes of `ocf:vigil:Folders` into findings and remedies."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from agents.folders import words
+from agents.folders.words import Condition
+from crm.policy.model import Node
+from crm.policy.replicas import folders, records
+from crm.policy.replicas.copies import Copies
+from crm.policy.replicas.postgresql import record_of
+from crm.verbs.status.findings import Code
+from crm.verbs.status.remedy import Remedy, Step
+
+
+def warnings(data: Copies) -> Iterator[tuple[Code, str, Remedy]]:
+    if data.agent != records.FOLDERS:
+        return
+    if reason := without_source(data):
+        yield Code.REPLICA_BEHIND, reason, choice(data)
+    primary = next((node.name for node in data.primaries), "NODE")
+    for node in data.running:
+        aside, withheld, trouble, reload = (node.attributes.get(each.format(data.name)) for each in words.WARNINGS)
+        if aside:
+            reason = f"{node.name} had files that the primary lacks, or other versions. They are kept in {aside}"
+            yield Code.DATA_KEPT_ASIDE, reason, Step("Copy what you need to the primary, then delete them.")
+        if withheld:
+            remedy = Remedy(
+                Step("To get them back", f"crm resource switchover {data.clone.id} {node.name}"),
+                Step("To accept the loss", _choose(data, primary)),
+            )
+            yield Code.FOLDER_EMPTIED, f"{withheld} is empty or gone on {primary}. {node.name} keeps its files", remedy
+        if trouble:
+            yield Code.FILES_NOT_COPIED, f"{node.name} {trouble}", Step("Correct that, or leave these files out.")
+        if reload:
+            remedy = Step("Correct the changed file. That reloads the service again.")
+            yield Code.RELOAD_FAILED, f"the reload on {node.name} has failed: {reload}", remedy
+
+
+def remedy_for(data: Copies, node: Node) -> Step:
+    """Return what helps a spare that is behind."""
+    match folders.condition(data.name, node):
+        case Condition.FULL:
+            return Step(f"Make room on {node.name}. It catches up by itself.")
+        case Condition.UNMOUNTED:
+            text = f"Mount it on {node.name}. If it is gone for good, also from /etc/fstab"
+            return Step(text, _choose(data, data.primaries[0].name))
+        case Condition.IN_USE:
+            return Step(
+                f"What {node.name} writes will be set aside. To go on with its files instead", _choose(data, node.name)
+            )
+    port = data.parameters.get("port", words.PORT)
+    return Step(f"check that {node.name} reaches TCP port {port} of the primary.", condition="If it does not catch up")
+
+
+def without_source(data: Copies) -> str:
+    """Return why no running copy may serve; "" if one may."""
+    hopeful = (None, Condition.CHECKING, Condition.ENTITLED)
+    if data.primaries or not data.running or any(folders.condition(data.name, n) in hopeful for n in data.running):
+        return ""
+    record = record_of(data.state, data.name)
+    reasons = "; ".join(f"{node.name} {data.on(node).text}" for node in data.running)
+    return f"no copy may serve: {reasons}. " + (
+        f"{record.primary} was the last primary" if record else "None is chosen"
+    )
+
+
+def choice(data: Copies) -> Step:
+    text = "Bring the newest copy back. Or choose one, and let the other nodes set aside what differs"
+    return Step(text, _choose(data, "NODE"))
+
+
+def _choose(data: Copies, node: str) -> str:
+    service = folders.service_of(data.state.cib, data.clone.id) or data.parameters.get("service", "SERVICE")
+    return f"crm protect {service} --source {node}"

@@ -1,0 +1,105 @@
+"""Sources and spares without a cluster. Each is a process with its own /mnt, and uses real rsync, TLS and inotify."""
+
+from __future__ import annotations
+
+import json
+import os
+import socket
+import subprocess
+import sys
+from pathlib import Path
+from typing import Any
+
+from agents.folders.copy import Copy
+from agents.folders.link import Certificates
+from agents.folders.scope import Scope
+from agents.folders.source import Source
+from agents.folders.spare import Spare
+
+SCOPE = Scope(("/mnt/shop", "/mnt/etc/shop.conf"), ("*.tmp", "/mnt/shop/cache"))
+
+
+class Node:
+    """`disk` is what the node sees as /mnt."""
+
+    def __init__(self, place: Path, name: str, keys: Path) -> None:
+        self.name, self.disk, self._keys = name, place / name, keys
+        self.shop = self.disk / "shop"
+        self.shop.mkdir(parents=True)
+        (self.disk / "etc").mkdir()
+        self.boot()
+
+    def boot(self) -> None:
+        inside = ("unshare", "-m", "sh", "-ec", 'mount --bind "$0" /mnt; exec "$@"', self.disk)
+        command = (*inside, sys.executable, "-X", "utf8", __file__, self.name, self._keys)
+        self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+
+    def crash(self) -> None:
+        with self.process:
+            self.process.kill()
+
+    def do(self, *words: object) -> Any:
+        """Call a method of `Inside`."""
+        assert self.process.stdin and self.process.stdout
+        self.process.stdin.write(json.dumps(words) + "\n")
+        self.process.stdin.flush()
+        return json.loads(self.process.stdout.readline())
+
+    def shelved(self, part: str) -> dict[str, str]:
+        found = (each for each in (self.disk / "state" / part).rglob("*") if each.is_symlink() or each.is_file())
+        return {each.name: str(each.readlink()) if each.is_symlink() else each.read_text() for each in found}
+
+
+class Inside:
+    def __init__(self, name: str, keys: str) -> None:
+        self._copy = Copy(SCOPE, Path("/mnt/state"), 900, lambda _: None)
+        self._certificates = Certificates(Path(keys), name)
+        self._role: Source | Spare | None = None
+
+    def rest(self) -> None:
+        if self._role:
+            self._role.close()
+        self._role = None
+        self._copy.resign()
+
+    def health(self) -> str:
+        self._copy.settle()
+        return self._copy.health
+
+    def lead(self, serial: int) -> int:
+        self.rest()
+        self._copy.settle()
+        self._copy.lead((1, serial))
+        listener = socket.create_server(("127.0.0.1", 0))
+        self._role = Source(self._copy, listener, self._certificates, ("a", "b", "c"), lambda: None)
+        return int(listener.getsockname()[1])
+
+    def follow(self, source: str, port: int) -> None:
+        self.rest()
+        self._role = Spare(self._copy, source, [("127.0.0.1", port)], self._certificates, lambda _: "")
+
+    def finish(self) -> int:
+        assert isinstance(self._role, Source)
+        self._role.final = True
+        return self._copy.settle(fully=True)
+
+    def has_reached(self, spare: str, tick: int | None = None) -> bool:
+        assert isinstance(self._role, Source)
+        reached = self._role.standing(spare).tick
+        return reached is not None and reached >= (self._copy.settle() if tick is None else tick)
+
+    def says(self, name: str) -> str:
+        return str(getattr(self._role, name) or "")
+
+    def sh(self, script: str) -> str:
+        return subprocess.check_output(["sh", "-ec", script], text=True, stdin=subprocess.DEVNULL)
+
+    def cpu_s(self) -> float:
+        return sum(os.times()[:4])
+
+
+if __name__ == "__main__":
+    node = Inside(*sys.argv[1:])
+    for verb, *arguments in map(json.loads, sys.stdin):
+        sys.stdout.write(json.dumps(getattr(node, verb)(*arguments)) + "\n")
+        sys.stdout.flush()

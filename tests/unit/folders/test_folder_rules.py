@@ -1,0 +1,88 @@
+"""Which copy of some folders may serve, and which names belong to them."""
+
+from __future__ import annotations
+
+import os
+import random
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+
+import pytest
+
+from agents.folders import rules, survey, tree, words
+from agents.folders.rules import Progress, Report
+from agents.folders.scope import Scope, order_of
+from agents.replicated.record import Record
+
+RECORD = Record("x", 1, 5, "a", ("b", "c"), synchronous=False)
+
+
+def report(health: str = "sound", tick: int = 9, serial: int = 1, informed: bool = True) -> Report:
+    return Report(informed, health, (1, serial, 1, tick))
+
+
+@pytest.mark.parametrize(
+    ("reports", "ranking"),
+    [
+        ({"a": report(), "b": report()}, "ab"),
+        ({"a": report("crashed"), "b": report(tick=3)}, "ab"),
+        ({"b": report(tick=3), "c": report()}, "cb"),
+        ({"b": report("edited"), "c": report()}, "cb"),
+        ({"a": report(tick=3), "b": report()}, "b"),
+        ({"a": report("crashed"), "d": report(serial=2)}, ""),
+        ({"a": report("old"), "b": report(tick=3)}, "b"),
+        ({"a": report("unmounted"), "b": report("incomplete")}, ""),
+        ({"a": report("shaken"), "b": report(tick=3)}, "b"),
+        ({"a": report("shaken"), "d": report()}, "a"),
+        ({"a": report("checking"), "b": report()}, ""),
+        ({"b": report(informed=False)}, ""),
+    ],
+)
+def test_the_newest_sound_copy_serves(reports: dict[str, Report], ranking: str) -> None:
+    scores = {node: float(rules.score(node, RECORD, reports, ())) for node in reports}
+    assert "".join(sorted((node for node in scores if scores[node] > 0), key=lambda node: -scores[node])) == ranking
+
+
+def test_a_chosen_copy_outranks_all_others_and_begins_an_era() -> None:
+    reports = {"a": report(), "d": report("incomplete")}
+    assert [rules.condition(node, RECORD, reports, {"d"}) for node in reports] == ["outranked", "entitled"]
+    assert rules.promoted("d", RECORD, "x", chosen=True, now_s=0).version == (2, 1)
+
+
+def test_the_record_has_complete_spares_within_the_lag_and_after_a_demotion_only_exact_ones() -> None:
+    spares = {"b": Progress(1, 9), "c": Progress(61, 3), "d": Progress(1, None), "e": Progress(5, 8)}
+    assert rules.standbys("bc", spares, "bcde", 60, None) == ("b", "e")
+    assert rules.standbys("bce", spares, "bcde", 60, 9) == ("b",)
+
+
+def test_no_received_name_leaves_the_folder() -> None:
+    dice, scope = random.Random(1), Scope(("/srv/shop",), ("*.tmp", "a/a"))
+    parts = ("/", "/", "..", ".", "a", "\0", "\n", "\udcff", ".tmp", ".vigil-folders")
+    names = ["/srv/shop" + "".join(dice.choices(parts, k=dice.randrange(7))) for _ in range(5000)]
+    accepted = set(filter(scope.has, names))
+    assert len(accepted) > 50
+    for name in accepted:
+        assert os.path.normpath(name) == name and Path(name).is_relative_to("/srv/shop")
+        assert not any(each in f"{name}/" for each in (".tmp/", "/a/a/", "/.vigil-folders/", "\0"))
+        assert words.printable(name).isprintable()
+
+
+def test_a_walk_is_sorted_and_follows_no_link(tmp_path: Path) -> None:
+    for name in ("a/b", "a.b", "a b/c"):
+        (tmp_path / name).mkdir(parents=True)
+    (tmp_path / "link").symlink_to("a")
+    names = [each.name for each in tree.walk(Scope((str(tmp_path),)))]
+    assert names == sorted(names, key=order_of) and len(names) == 7
+    assert tree.look(f"{tmp_path}/link/b") is None
+
+
+def test_databases_are_recognised(tmp_path: Path) -> None:
+    for name in ("PG_VERSION", "ibdata1", "dump.rdb"):
+        (tmp_path / name).touch()
+    with closing(sqlite3.connect(tmp_path / "shop.db")) as database:
+        database.execute("create table t (x)")
+        stock = survey.take_stock(Scope((str(tmp_path),)), ["no-such-user:0"])
+    assert stock.open_sqlite == [f"{tmp_path}/shop.db"]
+    for text in ("run postgresql", "run mariadb", "run redis", "the user no-such-user"):
+        assert any(text in each for each in stock.problems)

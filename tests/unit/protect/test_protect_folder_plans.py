@@ -1,0 +1,86 @@
+"""What `crm protect --folder` decides."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, replace
+from typing import Any
+
+import pytest
+from test_protect_plans import Nodes
+
+from agents.folders.survey import Content, Stock
+from crm.api import errors
+from crm.api.errors import ApiError
+from crm.editing.configuration import Configuration
+from crm.protect import giving
+from crm.protect.folders.resources import mirrors
+from crm.protect.folders.wish import FolderWish
+from crm.wizards.recipes import WizardError
+
+SHOP = FolderWish.of(["/srv/shop/"])
+
+
+class WithFiles(Nodes):
+    def __init__(self, text: str = "") -> None:
+        super().__init__(text)
+        self.files = {"n1": {}, "n2": {"/srv/shop/a": "1"}}
+
+    def call(self, method: str, /, **params: Any) -> Any:
+        if method != "folders.inspect":
+            return super().call(method, **params)
+        if (listed := self.files.get(params["node"])) is None:
+            raise ApiError(errors.UNKNOWN_METHOD, "older")
+        return asdict(Stock(dict.fromkeys(params["paths"].splitlines(), Content(True, len(listed), listed=listed))))
+
+
+def test_a_running_service_gets_folders_without_a_restart_and_gives_them_back() -> None:
+    nodes, odd = WithFiles(), """/srv/it's "a" \\ #1"""
+    nodes.units["n1"] = replace(nodes.units["n1"], problems=["shop needs the file /srv/shop/a, which is missing"])
+    assert not nodes.protect(folders=SHOP).questions
+    nodes.protect(folders=SHOP)
+    assert not nodes.edit.changed
+    nodes.protect(folders=FolderWish.of([odd]))
+    assert mirrors(nodes.edit.root)[0].listed("paths") == ("/srv/shop", odd)
+    giving.plan(nodes, edit := Configuration(nodes.edit.root), "shop")
+    assert "shop" not in edit.text()
+
+
+def test_different_files_need_a_choice() -> None:
+    nodes = WithFiles()
+    nodes.files["n1"] = {"/srv/shop/a": "2"}
+    with pytest.raises(WizardError, match="different on n2 and n1: /srv/shop/a"):
+        nodes.protect(folders=SHOP)
+    assert "shop will run on n1 instead of n2." in nodes.protect(folders=replace(SHOP, source="n1")).questions
+
+
+def test_resources_that_were_configured_by_hand_get_a_port_each() -> None:
+    nodes = WithFiles("primitive web ocf:heartbeat:Dummy\nprimitive wiki ocf:heartbeat:Dummy")
+    nodes.protect("web", folders=SHOP)
+    with pytest.raises(WizardError, match="follows web already"):
+        nodes.protect("wiki", folders=FolderWish.of(["/srv"]))
+    nodes.protect("wiki", folders=FolderWish.of(["/srv/wiki"]))
+    nodes.protect("web", folders=FolderWish.of(removed=["/srv/shop"]))
+    assert [(each.service, each.parameters["port"]) for each in mirrors(nodes.edit.root)] == [("wiki", "5421")]
+
+
+@pytest.mark.parametrize(
+    ("wish", "text"),
+    [
+        (FolderWish.of(["shop"]), "expected an absolute path"),
+        (FolderWish.of(["/etc"]), "each node needs its own"),
+        (FolderWish.of(["/srv", "/srv/a"]), "is part of /srv"),
+        (replace(SHOP, reload_on=("/etc/x",)), "expected a path in /srv/shop"),
+        (replace(SHOP, source="n9"), "the source is n9"),
+        (FolderWish.of(source="n1"), "has no folders"),
+    ],
+)
+def test_mistakes_are_refused(wish: FolderWish, text: str) -> None:
+    with pytest.raises(WizardError, match=text):
+        WithFiles().protect(folders=wish)
+
+
+def test_an_older_node_is_named() -> None:
+    nodes = WithFiles()
+    del nodes.files["n1"]
+    with pytest.raises(WizardError, match="n1 cannot be asked"):
+        nodes.protect(folders=SHOP)
