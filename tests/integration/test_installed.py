@@ -94,6 +94,7 @@ def test_a_service_survives_from_wheel_sdist_and_git_url(sources: Sources, tmp_p
         assert (tmp_path / name / "share/bash-completion/completions/vigil.bash").exists()
     # All three installations have the same files, so one run is enough.
     assert found["wheel"] == found["sdist"] == found["url"]
+    assert "Remedy:" in sources.run(tmp_path / "url/bin/crm", "help", "no-quorum")
     main_job(tmp_path / "url" / "bin" / "crm", sources)
 
 
