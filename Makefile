@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: setup demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps soak check format proto deb clean
+.PHONY: setup demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps mariadb-gaps soak check format proto deb clean
 
 setup: $(STAMP)
 
@@ -118,6 +118,9 @@ beside-keepalived: setup
 PATRONI := $(VENV)/patroni/bin/patroni
 database-gaps: setup $(PATRONI)
 	$(WITH_LABS) benchmarks/database_gaps.py --patroni $(PATRONI) $(OPTIONS)
+
+mariadb-gaps: setup
+	$(WITH_LABS) benchmarks/mariadb_gaps.py $(OPTIONS)
 
 $(PATRONI):
 	$(PYTHON) -m venv $(VENV)/patroni

@@ -12,7 +12,7 @@ def _labs(names: str) -> tuple[str, ...]:
 
 SUITES: dict[str, tuple[str, ...]] = {
     "console": _labs("console"),
-    "databases": _labs("postgresql paf data_faults database_wizards replicated_databases"),
+    "databases": _labs("postgresql mariadb database_layouts paf data_faults database_wizards replicated_databases"),
     "packages": _labs("packages installed ansible closed_ports takeover pacemakers_place"),
     "recipes": _labs("recipes keepalived beside_keepalived director routed_addresses booth two_sites monitoring"),
     "hosting": _labs("hosting"),
@@ -32,7 +32,7 @@ EXTENDED: tuple[str, ...] = (
     "integration/test_lab_health_alerts.py::test_long_day",
     *_labs("console_daily console_forms console_database console_protect console_manual"),
     *(f"integration/test_protect.py::test_{each}" for each in ("a_return", "a_hang", "linked", "a_node", "long")),
-    *_labs("database_wizards replicated_databases paf"),
+    *_labs("database_wizards replicated_databases paf mariadb_agent database_layouts"),
     "integration/test_keepalived_change_over.py::test_long",
     *_labs("hosting"),
     "integration/test_routed_addresses.py::test_long",

@@ -7,8 +7,8 @@
 | `shared` | the settings that `crm database` writes for all copies |
 | `replay` | finds the standbys that replay what they confirm (sans-I/O) |
 | `origins` | finds out who has made a copy writable, and how it has to start (sans-I/O) |
-| `agent`, `parameters` | the agent's class |
+| `agent`, `parameters`, `layouts` | the agent's class, and its paths |
 | `keeper`, `primary`, `instance` | the round that carries the rules out, and its work in each role |
-| `promotion`, `election`, `repairs`, `archive`, `logical`, `upkeep` | the keeper's other tasks |
+| `promotion`, `repairs`, `archive`, `logical`, `upkeep` | the keeper's other tasks |
 | `folder`, `control`, `settings`, `server`, `wire` | the data, their configuration, the server, and SQL |
 """

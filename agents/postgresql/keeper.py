@@ -16,7 +16,6 @@ from pathlib import Path
 from typing import Final
 
 from agents.measurement import Measurement
-from agents.postgresql.election import ANSWER_S, Election
 from agents.postgresql.instance import Instance
 from agents.postgresql.logical import LogicalSlots
 from agents.postgresql.parameters import Parameters
@@ -28,7 +27,8 @@ from agents.postgresql.wire import Connection
 from agents.replicated import record as names
 from agents.replicated import rules
 from agents.replicated.cluster import Cluster, NotNow, View
-from agents.replicated.facts import Hold, Report
+from agents.replicated.election import ANSWER_S, Election
+from agents.replicated.facts import Hold
 from agents.replicated.keeping import BROKEN, ROUND_LIMIT_S, SIGHT_S, UNREADABLE, Keeping, listen
 from agents.replicated.record import COPY_ANEW, MEANINGS, Condition
 from agents.replicated.rules import NEVER, Duty, Knowledge, Mode
@@ -60,18 +60,7 @@ class Keeper(Keeping):
     # --- a round
 
     def round(self) -> None:
-        trouble = ""
-        try:
-            view, known = self._look()
-            try:
-                self._work(view, known)
-            finally:
-                self._publish(view, known)
-        except (AgentFailure, OSError) as error:
-            trouble = str(error)
-        if trouble and trouble != self._trouble:
-            self._server.log(trouble)
-        self._trouble = trouble
+        self._try_round(self._server.log)
         if self._instance.failure:
             self._show()
         if self._refusal or not self._instance.is_starting:
@@ -167,15 +156,8 @@ class Keeper(Keeping):
         instance, notes, primary = self._instance, self._server.folder.notes, self._primary
         condition = self._condition(view, known)
         score = rules.score(self._me, known, condition)
-        report = Report(
-            notes.record,
-            notes.floor,
-            known.informed,
-            running=True,
-            broken=condition in BROKEN,
+        report = self._report(view, known, condition)._replace(
             source=primary.source if primary and score != NEVER else None,
-            claims=rules.claims(known, notes, condition, chosen=self._is_chosen(view, known)),
-            unfit=condition not in (Condition.ENTITLED, Condition.BLOCKED, Condition.LAGGING, Condition.RECOVERING),
             rogue=instance.is_writable and self._refusal is not None,
             ballot=ballot,
             vote=rules.vote(self._ballot(view, known), known, notes, instance.copy),
@@ -288,8 +270,14 @@ class Keeper(Keeping):
         return ""
 
     def _promote(self, deadline: float) -> None:
-        election = Election(self._server, self._cluster)
+        election = Election(self._me, self._cluster, self._server.folder, self._fetch)
         self._keep_trying(deadline, lambda: self._try_promotion(deadline, election))
+
+    def _fetch(self, view: View, donor: str, address: str) -> None:
+        server = self._server
+        if server.settings.change({"primary_conninfo": server.settings.connection(address), "primary_slot_name": ""}):
+            server.log(f"fetching the last WAL from {donor}")
+            server.reload()
 
     def _try_promotion(self, deadline: float, election: Election) -> None:
         view, known = self._look()

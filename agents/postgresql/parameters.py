@@ -3,19 +3,14 @@
 from __future__ import annotations
 
 import re
-import shutil
-from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
-from typing import Final
 
 from agents.durations import milliseconds
-from agents.postgresql import shared
+from agents.postgresql import layouts, shared
 from agents.replicated.given import Given
 from agents.sdk import Misconfigured, parameter
 from agents.sdk.parameters import Seconds
-
-_DEBIAN_PROGRAMS: Final = Path("/usr/lib/postgresql")
 
 
 class Parameters(Given):
@@ -83,7 +78,7 @@ class Parameters(Given):
     )
     listen: str = parameter("PostgreSQL's listen_addresses", default="*")
     port: int = parameter("The TCP port, on all nodes", default=5432, least=1, most=65535, unique=True)
-    bindir: str = parameter("The folder of postgres and pg_rewind. Default: Debian's, or by PATH", default="")
+    bindir: str = parameter("The folder of postgres and pg_rewind. Default: the package's, or by PATH", default="")
     config: str = parameter("The path of postgresql.conf. Default: Debian's, or in pgdata", default="")
     socket_dir: Path = parameter("The folder of the Unix socket", default=Path("/var/run/postgresql"))
     logfile: str = parameter("The log of server and agent. Default: /var/log/postgresql/vigil-RESOURCE.log", default="")
@@ -108,14 +103,7 @@ class Parameters(Given):
 
     @cached_property
     def programs_dir(self) -> Path:
-        if self.bindir:
-            return Path(self.bindir)
-        version = self.pgdata.parent.name
-        with suppress(OSError, ValueError):
-            version = (self.pgdata / "PG_VERSION").read_text(encoding="ascii").strip()
-        debian = {each.parts[-3]: each for each in _DEBIAN_PROGRAMS.glob("[1-9][0-9]/bin/postgres")}
-        found = debian.get(version) or shutil.which("postgres") or max(debian.values(), default="/usr/bin/postgres")
-        return Path(found).resolve().parent
+        return Path(self.bindir) if self.bindir else layouts.programs_for(self.pgdata)
 
     @property
     def delays_ms(self) -> dict[str, int]:

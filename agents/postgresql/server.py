@@ -19,6 +19,7 @@ from agents.postgresql.origins import TARGETS
 from agents.postgresql.parameters import Parameters
 from agents.postgresql.settings import Settings
 from agents.postgresql.wire import Connection, SqlError
+from agents.replicated import files
 from agents.replicated.account import Account
 from agents.replicated.facts import Hold, Position
 from agents.replicated.files import last_lines, read
@@ -84,8 +85,7 @@ class Server:
         self._replayed: Position | None = None
 
     def log(self, text: str) -> None:
-        with suppress(OSError), self.given.log_path.open("a", encoding="utf-8", errors="replace") as file:
-            file.write(f"{time.strftime('%F %T %Z')} vigil: {text}\n")
+        files.log(self.given.log_path, text)
 
     # --- processes
 

@@ -10,6 +10,7 @@ from typing import Any, Final
 from agents.preparation import mariadb, network, postgresql, redis
 from agents.preparation.job import Found, Job, Obstacle
 from agents.preparation.machine import run
+from agents.sdk import AgentFailure
 from agents.secrecy import covered
 
 _SERVICES: Final = {"postgresql": postgresql, "mariadb": mariadb, "redis": redis}
@@ -22,7 +23,7 @@ def _perform(service: str, step: str, job: Job) -> dict[str, Any]:
         return {"password": password}
     try:
         found = _SERVICES[service].inspect(job)
-    except Obstacle as obstacle:
+    except (Obstacle, AgentFailure) as obstacle:
         found = Found((str(obstacle),))
     return asdict(replace(found, problems=(*found.problems, *network.problems(job))))
 
@@ -31,7 +32,7 @@ def main(service: str, step: str) -> None:
     job = Job(**json.load(sys.stdin))
     try:
         json.dump(_perform(service, step, job), sys.stdout)
-    except (Obstacle, OSError) as error:
+    except (Obstacle, AgentFailure, OSError) as error:
         raise SystemExit(covered(str(error), (job.password,))) from None
 
 

@@ -8,8 +8,8 @@ from typing import Final
 
 AGENTS: Final = {
     "postgresql": ("PostgreSQL", "pgsql", "pgsqlms", "postgresql"),
-    "mariadb": ("mariadb", "mysql", "galera"),
-    "redis": ("redis", "redis-server"),
+    "mariadb": ("MariaDB", "mariadb", "mysql", "galera"),
+    "redis": ("redis", "redis-server", "valkey", "valkey-server"),
 }
 """The kinds of databases, with the types of resources that run them."""
 

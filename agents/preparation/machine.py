@@ -17,7 +17,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from agents import catalog
+from agents import catalog, syscalls
 from agents.paths import AgentPaths
 from agents.preparation.job import Obstacle
 
@@ -49,7 +49,16 @@ def need(programs: Mapping[str, str], agent: str = "") -> None:
         missing[f"ocf:heartbeat:{agent}"] = "resource-agents"
     if missing:
         packages = " ".join(dict.fromkeys(missing.values()))
-        raise Obstacle(f"it lacks {', '.join(missing)}; on Debian:  apt-get install {packages}")
+        tool = next(filter(shutil.which, ("apt-get", "zypper")), "dnf")
+        raise Obstacle(f"it lacks {', '.join(missing)}; to get that:  {tool} install {packages}")
+
+
+def earlier_cluster(notes_dir: Path) -> Iterator[str]:
+    if notes_dir.exists():
+        yield (
+            "a cluster has run this database before, and its agent knows the newest copy. Load that configuration "
+            f"again, or remove {notes_dir} on all nodes"
+        )
 
 
 def has_systemd() -> bool:
@@ -126,8 +135,8 @@ class Server:
         """Stop the server, whoever has started it."""
         self.disable()
         for pid in self.processes():
-            with suppress(ProcessLookupError), os.fdopen(os.pidfd_open(pid)) as process:
-                signal.pidfd_send_signal(process.fileno(), signal.SIGTERM)
+            with suppress(ProcessLookupError), os.fdopen(syscalls.pidfd_open(pid)) as process:
+                syscalls.pidfd_send_signal(process.fileno(), signal.SIGTERM)
                 select.select([process], [], [])
 
     def own(self, folder: Path, mode: int = 0o755) -> None:

@@ -1,27 +1,33 @@
-"""Prepares Debian's PostgreSQL for `ocf:vigil:PostgreSQL`. That agent makes the accounts and the copies itself."""
+"""Prepares PostgreSQL for `ocf:vigil:PostgreSQL`. That agent makes the accounts and the copies itself."""
 
 from __future__ import annotations
 
 import json
 import os
+import re
+import shutil
 import zlib
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from agents.postgresql import layouts
 from agents.postgresql.agent import OLDEST_VERSION
 from agents.postgresql.control import LIMITS
 from agents.postgresql.folder import Folder, relink
 from agents.postgresql.parameters import Parameters
 from agents.preparation import network
 from agents.preparation.job import Found, Job, Obstacle
-from agents.preparation.machine import Server, has_systemd, need, run
+from agents.preparation.machine import Server, earlier_cluster, has_systemd, need, run
 from agents.replicated.account import Account
+from agents.replicated.files import read
 from agents.sdk import AgentFailure
 
 
 def _instance(job: Job) -> dict[str, Any]:
-    """Return what Debian's tools know of the database."""
+    """Return what Debian's tools know of the database. Other systems have no `configdir`."""
+    if shutil.which("pg_lsclusters") is None:
+        return _of_rpm(job)
     every: list[dict[str, Any]] = json.loads(run("pg_lsclusters", "--json"))
     found = [each for each in every if not job.folder or Path(job.folder) == Path(each["pgdata"])]
     if not every:
@@ -31,12 +37,24 @@ def _instance(job: Job) -> dict[str, Any]:
     return found[0]
 
 
+def _of_rpm(job: Job) -> dict[str, Any]:
+    folder, *others = [Path(job.folder)] if job.folder else layouts.data_folders()
+    if others:
+        raise Obstacle(f"expected folder= with one of its databases: {', '.join(map(str, (folder, *others)))}")
+    program = layouts.programs_for(folder) / "postgres"
+    need({str(program): "postgresql" if shutil.which("apt-get") else "postgresql-server"})
+    need({str(program.with_name("pg_rewind")): "postgresql-contrib"})  # as on SUSE
+    names = ("port", "wal_level") if (folder / "PG_VERSION").exists() else ()
+    own = {name: run(program, "-C", name, "-D", folder) for name in names}
+    version = run(program, "--version").split()[2].partition(".")[0]
+    return {"pgdata": folder, "version": version, "port": own.get("port", "5432"), "config": own}
+
+
 def _server(instance: dict[str, Any]) -> Server:
     return Server(("postgres",), "postgres", Path(instance["pgdata"]), str(instance["port"]), ())
 
 
 def inspect(job: Job) -> Found:
-    need({"pg_lsclusters": "postgresql"})
     instance = _instance(job)
     server, version, own = _server(instance), str(instance["version"]), instance["config"]
     os.environ["OCF_RESKEY_pgdata"] = str(server.folder)  # noqa: SIM112 - the agent's name for it
@@ -45,22 +63,21 @@ def inspect(job: Job) -> Found:
         problems.append(f"it has PostgreSQL {version}; expected {OLDEST_VERSION} or newer")
     if own.get("wal_level") == "minimal":
         problems.append("its wal_level is minimal; expected replica or logical")
-    if given.notes_dir.exists():
-        problems.append(
-            "a cluster has run this database before, and its agent knows the newest copy. Load that configuration "
-            f"again, or remove {given.notes_dir} on all nodes"
-        )
+    problems += earlier_cluster(given.notes_dir)
     try:
         folder = Folder(given, Account(server.user))
         used = bool(folder.database()) and not folder.is_unused()
     except AgentFailure as failure:
         raise Obstacle(str(failure)) from None
+    shared = {"version": version, "folder": str(server.folder), "network": network.network_of(job.ip)}
+    shared |= {"bindir": str(given.programs_dir)} | ({"port": server.port} if own else {})
+    if "configdir" not in instance:
+        return Found(problems, shared, used, bool(server.processes()))
     # Debian keeps the configuration outside the data, so no copy brings it along.
     config = Path(instance["configdir"])
     hba = Path(own.get("hba_file", config / "pg_hba.conf"))
-    shared = {"version": version, "folder": str(server.folder), "port": server.port, str(hba): _rules(hba)}
     shared |= {name: str(own.get(name, "the default")) for name in LIMITS}
-    shared |= {"config": str(config / "postgresql.conf"), "network": network.network_of(job.ip)}
+    shared |= {"config": str(config / "postgresql.conf"), str(hba): _rules(hba)}
     return Found(problems, shared, used, bool(server.processes()))
 
 
@@ -73,7 +90,11 @@ def _rules(hba: Path) -> str:
 def offer(job: Job) -> str:
     instance = _instance(job)
     if not Path(instance["pgdata"], "PG_VERSION").exists():
-        raise Obstacle(f"{instance['pgdata']} has no database; choose another primary")
+        if "configdir" in instance:
+            raise Obstacle(f"{instance['pgdata']} has no database; choose another primary")
+        server = _server(instance)  # No RPM creates a database.
+        server.own(server.folder, 0o700)
+        _as_owner(server, "initdb", "--encoding=UTF8", "--auth-local=peer", "--auth-host=scram-sha-256")
     _take_over(instance)
     return job.password
 
@@ -96,8 +117,33 @@ def finish(job: Job) -> None:
     """Do nothing, because no step starts a server."""
 
 
+def _as_owner(server: Server, program: str, *words: str) -> None:
+    Account(server.user).run(layouts.programs_for(server.folder) / program, "-D", server.folder, *words)
+
+
+def _units(folder: Path) -> tuple[str, ...]:
+    """Return the units that start these data. Each names them in PGDATA; SUSE's has a file of its own for that."""
+    if not has_systemd():
+        return ()
+    listed = run("systemctl", "list-units", "--all", "--plain", "--no-legend", "postgresql*.service").splitlines()
+    units = sorted({"postgresql.service", *(line.split()[0] for line in listed)})
+    suse = re.findall(r'(?m)^POSTGRES_DATADIR="?([^"\n]+)', read(layouts.ROOT / "etc/sysconfig/postgresql"))
+
+    def starts_them(unit: str) -> bool:
+        named = re.findall(r"PGDATA=(\S+)", run("systemctl", "show", "--value", "--property=Environment", unit))
+        return any(Path(each).expanduser().resolve() == folder.resolve() for each in named or suse)
+
+    return tuple(filter(starts_them, units))
+
+
 def _take_over(instance: dict[str, Any]) -> None:
     """Stop the database, and keep it from starting at boot. Other databases of the machine go on."""
+    if "configdir" not in instance:
+        server = _server(instance)
+        replace(server, units=_units(server.folder)).disable()
+        if server.processes():
+            _as_owner(server, "pg_ctl", "stop", "--mode=fast", "--timeout=3000")
+        return
     Path(instance["configdir"], "start.conf").write_text("# The cluster starts this database.\nmanual\n")
     if has_systemd():
         run("systemctl", "daemon-reload")

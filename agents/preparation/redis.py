@@ -1,4 +1,4 @@
-"""Prepares Redis for `ocf:heartbeat:redis`.
+"""Prepares Redis or Valkey for `ocf:heartbeat:redis`.
 
 That agent promotes any server at the first start. So all of them get the data beforehand.
 """
@@ -8,6 +8,7 @@ from __future__ import annotations
 import glob
 import re
 import shlex
+import shutil
 import time
 from pathlib import Path
 from typing import Final
@@ -15,8 +16,11 @@ from typing import Final
 from agents.preparation.job import Found, Job, Obstacle
 from agents.preparation.machine import Server, need, reach, run
 
-THEIRS: Final = Path("/etc/redis/redis.conf")
-OURS: Final = Path("/etc/redis/vigil.conf")
+ETC = Path("/etc")
+_CONFIGS: Final = ("{0}/{0}.conf", "{0}.conf", "{0}/default.conf")
+"""Debian and RHEL, RHEL 8, and SUSE."""
+_ERROR: Final = re.compile(r"(\(error\) )?[A-Z]{3,} .*")
+"""Before version 6.2, the client has no exit code for an error."""
 MAX_INCLUDES: Final = 8
 """Depth of files that include each other."""
 _PLAIN: Final = re.compile(r"""[^\s"'\\]*""")
@@ -24,7 +28,7 @@ _PLAIN: Final = re.compile(r"""[^\s"'\\]*""")
 _SETTINGS: Final = """# The cluster starts Redis with this file. Your own settings belong into the included one.
 include {theirs}
 dir {folder}
-bind * -::*
+bind {addresses}
 requirepass {password}
 masterauth {password}
 supervised no
@@ -54,51 +58,88 @@ def settings(path: Path, depth: int = 0) -> dict[str, str]:
     return found
 
 
+def _configs(product: str) -> list[Path]:
+    return [path for each in _CONFIGS if (path := ETC / each.format(product)).is_file()]
+
+
+def _product() -> str:
+    """Return the beginning of the names of programs, user and units. Valkey may have links with Redis's names."""
+    found = shutil.which("redis-server")
+    is_redis = found and "valkey" not in Path(found).resolve().name and (_configs("redis") or not _configs("valkey"))
+    return "valkey" if shutil.which("valkey-server") and not is_redis else "redis"
+
+
+def _theirs() -> Path:
+    return next(iter(_configs(_product())), ETC / _CONFIGS[0].format(_product()))
+
+
+def _ours() -> Path:
+    return ETC / _product() / "vigil.conf"
+
+
+def _version() -> str:
+    return "".join(re.findall(r" v=(\d+\.\d+)", run(f"{_product()}-server", "--version")))
+
+
 def _server() -> Server:
-    own = settings(THEIRS)
+    own = settings(_theirs())
     folder = Path(own.get("dir", "."))
     if not folder.is_absolute() or folder.name in ("", "tmp", "lib", "var", "srv"):
-        raise Obstacle(f"{THEIRS} has no folder of its own for the data; expected a line such as:  dir /var/lib/redis")
-    return Server(("redis-server",), "redis", folder, own.get("port", "6379"), ("redis-server", "redis"))
+        raise Obstacle(
+            f"{_theirs()} has no folder of its own for the data; expected a line such as:  dir /var/lib/redis"
+        )
+    name = _product()
+    units = (f"{name}-server", name, f"{name}@{_theirs().stem}")
+    return Server((f"{name}-server", "redis-server"), name, folder, own.get("port", "6379"), units)
 
 
 def _in_use() -> Path:
     """Return the file with which the data were last written. Ours exists only once the log of changes does."""
-    return OURS if OURS.exists() else THEIRS
+    return _ours() if _ours().exists() else _theirs()
 
 
 def _ask(server: Server, *words: str) -> str:
     failure = None
-    for path in dict.fromkeys((_in_use(), THEIRS)):
+    for path in dict.fromkeys((_in_use(), _theirs())):
         own = settings(path)
         login = {"REDISCLI_AUTH": own["requirepass"]} if own.get("requirepass") else {}
         try:
-            return run("redis-cli", "-e", "-p", server.port, *words, variables=login)
+            if not _ERROR.match(said := run(f"{_product()}-cli", "-p", server.port, *words, variables=login)):
+                return said
+            failure = Obstacle(said)
         except Obstacle as obstacle:
             failure = obstacle
-    raise Obstacle(f"Redis does not answer on 127.0.0.1 with the password of {THEIRS}: {failure}")
+    raise Obstacle(f"Redis does not answer on 127.0.0.1 with the password of {_theirs()}: {failure}")
 
 
 def inspect(job: Job) -> Found:
-    need({"redis-server": "redis-server", "redis-cli": "redis-server"}, "redis")
-    if not THEIRS.is_file():
-        raise Obstacle(f"it lacks {THEIRS}")
-    server, own = _server(), settings(THEIRS)
+    product = _product()
+    need(
+        dict.fromkeys(
+            (f"{product}-server", f"{product}-cli"), f"{product}-server" if shutil.which("apt-get") else product
+        ),
+        "redis",
+    )
+    if not _theirs().is_file():
+        raise Obstacle(f"it lacks {_theirs()}. On SUSE, copy default.conf.example to default.conf")
+    server, own = _server(), settings(_theirs())
     problems = list(server.problems())
     if not _PLAIN.fullmatch(own.get("requirepass", "")):
-        problems.append(f"the agent cannot read requirepass of {THEIRS}; expected no space, quote or backslash")
+        problems.append(f"the agent cannot read requirepass of {_theirs()}; expected no space, quote or backslash")
     if own.get("cluster-enabled") == "yes":
-        problems.append(f"{THEIRS} enables Redis Cluster, which has a failover of its own")
-    version = "".join(re.findall(r" v=(\d+\.\d+)", run("redis-server", "--version")))
+        problems.append(f"{_theirs()} enables Redis Cluster, which has a failover of its own")
     running = bool(server.processes())
     used = "keys=" in _ask(server, "info", "keyspace") if running else _has_keys(server.folder)
-    return Found(problems, {"version": version, "folder": str(server.folder), "port": server.port}, used, running)
+    shared = {"version": _version(), "folder": str(server.folder), "port": server.port, "config": str(_ours())}
+    shared |= {each: str(shutil.which(f"{product}-{each}")) for each in ("server", "cli")} | {"user": server.user}
+    return Found(problems, shared, used, running)
 
 
 def _has_keys(folder: Path) -> bool:
     files = (each for each in folder.rglob("*") if each.is_file() and each.stat().st_size)
     try:
-        return any("] 0 keys read" not in run("redis-check-rdb", each) for each in files if each.suffix != ".manifest")
+        check = f"{_product()}-check-rdb"
+        return any("] 0 keys read" not in run(check, each) for each in files if each.suffix != ".manifest")
     except Obstacle:  # It is a log of changes, or damaged.
         return True
 
@@ -106,18 +147,18 @@ def _has_keys(folder: Path) -> bool:
 def offer(job: Job) -> str:
     server = _server()
     if not server.processes():
-        snapshot = server.folder / settings(THEIRS).get("dbfilename", "dump.rdb")
-        if OURS.exists() and snapshot.exists():  # It is newer than the log if Redis has run without our file since.
+        snapshot = server.folder / settings(_theirs()).get("dbfilename", "dump.rdb")
+        if _ours().exists() and snapshot.exists():  # It is newer than the log if Redis has run without our file since.
             snapshot.with_name(f"{snapshot.name}.before-vigil.{time.time_ns()}").hardlink_to(snapshot)
         _start(server, _in_use())
     # Only a running server can begin the log. One that starts with `appendonly` ignores its snapshot, and is empty.
     _ask(server, "config", "set", "appendonly", "yes")
     _wait_for_log(server)
     server.stop()
-    password = settings(THEIRS).get("requirepass") or settings(_in_use()).get("requirepass") or job.password
+    password = settings(_theirs()).get("requirepass") or settings(_in_use()).get("requirepass") or job.password
     _configure(server, password)
     # It refuses writes, which the copies could miss.
-    _start(server, OURS, "--min-replicas-to-write", str(len(job.servers) + 1), "--min-replicas-max-lag", "1")
+    _start(server, _ours(), "--min-replicas-to-write", str(len(job.servers) + 1), "--min-replicas-max-lag", "1")
     _ask(server, "replicaof", "no", "one")
     return password
 
@@ -128,25 +169,30 @@ def copy(job: Job) -> None:
     server.stop()
     server.set_aside()
     _configure(server, job.password)
-    _start(server, OURS, "--replicaof", job.servers[0], server.port)
+    _start(server, _ours(), "--replicaof", job.servers[0], server.port)
     server.wait(lambda: "master_link_status:up" in _ask(server, "info", "replication"), _log())
     _wait_for_log(server)
 
 
 def finish(job: Job) -> None:
-    if OURS.exists():
+    if _ours().exists():
         _server().stop()
 
 
 def _configure(server: Server, password: str) -> None:
     folder = shlex.quote(str(server.folder))
-    server.write(OURS, _SETTINGS.format(theirs=THEIRS, folder=folder, password=password, port=server.port))
+    addresses = "* -::*" if tuple(map(int, _version().split("."))) >= (6, 2) else "0.0.0.0"
+    _ours().parent.mkdir(exist_ok=True)
+    server.write(
+        _ours(),
+        _SETTINGS.format(addresses=addresses, theirs=_theirs(), folder=folder, password=password, port=server.port),
+    )
 
 
 def _start(server: Server, config: Path, *options: str) -> None:
     server.own(server.folder, 0o750)
-    server.own(Path("/run/redis"))
-    server.start("redis-server", str(config), "--daemonize", "no", *options)
+    server.own(Path("/run", _product()))
+    server.start(server.programs[0], str(config), "--daemonize", "no", *options)
     server.wait(lambda: "loading:0" in _ask(server, "info", "persistence").split(), _log())
 
 
@@ -162,4 +208,4 @@ def _wait_for_log(server: Server) -> None:
 
 
 def _log() -> str:
-    return settings(THEIRS).get("logfile") or "its log"
+    return settings(_theirs()).get("logfile") or "its log"

@@ -10,7 +10,7 @@ Each instance has a background process, the keeper. The agent's actions only sta
 | `rules` | the safety protocol (sans-I/O). Read this first |
 | `pace` | finds the standbys that keep up (sans-I/O) |
 | `actions`, `given`, `verdict` | the OCF actions |
-| `keeping`, `background` | the keeper's loop, and its repairs |
+| `keeping`, `background`, `election` | the keeper's loop, its repairs, and the votes for a promotion |
 | `checks` | HTTP for load balancers |
 | `cluster` | the record and the node attributes, through the local API |
 | `files`, `account` | the notes, and the owner of the data |

@@ -37,13 +37,21 @@ class Account:
                 path.mkdir(mode)
                 os.chown(path, self.uid, self.gid, follow_symlinks=False)
 
-    def spawn(self, words: Sequence[object], output: Any, *, detached: bool = False) -> subprocess.Popen[bytes]:
+    def spawn(
+        self,
+        words: Sequence[object],
+        output: Any,
+        *,
+        detached: bool = False,
+        source: int = subprocess.DEVNULL,
+        errors: int = subprocess.STDOUT,
+    ) -> subprocess.Popen[bytes]:
         """Start a program as the user. It does not get the agent's environment, which has the password."""
         return subprocess.Popen(
             [str(word) for word in words],
-            stdin=subprocess.DEVNULL,
+            stdin=source,
             stdout=output,
-            stderr=subprocess.STDOUT,
+            stderr=errors,
             cwd="/",
             env={"PATH": os.environ.get("PATH", os.defpath), "HOME": self._entry.pw_dir, "LC_MESSAGES": "C"},
             user=self.uid,

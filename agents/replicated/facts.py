@@ -120,7 +120,7 @@ class Report(NamedTuple):
     `informed`: it cannot have missed a record. `broken`: its copy needs a repair. `claims`: the database has to go on
     from its copy. `unfit`: it should not be promoted, even if the record names it. `rogue`: it is writable without the
     cluster. `ballot`: it is being promoted, and asks the others for a `vote`. `logical`: the logical slots that it
-    offers as a primary, or has copied as a standby.
+    offers as a primary, or has copied as a standby. `pulse`: what only its kind of database needs.
     """
 
     record: Record | None = None
@@ -135,6 +135,7 @@ class Report(NamedTuple):
     ballot: str = ""
     vote: Vote | None = None
     logical: tuple[str, ...] = ()
+    pulse: str = ""
 
 
 class Copy(NamedTuple):
@@ -144,8 +145,8 @@ class Copy(NamedTuple):
     LSN at which its timeline began. `stalled`: its replay has found no WAL for a while. `rewinds`: attempts that did
     not help. `independent`: it is not set up as a standby. `unreplayed`: it has confirmed records beyond its position.
     `lagging`: that has lasted. `spoilt`: a restart has not helped it. `full`: its disk has no room for a new timeline.
-    `targeted`: a recovery target is in force. `unwanted`: the operator has asked for a new copy. `drained`: it has
-    replayed all WAL on its disk.
+    `targeted`: a recovery target is in force. `unwanted`: it is to be replaced by a new copy. `drained`: it has
+    replayed all WAL on its disk. `forgetful`: it may have lost something that it had confirmed.
     """
 
     database: str = ""
@@ -164,6 +165,7 @@ class Copy(NamedTuple):
     targeted: bool = False
     unwanted: bool = False
     drained: bool = False
+    forgetful: bool = False
 
 
 def text_of(value: Notes | Report) -> str:
@@ -201,6 +203,7 @@ def parse_report(text: str) -> Report | None:
         claims, unfit, rogue = (bool(each.get(name)) for name in ("claims", "unfit", "rogue"))
         report = Report(*_known(each), each["informed"], each["running"], each["broken"], source, claims, unfit, rogue)
         vote = _vote(each["vote"]) if each.get("vote") else None
+        report = report._replace(pulse=str(each.get("pulse", "")))
         return report._replace(ballot=each.get("ballot", ""), vote=vote, logical=tuple(each.get("logical", ())))
     except (KeyError, TypeError, ValueError):
         return None

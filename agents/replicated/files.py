@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import os
+import time
+from contextlib import suppress
 from pathlib import Path
 
 from agents.replicated import facts
@@ -49,6 +51,11 @@ def last_lines(path: Path, most_bytes: int = 4096) -> list[str]:
     with path.open("rb") as file:
         file.seek(max(0, path.stat().st_size - most_bytes))
         return file.read().decode(errors="replace").splitlines()
+
+
+def log(path: Path, text: str) -> None:
+    with suppress(OSError), path.open("a", encoding="utf-8", errors="replace") as file:
+        file.write(f"{time.strftime('%F %T %Z')} vigil: {text}\n")
 
 
 def write(path: Path, text: str) -> None:

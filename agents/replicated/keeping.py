@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 from agents.replicated import rules, verdict
 from agents.replicated.account import privileged
 from agents.replicated.cluster import Cluster, NoQuorum, NotNow, View
-from agents.replicated.facts import Stage
+from agents.replicated.facts import Report, Stage
 from agents.replicated.files import Notebook
 from agents.replicated.given import Given
 from agents.replicated.record import COPY_ANEW, RESTORE, TAKE_OVER, Condition
@@ -61,6 +61,15 @@ class Keeping(ABC):
     def _watched(self) -> HasFileno | None:
         """Return the connection to the server."""
 
+    @abstractmethod
+    def _look(self) -> tuple[View, Knowledge]: ...
+
+    @abstractmethod
+    def _work(self, view: View, known: Knowledge) -> None: ...
+
+    @abstractmethod
+    def _publish(self, view: View, known: Knowledge) -> None: ...
+
     def run(self, requests: socket.socket) -> None:
         while True:
             self.round()
@@ -71,6 +80,32 @@ class Keeping(ABC):
                 with suppress(ConnectionError), requests.accept()[0] as agent:
                     if request := agent.recv(256).decode():
                         agent.sendall(f"{self.serve(*request.split())}\n".encode(errors="replace"))
+
+    def _try_round(self, log: Callable[[str], None]) -> None:
+        trouble = ""
+        try:
+            view, known = self._look()
+            try:
+                self._work(view, known)
+            finally:
+                self._publish(view, known)
+        except (AgentFailure, OSError) as error:
+            trouble = str(error)
+        if trouble and trouble != self._trouble:
+            log(trouble)
+        self._trouble = trouble
+
+    def _report(self, view: View, known: Knowledge, condition: Condition) -> Report:
+        notes = self._notebook.notes
+        return Report(
+            notes.record,
+            notes.floor,
+            known.informed,
+            running=True,
+            broken=condition in BROKEN,
+            claims=rules.claims(known, notes, condition, chosen=self._is_chosen(view, known)),
+            unfit=condition not in (Condition.ENTITLED, Condition.BLOCKED, Condition.LAGGING, Condition.RECOVERING),
+        )
 
     def _notice(self, *situation: object) -> None:
         """Let the next rounds follow sooner if the situation has changed."""

@@ -31,13 +31,17 @@ REJECTED: Final = "{}-rejected"
 """Transient node attribute: those of the parameter `settings` that the server does not accept."""
 SLOTS: Final = "{}-logical-slots"
 """Transient node attribute: the logical slots that an entitled copy lacks."""
-WARNINGS: Final = (LOWERED, UNSYNCED, KEPT, UNARCHIVED, PENDING, REJECTED, SLOTS)
+TABLES: Final = "{}-tables"
+"""Transient attribute of the primary: some tables that have no transactions."""
+FOREIGN: Final = "{}-foreign-replica"
+"""Transient attribute of the primary: a replica outside the cluster confirms its commits."""
+WARNINGS: Final = (LOWERED, UNSYNCED, KEPT, UNARCHIVED, PENDING, REJECTED, SLOTS, TABLES, FOREIGN)
 
 
 class Record(NamedTuple):
     """The copies that may be promoted.
 
-    `database`: PostgreSQL's system identifier. `era` grows when data are adopted or taken over, and `serial` with each
+    `database`: the identifier of the database. `era` grows when data are adopted or taken over, and `serial` with each
     other change. `primary` was promoted last. `standbys` have every acknowledged write if `synchronous`, and otherwise
     are within the limit of the lag. `slack`: so many of the standbys may lack the last writes, and nobody knows which.
     """

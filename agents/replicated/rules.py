@@ -190,12 +190,14 @@ def condition(me: str, known: Knowledge, notes: Notes, copy: Copy, *, chosen: bo
         return Condition.BEHIND if copy.streaming else Condition.DISCONNECTED
     if copy.position is None:
         return Condition.RECOVERING
+    if copy.forgetful:
+        return Condition.BEHIND if known.source else Condition.UNCONFIRMED
     shared = copy.received
     if copy.position.timeline > known.floor.timeline and copy.began is not None:
         shared = copy.began  # A recovery to an earlier point in time begins a higher timeline, too.
     if copy.position.timeline < known.floor.timeline or shared < known.floor.lsn:
         return Condition.OLD
-    if copy.position < past.end or copy.position.lsn <= past.stuck:
+    if copy.position < past.end or 0 < copy.position.lsn <= past.stuck:
         return Condition.OLD
     if not known.informed:
         return Condition.UNINFORMED
@@ -284,12 +286,16 @@ def promote(
     if last and complete and not (chosen and notes.past.outside):
         era, serial = last.era, last.serial + 1
     elif chosen and condition(me, known, notes, copy, chosen=True) is Condition.ENTITLED:
-        # The time lets this choice outrank an era that only absent nodes know.
-        era, serial = max(now_s, last.era + 1 if last else 1), 1
+        era, serial = next_era(last, now_s), 1
     else:
         return ()
     record = Record(copy.database, era, serial, me, (), mode is not Mode.ASYNC)
     return () if must_replay(copy, chosen=chosen) else (Store(record), WaitFor(_list((), (), mode)), Do.PROMOTE)
+
+
+def next_era(last: Record | None, now_s: int) -> int:
+    """Return the number of a new era. The time lets it outrank one that only absent nodes know."""
+    return max(now_s, last.era + 1 if last else 1)
 
 
 def must_replay(copy: Copy, *, chosen: bool) -> bool:

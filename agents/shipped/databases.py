@@ -49,7 +49,7 @@ class Answer(NamedTuple):
 def client_of(service: str) -> str:
     """Return the program that asks this kind of database."""
     if service == "redis":
-        return "redis-cli"
+        return next(filter(shutil.which, ("redis-cli", "valkey-cli")), "redis-cli")
     names = ("mysql", "mariadb") if service == "mysql" else ("mariadb", "mysql")
     return next((name for name in names if shutil.which(name)), service)
 
@@ -64,7 +64,7 @@ def ask(service: str, login: Login) -> Answer:
 
 def _redis(login: Login) -> Answer:
     user = ("--user", login.user) if login.user else ()
-    command = ("redis-cli", "-s", login.socket or _REDIS_SOCKET, *user, "INFO", "replication")
+    command = (client_of("redis"), "-s", login.socket or _REDIS_SOCKET, *user, "INFO", "replication")
     said = _run(command, "REDISCLI_AUTH", login.password)
     info = _fields(said)
     if "role" not in info:  # The client prints an error of the server like an answer, and succeeds.

@@ -1,4 +1,4 @@
-"""Look at the copies of `ocf:vigil:PostgreSQL`, and give orders to their keepers.
+"""Look at the copies of `ocf:vigil:PostgreSQL` and `ocf:vigil:MariaDB`, and give orders to their keepers.
 
 An order is a transient node attribute. The keeper deletes it when it has taken effect, or when it can have none.
 """
@@ -6,7 +6,7 @@ An order is a transient node attribute. The keeper deletes it when it has taken 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
 from lxml import etree
@@ -40,7 +40,7 @@ ORDER_S: Final = 120.0
 
 @dataclass(frozen=True, slots=True)
 class Row:
-    """One copy. `role`: primary, standby or stopped. The lags are in bytes; None is unknown."""
+    """One copy. `role`: primary, standby or stopped. The lags are in `lag_unit`; None is unknown."""
 
     node: str
     role: str
@@ -51,19 +51,21 @@ class Row:
     problem: str = ""
     pending_restart: tuple[str, ...] = ()
     rejected: tuple[str, ...] = ()
+    lag_unit: str = "bytes"
 
 
 def every(state: ClusterState) -> list[Copies]:
-    return [data for data in copies.read(state) if data.agent == records.POSTGRESQL]
+    return [data for data in copies.read(state) if data.agent in records.KEEPERS]
 
 
 def one(state: ClusterState, resource: str) -> Copies:
     """Return the database that a primitive or its clone names. Raise VerbError if it is none."""
     for data in copies.read(state, find(state, resource).outermost):
-        if data.agent == records.POSTGRESQL:
+        if data.agent in records.KEEPERS:
             return data
     known = ", ".join(data.name for data in every(state))
-    raise _not_so(f"{resource} is no promotable {records.POSTGRESQL}{f'; expected one of {known}' if known else ''}")
+    agents = " or ".join(records.KEEPERS)
+    raise _not_so(f"{resource} is no promotable {agents}{f'; expected one of {known}' if known else ''}")
 
 
 def sights(target: Target, data: Copies) -> dict[str, Sight]:
@@ -97,7 +99,7 @@ def rows(data: Copies, seen: Mapping[str, Sight]) -> list[Row]:
             state = "is entitled" if record and node.name in record.entitled else "is not entitled"
             problem = _given_up(data, node) if node.online else "the node is not online"
             found.append(Row(node.name, "stopped", state, problem=problem))
-    return found
+    return [replace(row, lag_unit="transactions") for row in found] if data.agent == records.OWN_MARIADB else found
 
 
 def _given_up(data: Copies, node: Node) -> str:
@@ -111,10 +113,12 @@ def check_starts(data: Copies, nodes: Iterable[Node]) -> None:
     """Raise VerbError if the server on one of these nodes does not start. A setting may end the others, too."""
     for node in nodes:
         if reason := _given_up(data, node):
+            reset = f" If a setting is the cause:  crm database reset {data.name} NAME."
             raise VerbError(
                 errors.FAILED,
-                f"{data.name} does not start on {node.name}: {reason}. If a setting is the cause:  "
-                f"crm database reset {data.name} NAME. After the repair:  crm resource cleanup {data.clone.id}",
+                f"{data.name} does not start on {node.name}: {reason}."
+                f"{reset if data.agent == records.POSTGRESQL else ''} "
+                f"After the repair:  crm resource cleanup {data.clone.id}",
             )
 
 
@@ -128,6 +132,11 @@ def differences(seen: Mapping[str, Sight]) -> dict[str, dict[str, str]]:
 
 def changed_settings(data: Copies, words: Iterable[str], removed: Iterable[str] = ()) -> str:
     """Return the new value of the parameter `settings`. Raise VerbError for a wrong word."""
+    if data.agent != records.POSTGRESQL:
+        raise _not_so(
+            f"{data.name} has no settings for all copies. Change the option files on each node, and then:  "
+            f"crm database restart {data.name}"
+        )
     try:
         values = shared.parse(data.parameters.get(SETTINGS, "")) | shared.of_words(words)
     except ValueError as error:

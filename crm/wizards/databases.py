@@ -13,15 +13,7 @@ primitive {id}-ip ocf:vigil:IPaddr params ip={ip} op monitor interval=10s timeou
 colocation {id}-ip-with-primary inf: {id}-ip {id}-copies:Promoted
 order {id}-promoted-first Mandatory: {id}-copies:promote {id}-ip:start
 """
-RECIPES: Final = {
-    "postgresql": "PostgreSQL with standbys and an address\n%% id=db: what the names begin with"
-    + _COMMON
-    + """%% replication=sync: sync; strict, which stops writes without a standby; or async
-%% folder? /var/lib/postgresql/15/main: the data, if the nodes have several databases
-%% read_ip? 192.0.2.103: an address for reading, on a standby if one is current
-primitive {id} ocf:vigil:PostgreSQL \\
-  params [[pgdata={folder}]] [[config={config}]] [[bindir=/usr/lib/postgresql/{version}/bin]] [[port={port}]] \\
-    [[first_primary={primary}]] replication={replication} [[clients={network}]] password=lrm:// \\
+_WITH_KEEPER: Final = """\
   op start timeout=60s op stop timeout=120s op promote timeout=300s op demote timeout=120s \\
   op monitor interval=1s role=Promoted timeout=30s op monitor interval=2s role=Unpromoted timeout=30s
 clone {id}-copies {id} meta promotable=true failure-timeout=60s [[clone-max={count}]]
@@ -34,23 +26,31 @@ order {id}-demoted-first Mandatory: {id}-copies:demote {id}-ip:stop symmetrical=
 location {id}-read-ip-with-copy {id}-read-ip \\
   rule -inf: replication-{id} ne entitled and replication-{id} ne witness and replication-{id} ne blocked \\
   rule 1000: master-{id} ne 1001]]
-""",
+"""
+RECIPES: Final = {
+    "postgresql": "PostgreSQL with standbys and an address\n%% id=db: what the names begin with"
+    + _COMMON
+    + """%% replication=sync: sync; strict, which stops writes without a standby; or async
+%% folder? /var/lib/postgresql/15/main: the data, if the nodes have several databases
+%% read_ip? 192.0.2.103: an address for reading, on a standby if one is current
+primitive {id} ocf:vigil:PostgreSQL \\
+  params [[pgdata={folder}]] [[config={config}]] [[bindir={bindir}]] [[port={port}]] \\
+    [[first_primary={primary}]] replication={replication} [[clients={network}]] password=lrm:// \\
+"""
+    + _WITH_KEEPER,
     "mariadb": "MariaDB with standbys and an address\n%% id=db: what the names begin with"
     + _COMMON
-    + """primitive {id} ocf:heartbeat:mariadb \\
-  params binary=/usr/sbin/mariadbd client_binary=mariadb config=/etc/mysql/vigil.cnf [[datadir={folder}]] \\
-    [[node_list={servers}]] [[replication_port={port}]] \\
-    replication_user=vigil replication_passwd=lrm:// test_user=vigil test_passwd=lrm:// \\
-  op start timeout=300s op stop timeout=300s op promote timeout=120s op demote timeout=120s op notify timeout=90s \\
-  op monitor interval=10s role=Promoted timeout=30s op monitor interval=5s role=Unpromoted timeout=30s
-primitive {id}-delay ocf:vigil:Replication params resource={id} service=mariadb user=vigil password=lrm:// \\
-  op monitor interval=10s timeout=20s
-clone {id}-delays {id}-delay [[meta clone-max={count}]]"""
-    + _ADDRESS,
+    + """%% replication=sync: sync; or strict, which stops writes without a standby
+%% read_ip? 192.0.2.103: an address for reading, on a standby if one is current
+primitive {id} ocf:vigil:MariaDB \\
+  params [[datadir={folder}]] [[port={port}]] [[first_primary={primary}]] replication={replication} password=lrm:// \\
+"""
+    + _WITH_KEEPER,
     "redis": "Redis with standbys and an address\n%% id=cache: what the names begin with"
     + _COMMON
     + """primitive {id} ocf:heartbeat:redis \\
-  params config=/etc/redis/vigil.conf [[port={port}]] wait_last_known_master=true \\
+  params [[config={config}]] [[bin={server}]] [[client_bin={cli}]] [[user={user}]] [[port={port}]] \\
+    wait_last_known_master=true \\
   op start timeout=120s op stop timeout=120s op promote timeout=120s op demote timeout=120s op notify timeout=90s \\
   op monitor interval=10s role=Promoted timeout=60s op monitor interval=11s role=Unpromoted timeout=60s
 primitive {id}-delay ocf:vigil:Replication params resource={id} service=redis password=lrm:// \\
@@ -60,8 +60,8 @@ clone {id}-delays {id}-delay [[meta clone-max={count}]]"""
 }
 STEPS: Final = {
     "postgresql": "Each server listens on all its addresses. Clients in the network of {ip} can log in by password.",
-    "mariadb": "Each server gets /etc/mysql/vigil.cnf and the account vigil, and listens on all its addresses.",
-    "redis": "Each server gets /etc/redis/vigil.conf, and listens on all its addresses. Clients need a password: "
+    "mariadb": "Each server gets the option file zz-vigil.cnf and two accounts, and listens on all its addresses.",
+    "redis": "Each server gets the file vigil.conf, and listens on all its addresses. Clients need a password: "
     "that of requirepass, or a new one. To see it:  crm resource secret {id}-delay show password",
 }
 """What the preparation changes on the servers."""

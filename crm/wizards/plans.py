@@ -39,6 +39,15 @@ CHOICES = {"replication": tuple(each.value for each in Replication), "mode": ("o
 """The possible values of parameters that have only a few."""
 
 
+def choices(wizard: str) -> dict[str, tuple[str, ...]]:
+    """Return the CHOICES of one wizard."""
+    return (
+        CHOICES | {"replication": (Replication.SYNC.value, Replication.STRICT.value)}
+        if wizard == "mariadb"
+        else CHOICES
+    )
+
+
 @dataclass(frozen=True, slots=True)
 class Plan:
     """The statements of a wizard, and the work on the nodes that comes before their commit."""
@@ -80,7 +89,11 @@ def plan(target: Target, recipe: Recipe, values: Mapping[str, str]) -> Plan:
     names = given["servers"].replace(",", " ") or " ".join(n.name for n in state_in(cib).nodes if not n.is_remote)
     request = {"service": recipe.name, "servers": names, "ip": given["ip"], "folder": given.get("folder", "")}
     found = {node: Found(**each) for node, each in target.call("database.inspect", **request).items()}
-    problems = [*_of_values(cib, given), *_of_cluster(cib, found), *_of_servers(found, given["primary"])]
+    problems = [
+        *_of_values(cib, given, choices(recipe.name)),
+        *_of_cluster(cib, found),
+        *_of_servers(found, given["primary"]),
+    ]
     if given.get("read_ip") and not problems:
         answers = target.call("database.inspect", **request | {"ip": given["read_ip"]})
         problems = [f"{node}: {problem}" for node, each in answers.items() for problem in each["problems"]]
@@ -173,15 +186,16 @@ def _of_cluster(cib: _Element, servers: Mapping[str, Found]) -> Iterator[str]:
             yield f"{node.name}: it is {'on standby' if node.standby else 'in maintenance'}, so nothing starts there"
 
 
-def _of_values(cib: _Element, given: Mapping[str, str]) -> Iterator[str]:
+def _of_values(cib: _Element, given: Mapping[str, str], possible: Mapping[str, tuple[str, ...]]) -> Iterator[str]:
     """Yield the problems that would show only at the commit or the start, when the servers are already stopped."""
     addresses, identity = [given[name] for name in ("ip", "read_ip") if given.get(name)], given["id"]
     if given.get("read_ip") == given["ip"]:
         yield f"read_ip is {given['ip']}; expected another address than ip"
     if not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_-]*", identity):
         yield f"id is {identity!r}; expected letters, digits, - and _"
-    if given.get("replication", Replication.SYNC) not in tuple(Replication):
-        yield f"replication is {given['replication']!r}; expected one of {', '.join(Replication)}"
+    for parameter, values in possible.items():
+        if given.get(parameter, values[0]) not in values:
+            yield f"{parameter} is {given[parameter]!r}; expected one of {', '.join(values)}"
     for pair in cib.iterfind("configuration/crm_config//nvpair"):
         if (name := pair.get("name")) in (record.PROPERTY.format(identity), f"{identity}_REPL_INFO"):
             yield f"the property {name} belongs to an earlier database; choose another id"

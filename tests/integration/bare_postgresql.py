@@ -18,7 +18,6 @@ from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from unittest import mock
 
-from agents.postgresql.election import Election
 from agents.postgresql.keeper import Keeper
 from agents.postgresql.parameters import Parameters
 from agents.postgresql.server import Server
@@ -26,6 +25,7 @@ from agents.postgresql.wire import Connection, SqlError
 from agents.replicated import facts
 from agents.replicated.account import Account
 from agents.replicated.cluster import Cluster, NotNow, View
+from agents.replicated.election import Election
 from agents.replicated.record import Record
 
 PROGRAMS = os.environ.get("VIGIL_TEST_POSTGRESQL", "/usr/lib/postgresql/15/bin")
@@ -72,15 +72,20 @@ class Node:
         self.server.account.make_folder(self.home)
 
     def _new_server(self) -> Server:
+        return Server(self._given(Parameters, {"pgdata": self.data, "bindir": PROGRAMS, "socket_dir": self.home}))
+
+    def _new_keeper(self) -> Keeper:
+        self.server.settings.write_password()
+        return Keeper(self.server, Members(self.server.given, self.group))
+
+    def _given(self, kind, own):
         values = {
-            "pgdata": self.data,
+            **own,
             "first_primary": "n1",
             "password": "x",
-            "bindir": PROGRAMS,
             "listen": self.address,
             "http_address": self.address,
             "port": self.group.port,
-            "socket_dir": self.home,
             "logfile": self.home / "log",
             "CRM_meta_on_node": self.name,
             "server_timeout": "60s",
@@ -88,11 +93,11 @@ class Node:
         }
         variables = {f"OCF_RESKEY_{name}": str(value) for name, value in values.items()}
         with mock.patch.dict(os.environ, variables, OCF_RESOURCE_INSTANCE="db"):
-            given = Parameters()
+            given = kind()
             for each in given.parameters():
                 setattr(given, each.name, getattr(given, each.name))
         given.file = lambda name: self.home / name
-        return Server(given)
+        return given
 
     # --- what the cluster does
 
@@ -105,8 +110,7 @@ class Node:
         with server.account.acting():
             server.account.make_folder(server.given.notes_dir)
             server.given.log_path.touch()
-            server.settings.write_password()
-            self.keeper = Keeper(server, Members(server.given, self.group))
+            self.keeper = self._new_keeper()
 
     def round(self) -> None:
         if self.keeper is not None:
@@ -195,13 +199,18 @@ class Node:
 
 
 class Group:
+    node_kind = Node
+    table = "t"
+
     def __init__(self, home: Path, size: int, parameters: dict[str, str]) -> None:
         with socket.create_server(("127.0.0.1", 0)) as free:
             self.port = free.getsockname()[1]
         self.home, self.parameters, self.rows = home, parameters, 0
         self.records: list[Record] = []
-        self.nodes = {node.name: node for node in (Node(self, number + 1) for number in range(size))}
-        first = self.nodes["n1"]
+        self.nodes = {node.name: node for node in (self.node_kind(self, number + 1) for number in range(size))}
+        self._create(self.nodes["n1"])
+
+    def _create(self, first: Node) -> None:
         first.shell("initdb -N -A peer --auth-host=reject --wal-segsize=1 --no-locale data")
         with (first.data / "postgresql.conf").open("a") as file:
             file.write(CONFIGURATION)
@@ -225,7 +234,7 @@ class Group:
 
     def begin(self) -> None:
         self.start(self.nodes["n1"])
-        self.nodes["n1"].sql("CREATE TABLE t (n int)")
+        self.nodes["n1"].sql(f"CREATE TABLE {self.table} (n int)")
         self.whole()
 
     def start(self, primary: Node) -> None:
@@ -246,11 +255,11 @@ class Group:
 
     def write(self) -> None:
         assert self.record is not None
-        self.nodes[self.record.primary].sql(f"INSERT INTO t VALUES ({self.rows + 1})")
+        self.nodes[self.record.primary].sql(f"INSERT INTO {self.table} VALUES ({self.rows + 1})")
         self.rows += 1
 
     def has_all(self, node: Node) -> bool:
-        return node.says("SELECT count(*), coalesce(max(n), 0) FROM t") == f"{self.rows} {self.rows}"
+        return node.says(f"SELECT count(*), coalesce(max(n), 0) FROM {self.table}") == f"{self.rows} {self.rows}"
 
     def whole(self) -> None:
         """Wait until all copies are entitled, and have exactly the acknowledged rows."""
@@ -261,7 +270,7 @@ class Group:
 
 
 @contextmanager
-def group_of(size: int = 2, **parameters: str) -> Iterator[Group]:
+def group_of(size: int = 2, kind: type[Group] = Group, **parameters: str) -> Iterator[Group]:
     spawned, spawn = [], Account.spawn
 
     def remember(*given, **named):
@@ -270,7 +279,7 @@ def group_of(size: int = 2, **parameters: str) -> Iterator[Group]:
 
     with tempfile.TemporaryDirectory(prefix="pg") as folder, mock.patch.object(Account, "spawn", remember):
         Path(folder).chmod(0o755)
-        group = Group(Path(folder), size, parameters)
+        group = kind(Path(folder), size, parameters)
         try:
             yield group
         finally:

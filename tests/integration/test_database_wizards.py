@@ -89,10 +89,11 @@ def test_redis_keeps_the_keys_of_both_nodes_through_a_failed_attempt(site):
     site.remove("cache")
 
 
-@pytest.mark.needs("/lib/systemd/system/mariadb.service", "bc", "ocf:heartbeat:mariadb")
+@pytest.mark.needs("/lib/systemd/system/mariadb.service", "mariadb-backup", "curl")
 def test_mariadb_adopts_the_node_that_has_data(site):
-    wizard, use = blocks("mariadb")
-    site.everywhere("systemctl start mariadb")
+    wizard, use, _ = blocks("mariadb")
+    # The nodes share /tmp, and a server that starts deletes the temporary tables there.
+    site.everywhere(r"printf '[mysqld]\ntmpdir=/var/tmp\n' > /etc/mysql/conf.d/lab.cnf; systemctl start mariadb")
     site.sh("n2", "mariadb -e 'create database old; create table old.t select 42 n'")
     assert "The database on n2 stops" in site.sh("n1", wizard, 1)
     site.sh("n1", f"{wizard} --force")
@@ -101,8 +102,16 @@ def test_mariadb_adopts_the_node_that_has_data(site):
     assert site.primary(101) != old
     assert site.sh(old, f"{client} 'insert into t values (2); select sum(n) from t'") == "3"
     assert site.everywhere("mariadb -Ne 'select n from old.t'") == ["42"] * 2
-    assert "SELECT" not in "".join(site.everywhere("mariadb -Ne 'show grants for vigil'"))
-    site.remove("db")
+    assert re.search(f"{old} +standby ", site.sh(old, "crm database status"))
+
+    site.sh(old, "crm --force --wait resource param db set http_port 8008")
+    check = "for path in primary sync; do curl -so /dev/null --noproxy '*' -w '%{http_code} ' 127.0.0.1:8008/$path || true; done"
+    answers = ["503 200" if node == old else "200 503" for node in site.lab.nodes]
+    site.wait(lambda: site.everywhere(check) == answers, "the checks do not show the roles")
+
+    site.sh(old, "crm --force --wait resource stop db-copies")
+    assert site.sh(old, "systemctl start mariadb; mariadb -Ne 'select @@read_only + 0'; systemctl stop mariadb") == "1"
+    site.sh(old, "crm --force --wait configure delete db-ip db-servers db; crm_attribute -D -n db-copies")
 
 
 @pytest.mark.needs("pg_ctlcluster")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import subprocess
 from collections.abc import Iterator
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -211,3 +212,16 @@ class TestMariadb:
         assert pair.roles() == (preferred, other)
         assert pair.sh(preferred, "mariadb -Ne 'select count(*) from app.t where i > 0'") == "100"
         pair.sh(other, "crm --force --wait resource clear dbs")
+
+    @pytest.mark.needs("mariadb-backup")
+    @pytest.mark.timeout(900)
+    def test_the_recipe_changes_over_to_our_agent_without_a_copy(self, pair: Pair) -> None:
+        old, new = pair.roles()
+        page = (Path(__file__).parents[2] / "docs/recipes/mariadb.md").read_text()
+        script = page.rpartition("```sh\n")[2].partition("```")[0].replace("db-copies", "dbs").replace("db-del", "del")
+        script = script.replace("/var/lib/mysql", "/srv/db").replace("/etc/mysql/vigil.cnf", "/etc/my.cnf")
+        pair.sh(old, f"mariadb -e 'create table app.before select 7 n'\n{script}")
+        pair.lab.wait(lambda: pair.standby().get("progress") == "current", "the standby is not entitled")
+        pair.sh(old, "crm resource switchover dbs")
+        assert pair.roles() == (new, old) and pair.sh(new, "mariadb -Ne 'select n from app.before'") == "7"
+        assert not any("copy from" in pair.sh(node, "cat /var/log/mysql/vigil-db.log") for node in (old, new))

@@ -11,7 +11,9 @@ def test_a_seed_gives_the_same_valid_trials_with_all_steps(seed: int) -> None:
     assert lines == list(plans.at_random(seed, nodes, 50)) != list(plans.at_random(seed + 1, nodes, 50))
     steps = plans.parse(" ".join(lines), nodes)
     assert {step.form for step in steps} == plans.STEPS.keys() - plans.ADMINISTRATOR.keys() - {"recovered"}
-    administered = plans.parse(" ".join(plans.at_random(seed, 3, 80, administered=True, more=plans.QUORUM)), 3)
+    administered = plans.parse(
+        " ".join(plans.at_random(seed, 3, 100, administered=True, more=plans.QUORUM + plans.MARIADB)), 3
+    )
     assert {step.form for step in administered} == plans.STEPS.keys()
     assert plans.count_faults(steps) in (50, 51)
 

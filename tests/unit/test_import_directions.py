@@ -42,6 +42,7 @@ ALLOWED: dict[str, set[str]] = {
     "agents.folders": {
         *("agents", "agents.folders.words", "agents.replicated", "agents.replicated.record", "agents.syscalls"),
     },
+    "agents.mariadb": {"agents", "agents.replicated", "agents.replicated.record", "agents.replicated.sight"},
     "agents.postgresql": {
         *("agents", "agents.durations", "agents.replicated"),
         *("agents.replicated.record", "agents.postgresql.shared", "agents.replicated.sight"),
@@ -52,6 +53,7 @@ ALLOWED: dict[str, set[str]] = {
     "agents.application": {"agents", "agents.application.facts", "agents.preparation", "agents.preparation.job"},
     "agents.preparation.job": set(),
     "agents.preparation": {
+        "agents.mariadb",
         "agents",
         "agents.postgresql",
         "agents.replicated",

@@ -32,11 +32,11 @@ def form(source: Source) -> Form:
         configuration.apply(statements, Mode.CREATE)
         return found
 
-    fields = tuple(_field(source.cib, each) for each in recipe.parameters)
+    fields = tuple(_field(source.cib, each, plans.choices(recipe.name)) for each in recipe.parameters)
     return Form(f"Set up {recipe.name}", f"{recipe.title}.", (Section("", fields),), write, True)
 
 
-def _field(cib: _Element, parameter: recipes.Parameter) -> Field:
+def _field(cib: _Element, parameter: recipes.Parameter, choices: dict[str, tuple[str, ...]]) -> Field:
     name, label, text = f"p.{parameter.name}", parameter.name, parameter.about[:1].upper() + parameter.about[1:]
     optional = {} if parameter.required else {"": f"default: {parameter.default}" if parameter.default else "default"}
     match parameter.name:
@@ -44,8 +44,8 @@ def _field(cib: _Element, parameter: recipes.Parameter) -> Field:
             return several(name, label, [], node_names(cib), Control.SET, text)
         case "node" | "primary":
             return choice(name, label, "", optional | {each: each for each in node_names(cib)}, text)
-        case known if known in plans.CHOICES:
-            return choice(name, label, "", optional | {each: each for each in plans.CHOICES[known]}, text)
+        case known if known in choices:
+            return choice(name, label, "", optional | {each: each for each in choices[known]}, text)
         case "resource":
             ids = (each.get("id", "") for each in xml.elements(xml.section(cib, "resources"), *RESOURCE_TAGS))
             return choice(name, label, "", dict.fromkeys(optional, "none") | {each: each for each in ids}, text)

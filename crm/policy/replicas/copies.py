@@ -59,7 +59,7 @@ class Copies:
     @property
     def needs_standby(self) -> bool:
         """Whether a primary alone acknowledges no write."""
-        return self.agent == records.POSTGRESQL and self.parameters.get("replication") == "strict"
+        return self.agent in records.KEEPERS and self.parameters.get("replication") == "strict"
 
     @property
     def is_starved(self) -> bool:
@@ -68,7 +68,7 @@ class Copies:
     @property
     def dropped(self) -> list[Node]:
         """The nodes whose agents would refuse a promotion. Each withdraws its score a moment later."""
-        recorded = self.agent in (records.POSTGRESQL, records.FOLDERS)
+        recorded = self.agent in (*records.KEEPERS, records.FOLDERS)
         return postgresql.dropped(self.state, self.name, self.primaries) if recorded else []
 
     @cached_property
@@ -96,7 +96,7 @@ class Copies:
             return Reading(Progress.BEHIND, f"lacks writes that {ban.holders} has, so DRBD has set {ban.id}")
         if node not in self.running and self.primaries:
             return Reading(Progress.BEHIND, f"does not run {self.name}, and gets no changes")
-        if self.agent == records.POSTGRESQL:
+        if self.agent in records.KEEPERS:
             return postgresql.reading(self.state, self.name, node)
         if self.agent == records.FOLDERS:
             return folders.reading(self.state, self.name, node)

@@ -7,7 +7,7 @@ To the policy engine, no score means no promotion. But some agents give a score 
   A node for which its handler has reserved the promoted role gets a score when it starts.
 - `ocf:heartbeat:redis` gives a score to each instance that starts, whatever its data, unless it has
   `wait_last_known_master`. The last primary gets a higher one.
-- `ocf:vigil:PostgreSQL` gives a score to each instance that starts and that its record names.
+- `ocf:vigil:PostgreSQL` and `ocf:vigil:MariaDB` give a score to each instance that starts and that the record names.
 """
 
 from __future__ import annotations
@@ -50,7 +50,7 @@ def may_get_score(state: ClusterState, rsc: Primitive, node: Node) -> bool:
     data = next((each for each in copies.read(state, rsc.top) if each.name == rsc.config_id), None)
     if data is None:
         return True
-    if data.agent in (records.REDIS, records.POSTGRESQL, records.FOLDERS) or data.bans or data.primaries:
+    if data.agent in (records.REDIS, *records.KEEPERS, records.FOLDERS) or data.bans or data.primaries:
         return False
     behind = data.agent == records.PGSQL and data.on(node).progress is records.Progress.BEHIND
     return not behind and data.last_primary in (None, node)
@@ -63,7 +63,7 @@ def _scores(data: Copies, places: list[Node]) -> dict[Node, int]:
         waits = last is not None and data.parameters.get("wait_last_known_master") in records.TRUE
         starting = [node for node in places if node not in data.running and (node is last or not waits)]
         return {node: ELECTED if node is last else ELIGIBLE for node in starting}
-    if data.agent in (records.POSTGRESQL, records.FOLDERS):
+    if data.agent in (*records.KEEPERS, records.FOLDERS):
         record = postgresql.record_of(data.state, data.name)
         names = record.entitled if record else (data.parameters.get("first_primary", ""),)
         starting = [node for node in places if node not in data.running or data.running[node].failed]

@@ -34,7 +34,7 @@ def reason(state: ClusterState, clone: Resource, node: Node) -> str:
     """Return why a clone is held on a node; empty if it is not."""
     for copies in read(state, clone):
         if node in held([copies]):
-            judged = copies.primaries or copies.agent == records.POSTGRESQL
+            judged = copies.primaries or copies.agent in records.KEEPERS
             return f"{node.name} {copies.on(node).text}" if judged else "its agent has not chosen this copy"
     return ""
 

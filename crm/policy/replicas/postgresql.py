@@ -1,4 +1,4 @@
-"""Reads what `ocf:vigil:PostgreSQL` has stored about its copies.
+"""Reads what `ocf:vigil:PostgreSQL` and `ocf:vigil:MariaDB` have stored about their copies.
 
 The record says which copies the primary relies on. A node's attribute says whether its copy is in order. Each can be a
 moment older than the other, so a copy is good only if both say so.
@@ -9,7 +9,17 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-from agents.replicated.record import LOWERED, MEANINGS, PROMOTABLE, PROPERTY, TAKE_OVER, Condition, Record, parse
+from agents.replicated.record import (
+    LOWERED,
+    MEANINGS,
+    PROMOTABLE,
+    PROPERTY,
+    TABLES,
+    TAKE_OVER,
+    Condition,
+    Record,
+    parse,
+)
 from crm.cib.settings import Reader
 from crm.policy.model import ClusterState, Node
 from crm.policy.replicas.records import MEASURED, Progress, Reading
@@ -47,6 +57,8 @@ def reading(state: ClusterState, name: str, node: Node) -> Reading:
 
 def lowered(state: ClusterState, name: str) -> str:
     """Return the settings with which the primary acknowledges writes that no standby has."""
+    if any(TABLES.format(name) in node.attributes for node in state.nodes if node.online):
+        return "tables without transactions"
     found = (node.attributes.get(LOWERED.format(name), "") for node in state.nodes if node.online)
     return next(filter(None, found), "")
 

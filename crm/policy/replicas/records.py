@@ -21,6 +21,9 @@ from crm.policy.values import parse_integer, parse_score
 
 PGSQL: Final = "ocf:heartbeat:pgsql"
 POSTGRESQL: Final = "ocf:vigil:PostgreSQL"
+OWN_MARIADB: Final = "ocf:vigil:MariaDB"
+KEEPERS: Final = (POSTGRESQL, OWN_MARIADB)
+"""Agents for databases that keep a record of the entitled copies."""
 FOLDERS: Final = "ocf:vigil:Folders"
 PGSQLMS: Final = "ocf:heartbeat:pgsqlms"
 DRBD: Final = "ocf:linbit:drbd"
@@ -28,9 +31,9 @@ REDIS: Final = "ocf:heartbeat:redis"
 MARIADB: Final = "ocf:heartbeat:mariadb"
 SILENT: Final = frozenset((REDIS, MARIADB, "ocf:heartbeat:mysql"))
 """Agents that record nothing about their standbys."""
-SCORING: Final = frozenset((PGSQL, PGSQLMS, POSTGRESQL, DRBD, FOLDERS))
+SCORING: Final = frozenset((PGSQL, PGSQLMS, *KEEPERS, DRBD, FOLDERS))
 """Agents whose promotion scores follow the state of the data."""
-DATABASES: Final = SILENT | {PGSQL, PGSQLMS, POSTGRESQL}
+DATABASES: Final = SILENT | {PGSQL, PGSQLMS, *KEEPERS}
 METER: Final = "ocf:vigil:Replication"
 """The agent that measures the delay for them."""
 

@@ -1,4 +1,4 @@
-"""Implement `crm database`: look after the copies of `ocf:vigil:PostgreSQL`."""
+"""Implement `crm database`: look after the copies of `ocf:vigil:PostgreSQL` and `ocf:vigil:MariaDB`."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ from crm.verbs.databases import SETTINGS, Row
 from crm.verbs.replication import size_text
 from crm.verbs.resources import state_of
 
-app = make_level("database", "Look after the copies of a PostgreSQL database.")
+app = make_level("database", "Look after the copies of a PostgreSQL or MariaDB database.")
 
 Database = Annotated[str, typer.Argument(metavar="RESOURCE", help="The id of the database, or of its clone.")]
 Timeout = Annotated[int, typer.Option("--timeout", min=0, help="Seconds to wait for each copy.")]
@@ -56,7 +56,7 @@ def status(
         shell.say(json.dumps(parts, indent=2))
         return
     lines = [line for name, (rows, other) in found.items() for line in describe(name, rows, other)]
-    shell.say("\n".join(lines) or "there is no PostgreSQL database; crm script run postgresql sets one up")
+    shell.say("\n".join(lines) or "there is no PostgreSQL database, and no ocf:vigil:MariaDB; see crm script list")
 
 
 def describe(name: str, rows: list[Row], differences: Mapping[str, Mapping[str, str]]) -> Iterator[str]:
@@ -72,7 +72,8 @@ def describe(name: str, rows: list[Row], differences: Mapping[str, Mapping[str, 
 
 
 def _cells(row: Row) -> tuple[str, ...]:
-    lags = ("-" if lag is None else size_text(lag) for lag in (row.receive_lag, row.replay_lag))
+    amount = size_text if row.lag_unit == "bytes" else lambda count: f"{count} commit{'' if count == 1 else 's'}"
+    lags = ("-" if lag is None else amount(lag) for lag in (row.receive_lag, row.replay_lag))
     state = f"{row.state} ({row.problem})" if row.problem else row.state
     return row.node, row.role, str(row.timeline or "-"), *lags, state
 

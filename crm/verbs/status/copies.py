@@ -111,7 +111,7 @@ def _device(data: Copies) -> str:
 def _unsafe(data: Copies, standby: Standby) -> Notice:
     state = f"{standby.node} {standby.text}"
     node = data.state.nodes_by_name[standby.node.lower()]
-    if data.agent == records.POSTGRESQL and postgresql.is_reserve(data.state, data.name, node):
+    if data.agent in records.KEEPERS and postgresql.is_reserve(data.state, data.name, node):
         reason = f"{state}. It has every acknowledged write, but a failover to it may be slow or fail"
         return _notice(data, Code.REPLICA_BEHIND, reason, Step(f"Check the log of {data.name} on {standby.node}."))
     if data.agent == records.FOLDERS:

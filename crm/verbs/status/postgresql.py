@@ -1,4 +1,4 @@
-"""Translates the node attributes in which `ocf:vigil:PostgreSQL` warns."""
+"""Translates the node attributes in which `ocf:vigil:PostgreSQL` and `ocf:vigil:MariaDB` warn."""
 
 from __future__ import annotations
 
@@ -34,10 +34,20 @@ _WARNINGS: Final = {
         "a power cut can damage the copy on {}, because of {}",
         "Switch the setting on, and reload PostgreSQL.",
     ),
+    record.TABLES: _Warning(
+        Code.DURABILITY_LOWERED,
+        "a crash of {} can lose or damage rows in tables without transactions, such as {}",
+        "Convert each of them on the primary: ALTER TABLE name ENGINE=InnoDB.",
+    ),
+    record.FOREIGN: _Warning(
+        Code.DURABILITY_LOWERED,
+        "a replica outside the cluster confirms the commits of {}, so no standby is certain to have them",
+        "Switch rpl_semi_sync_slave_enabled off on that replica, and restart its replication.",
+    ),
     record.KEPT: _Warning(
         Code.DATA_KEPT_ASIDE,
         "{} had data that the primary may lack. They are kept in {}",
-        "Take from them what you need, then delete them (crm help agents/postgresql).",
+        "Take from them what you need, then delete them.",
     ),
     record.UNARCHIVED: _Warning(
         Code.WAL_UNARCHIVED,
@@ -68,7 +78,7 @@ _WARNINGS: Final = {
 
 def warnings(data: Copies) -> Iterator[tuple[Code, str, Step, Level]]:
     """Yield the code, reason, remedy and level of each."""
-    for node in data.running if data.agent == records.POSTGRESQL else ():
+    for node in data.running if data.agent in records.KEEPERS else ():
         for attribute, each in _WARNINGS.items():
             if value := node.attributes.get(attribute.format(data.name)):
                 remedy = Step(each.remedy, each.command.format(data.name))

@@ -94,9 +94,7 @@ def main() -> int:
                     say("\n".join(f"    WRONG: {wrong}" for wrong in result.wrongs))
                     options.evidence = options.evidence or Path(tempfile.mkdtemp(prefix="data-faults-"))
                     keep_evidence(site, result, options.evidence / str(number))
-                if result.diverged:
-                    say("    the old primary has the lost writes, and needs a new copy")
-                if result.diverged or any(wrong.check in LASTING for wrong in result.wrongs):
+                if any(wrong.check in LASTING for wrong in result.wrongs):
                     break
     failed = sum(bool(each.wrongs) for each in results)
     say(

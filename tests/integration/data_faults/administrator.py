@@ -10,27 +10,28 @@ from collections.abc import Callable
 
 DATA = "/var/lib/postgresql/15/main"
 _SQL = "runuser -u postgres -- psql -XqtA -v ON_ERROR_STOP=1"
-_MAINTENANCE = "crm --force --wait resource maintenance db-copies"
+MAINTENANCE = "crm --force --wait resource maintenance db-copies"
 _SET = "crm --force --wait database set db"
 _QUORUM = "crm --force --wait resource param db set synchronous_standbys"
 HANGS = "/run/archive-hangs"
 ARCHIVE = f"archive_mode = on\narchive_command = 'while [ -e {HANGS} ]; do sleep 1; done'\n"
-TIDY = f"rm -rf {HANGS} {DATA}.aside-*"
-"""Ends what a trial has left on a node."""
 
 
 class Administrator:
     """`on` runs a script on a node, and raises an exception if it fails."""
 
+    tidy = f"rm -rf {HANGS} {DATA}.aside-*"
+    """Ends what a trial has left on a node."""
+
     def __init__(self, on: Callable[[str, str], object], primary: str) -> None:
         self._on, self._primary = on, primary
 
     def restart_by_hand(self, node: str) -> None:
-        self._on(node, f"{_MAINTENANCE} on; pg_ctlcluster 15 main restart; {_MAINTENANCE} off")
+        self._on(node, f"{MAINTENANCE} on; pg_ctlcluster 15 main restart; {MAINTENANCE} off")
 
     def promote_by_hand(self, node: str) -> None:
-        self._on(self._primary, f"{_MAINTENANCE} on; pg_ctlcluster 15 main stop")
-        self._on(node, f"{_SQL} -c 'SELECT pg_promote()' -c CHECKPOINT; {_MAINTENANCE} off")
+        self._on(self._primary, f"{MAINTENANCE} on; pg_ctlcluster 15 main stop")
+        self._on(node, f"{_SQL} -c 'SELECT pg_promote()' -c CHECKPOINT; {MAINTENANCE} off")
 
     def change_limits(self) -> None:
         """Lower max_connections, or raise it again."""

@@ -25,15 +25,22 @@ LOSSLESS = {
     "stop-all": "stop the cluster, switch all nodes off and on, and start it",
 }
 ADMINISTRATOR = {
-    "restart-by-hand:N": "PostgreSQL: restart the server in maintenance",
-    "promote-by-hand:N": "PostgreSQL: in maintenance, stop the primary and promote the standby",
+    "restart-by-hand:N": "restart the server in maintenance",
+    "promote-by-hand:N": "in maintenance, stop the primary and promote the standby",
     "change-limits": "PostgreSQL: lower or raise max_connections, and restart",
-    "query:N": "PostgreSQL: hold back the standby's replay with a long query",
+    "query:N": "hold back the standby's replay with a long query",
     "hang-archive": "PostgreSQL: let the primary's archive_command hang",
-    "restore": "PostgreSQL: restore a base backup and all its WAL on the primary",
-    "copy-anew:N": "PostgreSQL: copy the standby again",
+    "restore": "restore a backup with all writes on the primary",
+    "copy-anew:N": "copy the standby again",
     "wait-for-any": "PostgreSQL: let commits wait for any one standby",
     "wait-for-all": "PostgreSQL: let commits wait for all standbys",
+    "write-as-root:N": "MariaDB: write on the standby, and expect these data to be kept",
+    "stop-replication:N": "MariaDB: stop the replication threads",
+    "break-replication:N": "MariaDB: drop a table on the standby, without the binary log",
+    "purge-logs:N": "MariaDB: purge the binary logs while the standby is away",
+    "change-password": "MariaDB: change the password of the replication, and the secret",
+    "use-myisam": "MariaDB: create a table without transactions, expect a warning, and convert it",
+    "restore-unasked:N": "MariaDB: put an older backup in the place of the data, without telling the cluster",
 }
 OTHERS = {
     "wait:S": "let seconds pass",
@@ -74,6 +81,16 @@ ADMINISTERED = (
     "hang-archive {loss}:0",
     "restore",
     "copy-anew:{standby}",
+)
+MARIADB = (
+    *(each for each in ADMINISTERED if not each.startswith(("change-limits", "hang-archive"))),
+    "write-as-root:{standby}",
+    "stop-replication:{standby} wait:{moment} {accident}:0",
+    "break-replication:{standby}",
+    "purge-logs:{standby}",
+    "change-password",
+    "use-myisam",
+    "restore-unasked:{any}",
 )
 QUORUM = (
     "lag:1 wait:{moment} {loss}:0 wait:{later} wait:{later}",

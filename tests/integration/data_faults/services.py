@@ -11,6 +11,7 @@ from conftest import LabCluster
 
 from crm.lab import cluster
 from data_faults import administrator, plans, stores
+from data_faults.mariadb_administrator import MariadbAdministrator
 
 POSTGRESQL_TABLE = f"""cd /; runuser -u postgres -- psql -c "create user {stores.USER} password '{stores.PASSWORD}';
     create table writes (k text primary key); grant select, insert on writes to {stores.USER}" """
@@ -26,15 +27,18 @@ class Service(NamedTuple):
     process: str
     logs: str
     synchronous: bool = False
-    rewinds: bool = True
-    """An old primary can follow, although it has committed writes that the new one lacks."""
     administered: bool = False
-    """The steps of `plans.ADMINISTRATOR` work."""
+    """The trials of `plans.ADMINISTERED` work."""
     least_nodes: int = 2
     patterns: tuple[str, ...] = ()
     """Trials that only this service has."""
     unpromoted: str = ""
     """The node that may never be the primary."""
+    person: type[administrator.Administrator] | None = None
+
+    @property
+    def administrator(self) -> type[administrator.Administrator] | None:
+        return administrator.Administrator if self.administered else self.person
 
 
 def sh(lab: LabCluster, node: str, script: str) -> str:
@@ -55,10 +59,10 @@ def redis(lab: LabCluster) -> None:
     wizard(lab, "redis")
 
 
-def mariadb(lab: LabCluster) -> None:
+def mariadb(lab: LabCluster, replication: str = "sync") -> None:
     for node in lab.lab.nodes:  # The nodes share /tmp, and a server that starts deletes the temporary tables there.
-        sh(lab, node, r"printf '[mysqld]\ntmpdir=/var/tmp\n' > /etc/mysql/conf.d/lab.cnf")
-    sh(lab, wizard(lab, "mariadb"), MARIADB_TABLE)
+        sh(lab, node, r"printf '[mysqld]\ntmpdir=/var/tmp\ninnodb_log_file_size=16M\n' > /etc/mysql/conf.d/lab.cnf")
+    sh(lab, wizard(lab, "mariadb", f"replication={replication}"), MARIADB_TABLE)
 
 
 def postgresql(lab: LabCluster, replication: str = "sync", settings: str = administrator.ARCHIVE) -> None:
@@ -84,6 +88,15 @@ def _trio(replication: str = "sync", unpromoted: str = "", **parameters: str) ->
 
 
 _POSTGRESQL = (stores.Postgresql, "postgres", "/var/log/postgresql/vigil-*.log")
+_MARIADB = Service(
+    mariadb,
+    stores.Mariadb,
+    "mariadbd",
+    "/var/log/mysql/vigil-*.log",
+    True,
+    patterns=plans.MARIADB,
+    person=MariadbAdministrator,
+)
 SERVICES = {
     "postgresql": Service(postgresql, *_POSTGRESQL, synchronous=True, administered=True),
     "postgresql-strict": _trio("strict"),
@@ -93,5 +106,6 @@ SERVICES = {
     "postgresql-delayed": _trio("sync", "n3", delayed="n3=3s"),
     "postgresql-async": Service(partial(postgresql, replication="async"), *_POSTGRESQL),
     "redis": Service(redis, stores.Redis, "redis-server", "/var/log/redis/*.log"),
-    "mariadb": Service(mariadb, stores.Mariadb, "mariadbd", "/var/log/mysql/*.log", rewinds=False),
+    "mariadb": _MARIADB,
+    "mariadb-strict": _MARIADB._replace(set_up=partial(mariadb, replication="strict"), least_nodes=3),
 }

@@ -17,7 +17,7 @@ import recording
 from recording import Write
 
 from crm.lab import cluster
-from data_faults import administrator, plans
+from data_faults import plans
 from data_faults.clients import ADDRESS
 from data_faults.plans import Step
 from data_faults.site import Site
@@ -58,8 +58,6 @@ class Result:
     lost: list[Write] = field(default_factory=list)
     acknowledged: int = 0
     gap_s: float = 0
-    diverged: bool = False
-    """The old primary has the lost writes, and its database cannot take them back."""
     diary: list[str] = field(default_factory=list)
 
 
@@ -140,8 +138,8 @@ class Trial:
             began = time.time()
             self._make_faults()
             self._judge_data()
-            for node in site.nodes if site.service.administered else ():
-                self._script(node, administrator.TIDY)
+            for node in site.nodes if site.service.administrator else ():
+                self._script(node, site.service.administrator.tidy)
         except Wrong as wrong:
             result.wrongs.append(wrong)
         writes = site.clients.writes[first:]
@@ -167,10 +165,10 @@ class Trial:
         site = self._site
         node = self._nodes[int(step.value)] if step.form.endswith(":N") else ""
         self._note(f"{step.name} {node}")
-        person = administrator.Administrator(self._script, self._nodes[0])
+        person = site.service.administrator and site.service.administrator(self._script, self._nodes[0])
         actions: dict[str, Callable[..., object]] = {
             **{
-                name: getattr(person, name.replace("-", "_"))
+                name: getattr(person, name.replace("-", "_"), None)
                 for name in (Step(each).name for each in plans.ADMINISTRATOR)
             },
             "crash": site.crash,
@@ -306,9 +304,7 @@ class Trial:
         except Wrong:
             for node in self._site.clients.served(time.time() - DOWN_S).keys() - {ADDRESS}:
                 self._count_losses(node)
-            self._result.diverged = bool(self._result.lost) and not self._site.service.rewinds
-            if not self._result.diverged:
-                raise
+            raise
         else:
             self._compare_copies(primary, self._count_losses(primary))
 

@@ -10,12 +10,13 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Callable
 from typing import Final
 
-from agents.postgresql.server import Server
 from agents.replicated import rules
 from agents.replicated.cluster import Cluster, NotNow, View
 from agents.replicated.facts import Copy, Position
+from agents.replicated.files import Notebook
 from agents.replicated.record import Record
 from agents.sdk import AgentFailure
 
@@ -26,18 +27,20 @@ ANSWER_S: Final = 2.0
 
 
 class Election:
-    """One attempt at a promotion."""
+    """One attempt at a promotion. `fetch` lets the copy stream from a node at an address."""
 
-    def __init__(self, server: Server, cluster: Cluster) -> None:
+    def __init__(self, me: str, cluster: Cluster, notebook: Notebook, fetch: Callable[[View, str, str], None]) -> None:
         self.ballot = os.urandom(8).hex()
-        self._server = server
+        self._me = me
+        self._notebook = notebook
+        self._fetch = fetch
         self._cluster = cluster
         self._progress: tuple[Position, float] | None = None
 
     def win(self, view: View, record: Record, copy: Copy) -> dict[str, Position]:
         """Return the votes that elect this copy. Raise NotNow until it has them, and AgentFailure if it cannot."""
-        server, votes = self._server, rules.votes_for(self.ballot, record, view.reports)
-        if rules.is_elected(server.given.node, record, copy, votes):
+        votes = rules.votes_for(self.ballot, record, view.reports)
+        if rules.is_elected(self._me, record, copy, votes):
             return votes
         ahead = [node for node, end in votes.items() if copy.position and end > copy.position]
         if not ahead or copy.position is None:
@@ -48,9 +51,7 @@ class Election:
             self._progress = copy.position, time.monotonic()
         address = self._cluster.addresses().get(donor)
         if address is None or time.monotonic() > self._progress[1] + FETCH_S:
-            server.folder.note_past(server.folder.notes.past._replace(failed=True))
-            raise AgentFailure(f"{server.given.node} is not promoted: it cannot get the last WAL from {donor}")
-        if server.settings.change({"primary_conninfo": server.settings.connection(address), "primary_slot_name": ""}):
-            server.log(f"fetching the last WAL from {donor}")
-            server.reload()
+            self._notebook.note_past(self._notebook.notes.past._replace(failed=True))
+            raise AgentFailure(f"{self._me} is not promoted: it cannot get the last WAL from {donor}")
+        self._fetch(view, donor, address)
         raise NotNow(f"it lacks WAL that {donor} has")

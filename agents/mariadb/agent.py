@@ -1,0 +1,38 @@
+"""The agent's class, and its checks of a node."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from agents.mariadb.parameters import Parameters
+from agents.replicated.actions import Actions
+from agents.sdk import NotInstalled
+
+if TYPE_CHECKING:
+    from agents.mariadb.server import Server
+
+
+class MariaDB(Parameters, Actions):
+    """MariaDB with semi-synchronous replication.
+
+    Use it in a promotable clone, with fencing. The agent adopts the database of first_primary and copies it to the
+    other nodes. Only a copy with every acknowledged transaction is promoted. A former primary follows by itself.
+    """
+
+    keeper_module = "agents.mariadb.keeper"
+    python_options = ("-E", "-P")
+
+    def _server(self) -> Server:
+        from agents.mariadb.server import Server
+
+        return Server(self)
+
+    def _check_node(self) -> None:
+        from agents.mariadb.options import Options
+
+        if problems := list(Options(self.config, self.bindir).problems(self.datadir)):
+            raise NotInstalled(f"MariaDB cannot run here: {'; '.join(problems)}")
+
+    def _check_data(self) -> None:
+        if not self._server().folder.has_database():
+            raise NotInstalled(f"{self.datadir} has no database, but this node is first_primary")

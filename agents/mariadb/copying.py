@@ -1,0 +1,236 @@
+"""Makes a new copy: the primary's keeper runs mariadb-backup, and the standby's keeper unpacks and prepares it.
+
+The donor sends the size of its data, and waits for the standby's word to begin. Then come the parts of the backup, an
+empty message, and the backup's error or another empty message.
+"""
+
+from __future__ import annotations
+
+import os
+import signal
+import socket
+import subprocess
+import threading
+import time
+from collections.abc import Callable, Generator, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, TypeVar
+
+from agents.mariadb.channel import MAX_MESSAGE_BYTES, Channel
+from agents.mariadb.facts import Life
+from agents.mariadb.folder import is_used
+from agents.mariadb.server import Server
+from agents.mariadb.session import KEEPER
+from agents.replicated.background import Background
+from agents.replicated.facts import Past, Stage
+from agents.replicated.files import entries, last_lines, write
+from agents.replicated.record import Condition, Record
+from agents.sdk import AgentFailure
+
+CONNECT_S: Final = 10.0
+SILENCE_S: Final = 20
+"""A copy fails if the kernel of the other node does not answer for so long."""
+STOP_S: Final = 60.0
+MAX_KEPT: Final = 3
+"""Number of kept folders at which no further copy is made. A job that writes on a standby would fill the disk."""
+_Result = TypeVar("_Result")
+
+
+class Copying(Background):
+    """The standby's side."""
+
+    def __init__(self, server: Server) -> None:
+        super().__init__(server.folder, server.account, server.given.notes_dir / "repair.log", server.log)
+        self._server = server
+        self._folder = server.folder
+        self._done_bytes = self._total_bytes = 0
+
+    def has_room(self) -> bool:
+        kept = sum(Path(each).exists() for each in self._folder.notes.kept)
+        if kept >= MAX_KEPT and self._folder.has_database():
+            self.problem = f"it needs a new copy, but has already kept {kept} folders of data; delete one"
+            return False
+        return True
+
+    def begin(self, address: str, record: Record, stopping: Callable[[], None], *, superseded: bool) -> None:
+        """Begin a copy. `stopping` is called before the server is stopped."""
+        self._log(f"copy from {record.primary}")
+        self._done_bytes = self._total_bytes = 0
+        self.doing, self._work = Condition.COPYING, self._copy(address, record, stopping, superseded)
+
+    def progress(self) -> str:
+        if not (self.doing and self._total_bytes):
+            return self.problem
+        return f"{min(99, 100 * self._done_bytes // self._total_bytes)}% of {self._total_bytes / 1e6:,.0f} MB"
+
+    def remove_stale_logs(self) -> None:
+        """Move binary logs out of the way that are older than a restored backup. They would misstate its position."""
+        note, logs = self._folder.backup_note(), self._folder.outer_logs(self._server.options)
+        if note and logs and max(each.stat().st_mtime for each in logs) < note.stat().st_ctime:
+            for _ in self._set_aside(logs[0].with_suffix(""), logs, superseded=False, precious=True):
+                time.sleep(0.02)
+
+    def _copy(self, address: str, record: Record, stopping: Callable[[], None], superseded: bool) -> Iterator[None]:
+        folder, given, program = self._folder, self._server.given, self._server.options.program
+        with socket.socket(_family(address)) as connection:
+            try:  # Nothing is moved for a primary that cannot be reached.
+                channel = yield from _beside(lambda: self._connect(connection, address))
+            except OSError as error:
+                raise AgentFailure(f"port {given.copy_port} of {record.primary} gives no copy: {error}") from None
+            stopping()
+            yield from self._stop_server()
+            yield from self._clear(superseded and not folder.notes.past.outside)
+            with self._output.open("wb") as output:
+                words = (program("mbstream"), "-x", "-C", folder.unfinished)
+                unpacking = self._account.spawn(words, output, source=subprocess.PIPE)
+            yield from _beside(lambda: self._receive(channel, unpacking))
+        yield from self._run(
+            program("mariadb-backup"), "--no-defaults", "--prepare", f"--target-dir={folder.unfinished}"
+        )
+        for each in entries(folder.unfinished):
+            each.rename(folder.path / each.name)
+        yield from self._run("sync", "--file-system", folder.path)
+        folder.unfinished.rmdir()
+        folder.note(folder.notes._replace(stage=Stage.READY, era=record.era, past=Past(led=False)))
+        folder.stamp(Life(folder.life.starts))
+
+    def _connect(self, connection: socket.socket, address: str) -> Channel:
+        connection.settimeout(CONNECT_S)
+        connection.connect((address, self._server.given.copy_port))
+        channel = Channel(connection, self._server.given.password, donor=False)
+        _be_patient(connection)
+        self._total_bytes = int(channel.receive())
+        return channel
+
+    def _stop_server(self) -> Iterator[None]:
+        self._server.disconnect()
+        deadline = time.monotonic() + STOP_S
+        while self._server.processes():
+            self._server.signal(signal.SIGTERM if time.monotonic() < deadline else signal.SIGKILL)
+            yield
+
+    def _clear(self, superseded: bool) -> Iterator[None]:
+        """Empty the data folder. It stays, because it may be a mount point."""
+        folder = self._folder
+        content = [each for each in folder.content() if each != folder.unfinished]
+        if folder.notes.stage is Stage.COPYING and folder.unfinished.exists():
+            yield from self._run("rm", "-rf", "--", *content, *entries(folder.unfinished))
+            return
+        self.enter(Stage.CLEARING)
+        if content := folder.content() + folder.outer_logs(self._server.options):
+            place = folder.path.resolve()
+            yield from self._set_aside(place, content, superseded=superseded, precious=is_used(place))
+        self._account.make_folder(folder.path, 0o755)
+        folder.unfinished.mkdir(0o700)
+        self.enter(Stage.COPYING)
+
+    def _receive(self, channel: Channel, unpacking: subprocess.Popen[bytes]) -> None:
+        assert unpacking.stdin is not None
+        complete = False
+        try:
+            with suppress(BrokenPipeError), unpacking.stdin:
+                channel.send(b"")
+                while part := channel.receive():
+                    unpacking.stdin.write(part)
+                    self._done_bytes += len(part)
+                if error := channel.receive():
+                    raise AgentFailure(f"mariadb-backup has failed on the primary: {error.decode()}")
+                complete = True
+        finally:
+            unpacking.wait()
+        if unpacking.returncode or not complete:
+            raise AgentFailure(f"the backup is not complete: {' '.join(last_lines(self._output)[-1:])}")
+
+
+class Donor:
+    """The primary's side. It listens only while a standby wants a copy, and runs one backup at a time."""
+
+    def __init__(self, server: Server) -> None:
+        self._server = server
+        self._listener: socket.socket | None = None
+        self._login = server.given.notes_dir / "backup.cnf"
+        self._output = server.given.notes_dir / "backup.log"
+        self._turn = threading.Lock()
+
+    def offer(self, address: str) -> None:
+        """Serve a standby that has connected."""
+        port, life = self._server.given.copy_port, self._server.folder.life
+        if self._listener is None:
+            write(self._login, f"[client]\nuser={KEEPER}\npassword={life.password}\nsocket={life.socket}\n")
+            self._output.touch()
+            try:
+                self._listener = socket.create_server((address, port), family=_family(address))
+            except OSError as error:
+                raise AgentFailure(f"copy_port {port} cannot be used: {error.strerror}") from None
+            self._listener.setblocking(False)
+        with suppress(BlockingIOError):
+            connection = self._listener.accept()[0]
+            # The thread opens no file for writing, because the keeper is root at times.
+            output = os.open(self._output, os.O_WRONLY | os.O_APPEND)
+            threading.Thread(target=self._serve, args=(connection, output), daemon=True).start()
+
+    def close(self) -> None:
+        if self._listener is not None:
+            self._listener.close()
+        self._listener = None
+
+    def _serve(self, connection: socket.socket, output: int) -> None:
+        with suppress(OSError, AgentFailure), connection, os.fdopen(output, "ab") as log:
+            connection.settimeout(CONNECT_S)
+            channel = Channel(connection, self._server.given.password, donor=True)
+            _be_patient(connection)
+            channel.send(b"%d" % _size(self._server.folder.path))
+            channel.receive()
+            with self._turn:
+                log.truncate(0)
+                self._send(channel, output)
+
+    def _send(self, channel: Channel, output: int) -> None:
+        server = self._server
+        words = (server.options.program("mariadb-backup"), f"--defaults-file={self._login}", "--backup")
+        places = (f"--datadir={server.folder.path}", f"--target-dir={server.given.notes_dir}")
+        with server.account.spawn((*words, "--stream=mbstream", *places), subprocess.PIPE, errors=output) as backup:
+            assert backup.stdout is not None
+            try:
+                while part := backup.stdout.read(MAX_MESSAGE_BYTES):
+                    channel.send(part)
+            except OSError:
+                backup.kill()  # It may hold a lock for which all commits wait.
+                raise
+        channel.send(b"")
+        lines = last_lines(self._output) or [f"exit code {backup.returncode}"]
+        error = next((line for line in lines if "error" in line.lower()), lines[-1])
+        channel.send((error or "no reason").encode() if backup.returncode else b"")
+
+
+def _beside(work: Callable[[], _Result]) -> Generator[None, None, _Result]:
+    """Yield while a thread does the work."""
+    threads = ThreadPoolExecutor(1)
+    result = threads.submit(work)
+    threads.shutdown(wait=False)
+    while not result.done():
+        yield
+    return result.result()
+
+
+def _be_patient(connection: socket.socket) -> None:
+    """Wait for the other keeper as long as its machine answers."""
+    connection.settimeout(None)
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+    connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, SILENCE_S * 1000)
+    for option in (socket.TCP_KEEPIDLE, socket.TCP_KEEPINTVL):
+        connection.setsockopt(socket.IPPROTO_TCP, option, SILENCE_S // 4)
+
+
+def _family(address: str) -> socket.AddressFamily:
+    return socket.AF_INET6 if ":" in address else socket.AF_INET
+
+
+def _size(datadir: Path) -> int:
+    total = 0
+    for each in (*datadir.glob("*/*"), *datadir.glob("ibdata*"), *datadir.glob("undo*")):
+        with suppress(OSError):
+            total += each.stat().st_size
+    return total

@@ -1,0 +1,91 @@
+"""Defines what a node notes and tells about its MariaDB, besides `agents.replicated.facts`."""
+
+from __future__ import annotations
+
+import json
+from typing import Final, NamedTuple, TypeVar
+
+from agents.replicated.facts import Position
+
+TIMELINE: Final = 1
+MAX_TERMS: Final = 8
+
+
+class Life(NamedTuple):
+    """The notes about the server."""
+
+    starts: int = 0
+    """The data folder has this number, too. If it has a lower one, a person has replaced the data."""
+    server_id: int = 0
+    socket: str = ""
+    password: str = ""
+    """The keeper logs in with it, until the next start."""
+    promoted: bool = False
+    terms: tuple[int, ...] = ()
+    """The ids of the last primaries that this copy has been or followed. Any other writer was a person."""
+    sealed: int | None = None
+    """Its count of transactions, if it has applied all that it has confirmed, and gets no more."""
+    threads: tuple[int, ...] = ()
+    """While one of these replication threads runs, the relay log has all that the copy has confirmed."""
+    fragile: bool = False
+    """The database has tables without transactions."""
+    damaged: bool = False
+    """It has crashed with such tables, so they may not match its binary log."""
+
+    def with_term(self, server_id: int) -> Life:
+        return self._replace(terms=(*(each for each in self.terms if each != server_id), server_id)[-MAX_TERMS:])
+
+
+class Pulse(NamedTuple):
+    """The part of a node's report that only MariaDB needs. Its primary does not know how far the standbys are."""
+
+    server_id: int = 0
+
+    # of a standby
+    follows: int = 0
+    """The id of the server from which it streams."""
+    received: int = 0
+    applied: int = 0
+    obeys: str = ""
+    """The last invitation that it has carried out."""
+    question: str = ""
+    """It may have forgotten transactions, and asks for a position that is younger than this word."""
+    wants_copy: bool = False
+
+    # of a primary
+    history: str = ""
+    invitation: str = ""
+    """A word that changes with `invited`."""
+    invited: tuple[str, ...] = ()
+    """The standbys that are to confirm commits."""
+    starving: bool = False
+    """Commits wait although nobody is invited. Any standby may confirm, because the record names none."""
+    answered: tuple[str, ...] = ()
+    """The questions that are older than the position in this report."""
+    fragile: bool = False
+    offers_copy: bool = False
+
+    def invites(self, node: str) -> bool:
+        return self.starving or node in self.invited
+
+
+_Value = TypeVar("_Value", Life, Pulse)
+
+
+def position(count: int) -> Position:
+    return Position(TIMELINE, count)
+
+
+def text_of(value: Life | Pulse) -> str:
+    given = {name: each for name, each in value._asdict().items() if each != value._field_defaults[name]}
+    return json.dumps(given, separators=(",", ":"))
+
+
+def parse(kind: type[_Value], text: str) -> _Value:
+    """Return the value in a text. Another text gives the defaults, which promise nothing."""
+    try:
+        fields = json.loads(text)
+        found = (fields.get(name, default) for name, default in kind._field_defaults.items())
+        return kind._make(tuple(each) if isinstance(each, list) else each for each in found)
+    except (AttributeError, ValueError):
+        return kind()

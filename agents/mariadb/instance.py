@@ -1,0 +1,235 @@
+"""Watches this node's server and its copy, and decides when the server starts and when the copy is replaced."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping
+from typing import Final
+
+from agents.mariadb import facts, gtids
+from agents.mariadb.copying import Copying
+from agents.mariadb.facts import Life, Pulse
+from agents.mariadb.folder import position_of
+from agents.mariadb.server import DURABLE, Server
+from agents.mariadb.session import Seen, SqlError
+from agents.mariadb.standby import Standby
+from agents.replicated import rules
+from agents.replicated.facts import Copy, Hold, Past, Stage
+from agents.replicated.rules import Knowledge
+from agents.sdk import AgentFailure
+
+START_S: Final = 15.0
+"""Time that a start waits for connections. A longer recovery goes on in the background."""
+REST_S: Final = 10.0
+"""Time for which a former primary stays down, unless its successor serves earlier."""
+
+
+class Instance:
+    """The results of the last look are `seen` (None without an answer), `copy` and `failure` (empty if none)."""
+
+    def __init__(self, server: Server) -> None:
+        self.seen: Seen | None = None
+        self.copy = Copy()
+        self.failure = ""
+        self.standby = Standby(server)
+        self.copying = Copying(server)
+        self.wants_copy = False
+        self._server = server
+        self._folder = server.folder
+        self._me = server.given.node
+        self._should_run = bool(server.processes())
+        self._has_answered = self.is_promoted = self._should_run and server.folder.life.promoted
+        self._demoted = self._rewinding = self._shuns_rewind = self._diverged = False
+        self._starting_until_s = time.monotonic() + START_S
+        self._resting_until_s = time.monotonic() + REST_S
+        self._new_database = str(time.time_ns())
+
+    @property
+    def is_starting(self) -> bool:
+        return not self.failure and time.monotonic() < self._starting_until_s
+
+    @property
+    def is_mute(self) -> bool:
+        """Whether nobody should count on this copy to say what it has."""
+        return bool(self.failure) or self.copy.forgetful or not (self._should_run or self.copy.position)
+
+    def promoted(self) -> None:
+        self.is_promoted, self._demoted, self.standby = True, False, Standby(self._server)
+
+    def demoted(self) -> None:
+        self._forget_server()
+        self._demoted, self._resting_until_s = True, time.monotonic() + REST_S
+
+    def _forget_server(self) -> None:
+        self.seen, self.failure, self.standby, self._starting_until_s = None, "", Standby(self._server), 0
+        self.is_promoted = self._should_run = self._has_answered = self._demoted = self._diverged = False
+
+    # --- looking
+
+    def look(self) -> None:
+        self.seen, self.failure = None, ""
+        self.copying.advance()
+        try:
+            if self._should_run:
+                self.seen = self._see()
+            elif not self.copying.doing:
+                self._examine_files()
+        except (AgentFailure, OSError) as error:
+            self.failure = str(error)
+            self._server.disconnect()
+
+    def _see(self) -> Seen | None:
+        server = self._server
+        try:
+            seen = server.look()
+        except (SqlError, OSError) as error:
+            server.disconnect()
+            if server.processes():
+                if self._has_answered or isinstance(error, SqlError):
+                    raise AgentFailure(f"MariaDB takes no connections ({error})") from None
+            elif self._rewinding and not self._has_answered:  # A change without a transaction cannot be taken back.
+                self._should_run, self._shuns_rewind = False, True
+            else:
+                raise AgentFailure(f"MariaDB has ended{server.last_error()}") from None
+            return None
+        if not server.is_ours(seen):
+            raise AgentFailure("MariaDB was restarted outside the cluster, or has got another server_id")
+        if not self._folder.has_database():
+            raise AgentFailure(f"the database in {self._folder.path} has vanished")
+        if not self._has_answered and (note := self._folder.backup_note()):
+            if not seen.values["gtid_binlog_state"] and (position := gtids.text_of(position_of(note))):
+                server.set(gtid_binlog_state=repr(position))
+                server.set(gtid_slave_pos=repr(position))
+                seen = server.look()
+            note.rename(note.with_suffix(".used"))
+        self._has_answered, self._starting_until_s = True, 0
+        if not self.is_promoted:
+            self._examine_standby(seen)
+        return seen
+
+    def _examine_files(self) -> None:
+        folder = self._folder
+        if folder.has_database() and folder.notes.stage is not Stage.CLEARING and folder.is_replaced():
+            self.copying.remove_stale_logs()
+            folder.note(folder.notes._replace(era=0, stage=Stage.READY, superseded=(), past=Past(restoring=True)))
+            folder.stamp(Life(folder.life.starts))
+
+    def _examine_standby(self, seen: Seen) -> None:
+        folder, life = self._folder, self._folder.life
+        writers = {each.server for each in seen.state if each.server == life.server_id}
+        if life.sealed is not None and seen.applied > life.sealed:
+            writers |= {each.server for each in seen.position}
+        if writers.difference(life.terms):
+            folder.note_past(folder.notes.past._replace(outside=True))
+        self.standby.see(seen)
+
+    def judge(self, known: Knowledge, lead: Pulse, *, unwanted: bool) -> None:
+        """Describe the copy for the rules. `lead`: of the primary that serves. `unwanted`: by the operator."""
+        folder, life, seen, standby, record = self._folder, self._folder.life, self.seen, self.standby, known.record
+        database = (record.database if record else self._new_database) if folder.has_database() else ""
+        led = record is not None and record.primary == self._me
+        whole = bool(life.threads and seen) or (life.sealed is not None and (not seen or seen.applied >= life.sealed))
+        copy = Copy(database, unwanted=unwanted or life.damaged, forgetful=not (led or whole))
+        if seen is None:
+            if self._demoted and life.sealed is not None:
+                copy = copy._replace(position=facts.position(life.sealed), received=life.sealed, drained=True)
+            self.copy = copy
+            return
+        if lead.server_id and not led and not (standby.source == lead.server_id and standby.streaming):
+            # Before the adoption, nothing has stopped the replication behind a stray write.
+            earlier = () if folder.notes.era else seen.state
+            extra = gtids.beyond(seen.position, earlier, gtids.parse(lead.history), lead.server_id)
+            self._diverged = bool(extra)
+            if any(each.server not in life.terms for each in extra):
+                folder.note_past(folder.notes.past._replace(doubtful=True))
+        drained = seen.applied == seen.received
+        self.copy = copy._replace(
+            position=facts.position(seen.applied),
+            received=seen.received,
+            streaming=standby.streaming,
+            stalled=not seen.applies,
+            # Machines from one image have equal GTIDs for different transactions.
+            independent=not seen.values["gtid_slave_pos"],
+            hold=Hold.NO_WAL if drained or not seen.applies else Hold.NONE,
+            unreplayed=not drained,
+            drained=drained,
+            lagging=standby.lagging,
+            spoilt=standby.spoilt,
+            forgetful=copy.forgetful or (standby.spoilt and not led),
+            full=folder.is_full(),
+            unwanted=copy.unwanted or self._diverged or standby.stranded,
+        )
+
+    def unacceptable(self, known: Knowledge, *, chosen: bool) -> str:
+        """Return why the agent does not touch this data folder; empty if it does."""
+        folder = self._folder
+        if self.copy.database or self.failure or not folder.notes.stage.can_run:
+            return ""
+        if found := [each.name for each in folder.content() if not each.name.startswith(".")]:
+            return f"{folder.path} has {found[0]} but no database; expected a database or an empty folder"
+        return f"{folder.path} has no database, but this node is first_primary" if chosen and not known.record else ""
+
+    # --- acting
+
+    def keep_settings(self, seen: Seen) -> None:
+        """Set back what a person has changed."""
+        wrong = {name: value for name, value in DURABLE.items() if seen.values[name] != value}
+        if not self.is_promoted and not seen.is_on("read_only"):
+            wrong["read_only"] = "1"
+            self._server.session.end_clients()
+        if not self.is_promoted and seen.is_on("Rpl_semi_sync_master_status"):
+            wrong["rpl_semi_sync_master_enabled"] = "0"
+        if wrong:
+            self._server.log(f"setting {', '.join(wrong)} back")
+            self._server.set(**wrong)
+
+    def follow(self, known: Knowledge, lead: Pulse, addresses: Mapping[str, str], *, chosen: bool) -> None:
+        """Do one round as a standby."""
+        record, folder = known.record, self._folder
+        if self.copying.doing:
+            return
+        repair, self.wants_copy = rules.repair(self._me, known, folder.notes, self.copy), False
+        if not self._should_run:
+            self._starting_until_s = 0
+            runnable = self.copy.database and folder.notes.stage.can_run
+            # Only its server can tell whether a person has written to a copy. So that runs before a replacement, too.
+            if runnable and (chosen or (record and not self._rests(known))):
+                self.start(known)
+            if runnable:
+                return
+        if record is None or known.source is None or record.primary == self._me or (self._should_run and not self.seen):
+            return
+        if record.primary not in addresses:
+            raise AgentFailure(f"the address of {record.primary} is unknown; expected it in the parameter addresses")
+        if repair:
+            self.wants_copy = rules.may_repair(self._me, known) and self.copying.has_room()
+            if self.wants_copy and lead.offers_copy and self.copying.may_begin:
+                superseded = rules.is_superseded(record, folder.notes, self.copy)
+                self.copying.begin(addresses[record.primary], record, self._forget_server, superseded=superseded)
+        elif self.seen:
+            folder.note_life(folder.life._replace(fragile=lead.fragile))
+            self.standby.follow(self.seen, addresses[record.primary], lead, known.source.position.lsn)
+            if self.standby.streaming and self.standby.source == lead.server_id and not self.copy.forgetful:
+                folder.note(folder.notes._replace(era=record.era, past=Past(led=False)))
+                if self._me in record.standbys:
+                    self.copying.tidy()
+
+    def _rests(self, known: Knowledge) -> bool:
+        """Return whether a former primary waits for its successor. Its recovery can then spare it a new copy."""
+        crashed = self._folder.notes.past.led and self._folder.life.sealed is None
+        waits = self._demoted or (crashed and known.replaceable)
+        return bool(waits) and known.source is None and time.monotonic() < self._resting_until_s
+
+    def start(self, known: Knowledge) -> None:
+        """Start the server, unless it runs or is still shutting down."""
+        server, folder, record = self._server, self._folder, known.record
+        if self._should_run or server.processes():
+            return
+        if folder.life.fragile and (server.given.notes_dir / "server.pid").exists():  # A shutdown removes the file.
+            folder.note_life(folder.life._replace(damaged=True))
+        replaced = record and known.source and self._me not in record.entitled
+        superseded = record and rules.is_superseded(record, folder.notes, self.copy)
+        self._rewinding = bool(replaced and superseded and folder.notes.past.led and not self._shuns_rewind)
+        self._should_run, self._starting_until_s = True, time.monotonic() + START_S
+        server.disconnect()
+        server.start(rewind=self._rewinding)

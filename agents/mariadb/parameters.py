@@ -1,0 +1,57 @@
+"""Defines the parameters of the agent, and the paths that follow from them."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from agents.replicated.given import Given
+from agents.sdk import Misconfigured, parameter
+from agents.sdk.parameters import Seconds
+
+
+class Parameters(Given):
+    product = "MariaDB"
+
+    datadir: Path = parameter("The data folder", default=Path("/var/lib/mysql"), unique=True)
+    first_primary: str = parameter("The node whose database the cluster adopts. It has no effect after that")
+    # It has a default, because a stop must not depend on a secret.
+    password: str = parameter(
+        "The secret that protects replication and new copies. Required", default="", private=True, reloadable=True
+    )
+    replication: str = parameter(
+        "What a commit waits for. sync: for one standby, if any keeps up. strict: always for one standby",
+        default="sync",
+        choices=("sync", "strict"),
+    )
+    standby_timeout: Seconds = parameter("Time after which commits stop waiting for a standby", default=5, least=2)
+    server_timeout: Seconds = parameter("Time after which a silent server has failed", default=10, least=3)
+    port: int = parameter("The TCP port, on all nodes", default=3306, least=1, most=65535, unique=True)
+    copy_port: int = parameter(
+        "The TCP port on which the primary sends a new copy", default=4444, least=1, most=65535, reloadable=True
+    )
+    http_port: int = parameter(
+        "The TCP port for the checks of load balancers. 0: none", default=0, least=0, most=65535, reloadable=True
+    )
+    http_address: str = parameter("The address for these checks", default="0.0.0.0", reloadable=True)
+    listen: str = parameter("MariaDB's bind_address", default="*")
+    addresses: str = parameter(
+        "Addresses for replication, such as: n1=192.0.2.1 n2=192.0.2.2. Default: a link of the cluster", default=""
+    )
+    config: str = parameter("The option file. Default: those of the system", default="")
+    bindir: str = parameter("The folder of mariadbd and mariadb-backup. Default: that of the system", default="")
+    logfile: str = parameter("The log of server and agent. Default: /var/log/mysql/vigil-RESOURCE.log", default="")
+    user: str = parameter("The owner of the data", default="mysql")
+
+    @property
+    def notes_dir(self) -> Path:
+        """The agent's own folder. It is outside the data, so that no copy or restore replaces it."""
+        return Path(f"{self.datadir}.vigil")
+
+    @property
+    def log_path(self) -> Path:
+        return Path(self.logfile or f"/var/log/mysql/vigil-{self.instance}.log")
+
+    def check_values(self) -> None:
+        self.check_common("datadir", "config", "bindir", "logfile")
+        if len({self.port, self.copy_port, self.http_port}) < 3:
+            raise Misconfigured("two of port, copy_port and http_port are equal, expected three different ports")

@@ -1,0 +1,260 @@
+"""Starts and stops the server of this node, and keeps the agent's accounts in it."""
+
+from __future__ import annotations
+
+import hmac
+import os
+import secrets
+import signal
+import subprocess
+import time
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing, suppress
+from pathlib import Path
+from typing import Final
+
+from agents.mariadb.folder import Folder
+from agents.mariadb.options import Options
+from agents.mariadb.parameters import Parameters
+from agents.mariadb.session import KEEPER, REPLICATION, SET_UP, Seen, Session, SqlError
+from agents.replicated import files
+from agents.replicated.account import Account, privileged
+from agents.sdk import AgentFailure
+
+LOOK_S: Final = 0.02
+CLOSE_S: Final = 10.0
+"""Time for the commits of a primary to end, or for a standby to apply its relay log, before a shutdown."""
+WAITING: Final = {
+    "rpl_semi_sync_master_timeout": str(10**12),
+    "rpl_semi_sync_master_wait_point": "AFTER_SYNC",
+    "rpl_semi_sync_master_wait_no_slave": "1",
+}
+"""With these, the server never gives up waiting for a standby, and shows nobody a commit that is not confirmed."""
+DURABLE: Final = {"sync_binlog": "1", "innodb_flush_log_at_trx_commit": "1", "gtid_strict_mode": "1"}
+_FIXED: Final = {
+    **WAITING,
+    **DURABLE,
+    "read_only": "ON",
+    "event_scheduler": "OFF",
+    "skip_slave_start": "1",
+    "log_slave_updates": "1",
+    "binlog_format": "ROW",
+    "slave_skip_errors": "OFF",
+    "rpl_semi_sync_master_enabled": "0",
+    "rpl_semi_sync_slave_enabled": "0",
+    "rpl_semi_sync_slave_kill_conn_timeout": "1",
+    "relay_log": "vigil-relay",
+    "relay_log_index": "vigil-relay.index",
+    "relay_log_info_file": "vigil-relay.info",
+    "master_info_file": "vigil-relay.source",
+}
+_ACCOUNTS: Final = f"SELECT * FROM mysql.global_priv WHERE User IN ('{KEEPER}', '{REPLICATION}') ORDER BY User, Host"
+
+
+class Server:
+    """`options`: as they were at the last start."""
+
+    def __init__(self, given: Parameters) -> None:
+        self.given = given
+        self.account = Account(given.user)
+        self.folder = Folder(given)
+        self.options = Options(given.config, given.bindir)
+        self.connection: Session | None = None
+        self._child: subprocess.Popen[bytes] | None = None
+        self._accounts: object = None
+
+    def log(self, text: str) -> None:
+        files.log(self.given.log_path, text)
+
+    def last_error(self) -> str:
+        """Return the first error since the agent's last line in the log, as the end of a sentence."""
+        with suppress(OSError):
+            lines = "\n".join(files.last_lines(self.given.log_path)).rpartition(" vigil: ")[2].splitlines()
+            return next((f":{line.partition('[ERROR]')[2]}" for line in lines if "[ERROR]" in line), "")
+        return ""
+
+    # --- processes
+
+    def processes(self) -> list[int]:
+        """Return the servers that work on the data, whoever has started them."""
+        if self._child is not None and self._child.poll() is None:
+            return [self._child.pid]
+        found, option = [], os.fsencode(f"\0--datadir={self.folder.path}\0")
+        with privileged():
+            for each in Path("/proc").glob("[0-9]*"):
+                with suppress(OSError):
+                    if (each / "comm").read_bytes() in (b"mariadbd\n", b"mysqld\n") and (
+                        option in (each / "cmdline").read_bytes() or (each / "cwd").samefile(self.folder.path)
+                    ):
+                        found.append(int(each.name))
+        return found
+
+    def start(self, *, rewind: bool) -> None:
+        """Start a server that takes no writes and follows nobody.
+
+        `rewind`: a crash recovery removes the last transactions, which were not completely committed. They may have
+        been acknowledged, so another primary has to have those (MDEV-33465).
+        """
+        given, folder = self.given, self.folder
+        self.options = options = Options(given.config, given.bindir)
+        with privileged():
+            options.guard(folder.path, given.node)
+        socket = folder.path / options.socket
+        for each in (socket, folder.path / options.binary_log):
+            self.account.make_folder(each.parent, 0o755)
+        for each in folder.path.glob("vigil-relay.*"):  # The server would discard them, or fail at a torn one.
+            each.unlink()
+        life = folder.life._replace(socket=str(socket), promoted=False, threads=())
+        folder.stamp(life._replace(server_id=secrets.randbits(31) | 1 << 31, password=_password(os.urandom(16))))
+        theirs = files.read(folder.path / name) if (name := options.values.get("init_file")) else ""
+        first = given.notes_dir / "start.sql"
+        files.write(first, ";\n".join((SET_UP, *self._account_statements(), theirs)))
+        values = _FIXED | {
+            "datadir": folder.path,
+            "socket": socket,
+            "pid_file": given.notes_dir / "server.pid",
+            "port": given.port,
+            "bind_address": given.listen,
+            "log_error": given.log_path,
+            "log_bin": options.binary_log,
+            "server_id": folder.life.server_id,
+            "init_file": first,
+            "init_rpl_role": "SLAVE" if rewind else "MASTER",
+            "slave_net_timeout": round(2 * given.standby_timeout),
+        }
+        self.log(f"starting with server_id {folder.life.server_id}{', to follow the new primary' if rewind else ''}")
+        words = (options.program("mariadbd"), *options.files, *(f"--{name}={each}" for name, each in values.items()))
+        with given.log_path.open("ab") as output:
+            self._child = self.account.spawn(words, output, detached=True)
+
+    def stop(self, within_s: float) -> None:
+        """End the server. It is killed after this time."""
+        deadline = time.monotonic() + within_s
+        if within_s and self.processes():
+            self.shut_down(min(within_s / 2, CLOSE_S))
+        while self.processes():
+            self.signal(signal.SIGTERM if time.monotonic() < deadline else signal.SIGKILL)
+            time.sleep(5 * LOOK_S if within_s else LOOK_S)
+        self.disconnect()
+
+    def shut_down(self, within_s: float) -> None:
+        """Seal the copy if that is possible, and begin the shutdown. No commit is acknowledged after this."""
+        deadline, promoted = time.monotonic() + within_s, self.folder.life.promoted
+        try:
+            if self.is_ours(self.look()):
+                (self._seal_primary if promoted else self._seal_standby)(deadline)
+        except (AgentFailure, OSError) as error:
+            # A shutdown ends the waiting for a standby, and could acknowledge what none has.
+            if promoted or isinstance(error, TimeoutError):
+                self.signal(signal.SIGKILL)
+        self.signal(signal.SIGTERM)
+
+    def signal(self, number: int) -> None:
+        for each in self.processes():
+            with suppress(ProcessLookupError), privileged():
+                os.kill(each, number)
+
+    def _seal_primary(self, deadline: float) -> None:
+        while True:
+            try:
+                self.session.query("SET GLOBAL read_only = 1")
+                self.session.query("FLUSH LOCAL TABLES WITH READ LOCK")  # It binds root, too.
+                break
+            except SqlError:
+                if time.monotonic() > deadline:
+                    raise
+                self.session.end_clients()
+        self.folder.note_life(self.folder.life._replace(promoted=False, sealed=self.session.look().applied))
+
+    def _seal_standby(self, deadline: float) -> None:
+        self.session.query("STOP SLAVE IO_THREAD")
+        seen = self.session.look()
+        while seen.applied < seen.received and seen.applies and time.monotonic() < deadline:
+            self.session.end_clients()
+            time.sleep(LOOK_S)
+            seen = self.session.look()
+        self.seal(seen)
+
+    def seal(self, seen: Seen) -> None:
+        """Note that a standby which confirms no more needs no relay log, if that is so."""
+        life = self.folder.life
+        if seen.applied == seen.received and set(life.threads) & set(seen.replicators):
+            self.folder.note_life(life._replace(sealed=seen.applied, threads=()))
+
+    # --- SQL
+
+    @property
+    def session(self) -> Session:
+        if self.connection is None or not self.connection.is_open:
+            self.disconnect()
+            self.connection = self._connect()
+        return self.connection
+
+    def _connect(self) -> Session:
+        return Session(self.folder.life.socket, self.folder.life.password, self.given.server_timeout)
+
+    def abandon_commits(self) -> None:
+        """End the commits that wait for a standby, and acknowledge none. The server is read-only afterwards."""
+        self.log("ending the sessions, because no standby can confirm their commits")
+        with closing(self._connect()) as second, ThreadPoolExecutor(1) as beside:
+            second.query("SET lock_wait_timeout = %s", int(self.given.server_timeout))
+            locked = beside.submit(second.query, "FLUSH LOCAL TABLES WITH READ LOCK")
+            while not (locked.done() or self.session.sees_locking()):
+                time.sleep(LOOK_S)
+            try:
+                if not locked.done():
+                    self.session.end_clients()
+                    self.set(rpl_semi_sync_master_enabled=0)
+                locked.result(self.given.server_timeout / 2)
+                second.query("SET GLOBAL read_only = 1")
+            finally:
+                self.set(rpl_semi_sync_master_enabled=1)
+
+    def disconnect(self) -> None:
+        if self.connection is not None:
+            self.connection.close()
+        self.connection = None
+
+    def look(self) -> Seen:
+        try:
+            return self.session.look()
+        except ConnectionError:  # Somebody may have ended only this session.
+            self.disconnect()
+            return self.session.look()
+
+    def is_ours(self, seen: Seen) -> bool:
+        """Return whether the agent has started this server."""
+        return int(seen.values["server_id"]) == self.folder.life.server_id
+
+    def set(self, **values: object) -> None:
+        self.session.query(f"SET {', '.join(f'GLOBAL {name} = {value}' for name, value in values.items())}")
+
+    def password_for(self, server_id: int) -> str:
+        """Return the password for the standbys of one server. So none reconnects by itself after a restart."""
+        return _password(hmac.digest(self.given.password.encode(), b"replication %d" % server_id, "sha256"))
+
+    def keep_accounts(self) -> None:
+        """Create the agent's accounts again, if somebody has changed them."""
+        if self.session.query(_ACCOUNTS) != self._accounts:
+            for statement in self._account_statements():
+                self.session.query(statement)
+            self._accounts = self.session.query(_ACCOUNTS)
+
+    def _account_statements(self) -> list[str]:
+        life = self.folder.life
+        return [
+            statement
+            for account, password, grant in (
+                (f"{KEEPER}@localhost", life.password, "ALL ON *.* TO {} WITH GRANT OPTION"),
+                (f"{REPLICATION}@'%'", self.password_for(life.server_id), "REPLICATION SLAVE ON *.* TO {}"),
+            )
+            for statement in (
+                f"GRANT {grant.format(f'{account} IDENTIFIED BY {password!r}')}",
+                f"ALTER USER {account} REQUIRE NONE ACCOUNT UNLOCK PASSWORD EXPIRE NEVER",
+            )
+        ]
+
+
+def _password(secret: bytes) -> str:
+    """Return 32 characters, the most that CHANGE MASTER takes. The first satisfy the plugins that check passwords."""
+    return f"Vg1-{secret.hex()[:28]}"

@@ -1,0 +1,50 @@
+"""Compares the gaps of MariaDB after a crash and at a planned switch with those of PostgreSQL.
+
+Usage: make mariadb-gaps [OPTIONS="--rounds 10 --steps"]
+
+Both have two nodes in a lab and the same clients, and take turns. The method is that of `database_gaps.py`.
+Needs root. Exit code 1: a write is lost, or a ratio is beyond its limit.
+"""
+
+from __future__ import annotations
+
+import argparse
+import itertools
+import os
+import signal
+import sys
+from collections import defaultdict
+
+from data_faults.services import SERVICES
+from data_faults.site import built
+from database_gaps import EVENTS, INTERVAL_S, VIGIL_TIMERS, Gaps, Vigil, one, summary, vigil, writing
+
+LIMIT = 1.5
+
+
+class MariaDB(Vigil):
+    """The output has the name of the class. There, Vigil stands for its PostgreSQL."""
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--rounds", type=int, default=10)
+    parser.add_argument("--steps", action="store_true", help="show where the time goes")
+    options = parser.parse_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the labs are taken down
+    with vigil() as peer:
+        peer.clients.active.clear()
+        with built(SERVICES["mariadb"], timers=VIGIL_TIMERS, interval_s=INTERVAL_S, flushes=True) as site:
+            gaps: dict[Vigil, Gaps] = {each: defaultdict(list) for each in (MariaDB(site), peer)}
+            for event, system in itertools.product(EVENTS * options.rounds, gaps):
+                with writing(system):
+                    one(system, event, gaps[system], options.steps)
+    ours, theirs = ({name: summary(each, name, values) for name, values in gaps[each].items()} for each in gaps)
+    print(f"no write is lost; load {os.getloadavg()[0]:.1f}")
+    for name in ours:
+        print(f"{name}: {ours[name] / theirs[name]:.2f} of PostgreSQL's gap (limit {LIMIT})")
+    return int(any(ours[name] > LIMIT * theirs[name] for name in ours))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
