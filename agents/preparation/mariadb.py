@@ -17,7 +17,8 @@ def _server(options: Options) -> Server:
 def inspect(job: Job) -> Found:
     server = _server(options := Options())
     problems = [*options.problems(server.folder), *server.problems(), *earlier_cluster(Path(f"{server.folder}.vigil"))]
-    shared = {"version": options.version, "folder": str(server.folder), "port": server.port}
+    # A member of an earlier version lacks the agent, and so differs.
+    shared = {"version": f"{options.version} with ocf:vigil:MariaDB", "folder": str(server.folder), "port": server.port}
     return Found(problems, shared, is_used(server.folder), bool(server.processes()))
 
 

@@ -58,6 +58,8 @@ primitive {id}-delay ocf:vigil:Replication params resource={id} service=redis pa
 clone {id}-delays {id}-delay [[meta clone-max={count}]]"""
     + _ADDRESS,
 }
+UNTOLD: Final = {"redis": {"config": "/etc/redis/vigil.conf"}}
+"""What a member of an earlier version uses, and does not tell at the inspection."""
 STEPS: Final = {
     "postgresql": "Each server listens on all its addresses. Clients in the network of {ip} can log in by password.",
     "mariadb": "Each server gets the option file zz-vigil.cnf and two accounts, and listens on all its addresses.",

@@ -27,7 +27,7 @@ from crm.verbs import fence_reach, secrets
 from crm.verbs.resources import state_in
 from crm.verbs.target import read
 from crm.wizards import routed
-from crm.wizards.databases import STEPS
+from crm.wizards.databases import STEPS, UNTOLD
 from crm.wizards.recipes import Recipe, WizardError
 
 if TYPE_CHECKING:
@@ -102,7 +102,12 @@ def plan(target: Target, recipe: Recipe, values: Mapping[str, str]) -> Plan:
 
     first = given["primary"] or next((node for node in found if found[node].has_data), next(iter(found)))
     others = [node for node in found if node != first]
-    shared = {**found[first].settings, "servers": " ".join((first, *others)), "primary": first}
+    shared = {
+        **UNTOLD.get(recipe.name, {}),
+        **found[first].settings,
+        "servers": " ".join((first, *others)),
+        "primary": first,
+    }
     text = recipe.fill(values, {**shared, "count": str(len(found))}) + _only_on(given["id"], text, list(found))
     steps = (
         f"{first} provides {'its data' if found[first].has_data else 'an empty database'}.",
