@@ -3,12 +3,32 @@
 from __future__ import annotations
 
 from itertools import count, islice
-from typing import Final
+from typing import Final, NamedTuple
 
-from crm.config.model import DEFAULT_GATEWAY_PORT, DEFAULT_METRICS_PORT, DEFAULT_PORT
+from crm.config.model import DEFAULT_GATEWAY_PORT, DEFAULT_METRICS_PORT, DEFAULT_PORT, Config
 
-RESERVED: Final = frozenset((3121, 5411, DEFAULT_GATEWAY_PORT, 5413, 5414, DEFAULT_METRICS_PORT))
+INVITATION: Final = 5411
+FOLDERS: Final = range(5420, 5430)
+RESERVED: Final = frozenset((3121, INVITATION, DEFAULT_GATEWAY_PORT, 5413, 5414, DEFAULT_METRICS_PORT))
 """The default ports of remote nodes, invitations, network API, arbiter, web console and metrics."""
+
+
+class Port(NamedTuple):
+    """`number` may be a range, such as 5420-5429."""
+
+    number: str
+    protocol: str
+
+    def __str__(self) -> str:
+        return f"{self.number}/{self.protocol}"
+
+
+def between_nodes(config: Config) -> list[Port]:
+    """Return the ports that the firewall of each node must open for the others."""
+    ends = (each for node in config.nodes for each in zip(config.links, node.endpoints, strict=False))
+    numbers = {end.port for link, end in ends if link.mode != "serial"}
+    links = [Port(str(each), protocol) for each in sorted(numbers) for protocol in ("tcp", "udp")]
+    return [*links, Port(str(INVITATION), "tcp"), Port(f"{FOLDERS[0]}-{FOLDERS[-1]}", "tcp")]
 
 
 def link_port(number: int, first: int = DEFAULT_PORT) -> int:

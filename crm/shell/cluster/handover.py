@@ -38,6 +38,8 @@ from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey, Ed25519PublicKey
 
 from crm.certificates import BEGIN, Authority, Credentials, Role
+from crm.config.ports import Port
+from crm.shell.cluster import firewall
 from crm.shell.session import ShellError
 
 FINGERPRINT_BYTES: Final = 32
@@ -164,7 +166,8 @@ def received(token: Token) -> Iterator[dict[str, Any]]:
     except (OSError, ValueError) as error:
         raise ShellError(
             f"cannot get the cluster's files from {token.host} port {token.port}: {error}; "
-            f"is `crm cluster invite` still waiting there, and the port open?"
+            f"is `crm cluster invite` still waiting there, and the port open?",
+            tuple(firewall.commands([Port(str(token.port), "tcp")], f"on {token.host}")),
         ) from None
 
 

@@ -108,7 +108,7 @@ def init(
 
     If it fails, nothing is changed. If the node has all this already, it says "unchanged".
     """
-    from crm.shell.cluster import repeated, setup
+    from crm.shell.cluster import firewall, repeated, setup
 
     shell = shell_of(context)
     place = Path(config).absolute()
@@ -137,6 +137,8 @@ def init(
         _say_unchanged(shell, starts=running is not None)
         return
     check_replaceable(config, force=force or shell.force, restarts=running is not None)
+    if running is not None:
+        firewall.warn(shell, setup.build(wanted))
     with _service_kept():
         made = setup.init(wanted, force=force or shell.force, then=running, defaults=config == CONFIG)
     warn_of_addresses(shell, made)
@@ -191,18 +193,21 @@ def join(
 
     If it fails, nothing is changed. If the node has all this already, it says "unchanged".
     """
-    from crm.shell.cluster import repeated, setup
+    from crm.shell.cluster import firewall, repeated, setup
 
     shell = shell_of(context)
     place = Path(to).absolute()
     keys = Path(key_file).absolute() if key_file else None
     running = run_afterwards(shell, to, only_files)
     force = force or shell.force
+    trials: list[firewall.Trial] = []
 
     def write(found: setup.Joining, *more: setup.File) -> Config | None:
         if not force and repeated.has_joined(found, place):
             setup.write_all(more, force=True)
             return None
+        if running is not None:
+            trials.extend(firewall.warn(shell, found.config))
         with _service_kept():
             setup.write_all(found.files, force=force, then=running, over=(*found.over, *more))
         return found.config
@@ -231,6 +236,7 @@ def join(
     warn_of_addresses(shell, made)
     shell.say(f"{made.node.name} is part of cluster {made.cluster_name}: wrote {place}")
     shell.say(RUNS if running else "start it:  crm cluster start")
+    firewall.warn_of_unheard(shell, made, trials)
 
 
 def run_afterwards(shell: Shell, config: str, only_files: bool) -> Callable[[], None] | None:

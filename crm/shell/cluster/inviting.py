@@ -5,7 +5,7 @@ from __future__ import annotations
 
 import sys
 from pathlib import Path
-from typing import Annotated, Any, Final
+from typing import Annotated, Any
 
 import typer
 
@@ -13,8 +13,6 @@ from crm.shell.cluster import nodes
 from crm.shell.cluster.level import CONFIG, ConfigPath, Force, app, program
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
-
-PORT: Final = 5411
 
 
 @app.command()
@@ -40,7 +38,7 @@ def invite(
     Prints a token for it, waits, and hands over the configuration and the keys.
     """
     from crm import config as configuration
-    from crm.shell.cluster import handover
+    from crm.shell.cluster import firewall, handover, service
 
     shell = shell_of(context)
     try:
@@ -58,6 +56,8 @@ def invite(
     if node == known.node.name:
         raise ShellError(f"{node} is this machine")
     host, port = _where(listen or known.reachable_at(known.node))
+    if config == CONFIG and not service.why_not():
+        firewall.warn(shell, known, (node,))
     invitation = handover.Invitation(host, port)
     try:
         shell.say(f"on {node}, within {minutes} minute{'' if minutes == 1 else 's'}:\n")
@@ -122,7 +122,9 @@ def _secrets(shell: Shell) -> dict[str, dict[str, str]]:
 
 
 def _where(text: str) -> tuple[str, int]:
+    from crm.config.ports import INVITATION
+
     host, colon, port = text.rpartition(":")
     if colon and port.isdecimal() and (":" not in host or host.startswith("[")):
         return host.strip("[]"), int(port)
-    return text.strip("[]"), PORT
+    return text.strip("[]"), INVITATION

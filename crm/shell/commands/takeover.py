@@ -58,6 +58,7 @@ def plan(context: typer.Context, corosync_conf: Corosync = CONF, node: Addresses
 
     Changes nothing. Exit code 1: the cluster cannot be taken over.
     """
+    from crm.shell.takeover import closed_ports
     from crm.shell.takeover import plan as planning
 
     shell = shell_of(context)
@@ -77,6 +78,7 @@ def plan(context: typer.Context, corosync_conf: Corosync = CONF, node: Addresses
         shell.say("Vigil would leave everything where it is")
     for obstacle in made.obstacles:
         shell.say(f"  IN THE WAY: {obstacle}")
+    closed_ports.check(shell, made.config)
     if made.obstacles:
         raise typer.Exit(1)
     shell.say("next, here:  crm takeover detach")
@@ -87,19 +89,21 @@ def detach(
     context: typer.Context, corosync_conf: Corosync = CONF, node: Addresses = None, folder: Folder = FOLDER
 ) -> None:
     """On one node: put the Pacemaker cluster into maintenance mode, and write the files for the other steps."""
+    from crm.shell.takeover import closed_ports, remotes, steps
     from crm.shell.takeover import plan as planning
-    from crm.shell.takeover import remotes, steps
 
     shell = shell_of(context)
     with _repeatable("detach", *_given(corosync_conf, node, folder)):
         made = planning.make(corosync_conf, node or ())
         if made.obstacles:
             raise ShellError("this cluster cannot be taken over", made.obstacles)
+        closed_ports.check(shell, made.config)
         steps.detach(made, folder)
     shell.say("the services run on, and nobody watches them now")
     for line in made.changes.values():
         shell.say(f"when maintenance ends, Vigil will: {line}")
     shell.say(f"copy {folder} to every other node; then on each, this one too:  crm takeover switch --as NAME")
+    shell.say("begin on another node: it tries the ports of this one before it stops Pacemaker")
     for remote in remotes.names(made.cib):
         shell.say(
             f"copy {remotes.certificate(folder, remote)} to {remote} as /etc/vigil/remote.pem, mode 0600. "
@@ -119,6 +123,7 @@ def switch(
 
     shell = shell_of(context)
     with _repeatable("switch", *(("--as", name) if name else ()), *_given(CONF, None, folder)):
+        steps.check_ports(shell, folder, name)
         if steps.without_sbd(folder):
             shell.say(
                 "Pacemaker runs on this node without SBD. Do the same on the other nodes, one after the other; "

@@ -14,14 +14,16 @@ from crm import config as configuration
 from crm.api.client import COMMANDS_FOLDER, socket_path
 from crm.cib import xml
 from crm.cib.settings import Reader
+from crm.config import ports
 from crm.editing.configuration import Mode
-from crm.shell.cluster import service, setup
+from crm.shell.cluster import firewall, service, setup
 from crm.shell.cluster.daemons import await_end, bring_up, running_processes
 from crm.shell.cluster.level import CONFIG
+from crm.shell.cluster.port_probe import Answer
 from crm.shell.loading import load_xml
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, wait_idle
-from crm.shell.takeover import carried, commands, guard, pacemaker, remotes, sbd
+from crm.shell.takeover import carried, closed_ports, commands, guard, pacemaker, remotes, sbd
 from crm.shell.takeover.carried import Carried
 from crm.shell.takeover.plan import Plan, changes, where
 from crm.verbs.target import edit
@@ -67,6 +69,13 @@ def detach(plan: Plan, folder: Path) -> None:
     ]
     setup.write_all(files, force=True)
     remotes.write_certificates(folder, plan.cib, keys)
+
+
+def check_ports(shell: Shell, folder: Path, node: str) -> None:
+    """Raise ShellError if Vigil on this node would not reach the others."""
+    _ran(folder)
+    found = setup.joining(str(folder / "vigil.toml"), str(folder / "keys"), node, Path(CONFIG), None)
+    closed_ports.check(shell, found.config)
 
 
 def without_sbd(folder: Path) -> bool:
@@ -203,8 +212,20 @@ def _wait_for_all(shell: Shell) -> None:
         if not missing:
             return
         if time.monotonic() > deadline:
-            raise ShellError(f"{', '.join(missing)} has not joined: run  crm takeover switch  there first")
+            raise _not_joined(missing)
         time.sleep(POLL_S)
+
+
+def _not_joined(missing: list[str]) -> ShellError:
+    """Return the error about nodes that have not joined, with the cause that their ports show."""
+    config, text = configuration.load(CONFIG), f"{', '.join(missing)} has not joined"
+    trials = firewall.try_nodes(config, missing)
+    if lines := firewall.advice(config, trials):
+        return ShellError(text, tuple(lines))
+    if any(each.tcp is Answer.FREE for each in trials):
+        return ShellError(f"{text}: run  crm takeover switch  there first")
+    text += ", although Vigil runs there; a firewall is the usual cause (crm cluster doctor)"
+    return ShellError(text, tuple(firewall.commands(ports.between_nodes(config))))
 
 
 def back(shell: Shell, folder: Path) -> list[str]:
