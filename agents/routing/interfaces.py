@@ -76,7 +76,7 @@ def holders(address: Address) -> set[str]:
 
 
 def hold(address: Address, lock: Path, *, announced: bool) -> None:
-    """Put the address on one of the two interfaces, or renew it there. It is on the machine at every moment."""
+    """Put the address on one of the two interfaces, or renew it there. It is served at every moment."""
     wanted, other = OURS if announced else OURS[::-1]
     with _locked(lock):
         links = _links()
@@ -85,20 +85,29 @@ def hold(address: Address, lock: Path, *, announced: bool) -> None:
         for nic in OURS:
             if "UP" not in links.get(nic, ()):
                 ip("link", "set", nic, "arp", "off", "up")
-        lease = LEASE_S if announced else "forever"
-        lifetime = ("valid_lft", lease, "preferred_lft", lease)  # FRR ignores a deprecated IPv6 address.
-        ip("address", "replace", _host(address), "dev", wanted, *lifetime, *(["nodad"] if address.version == 6 else []))
         if other in holders(address):
+            # FRR 8.4 keeps the old route of an IPv6 address that was on both interfaces. So the address leaves first,
+            # and a local route accepts its packets meanwhile.
+            ip("route", "replace", *_local_route(address))
             ip("address", "delete", _host(address), "dev", other)
+        lease = LEASE_S if announced else "forever"
+        lifetime = ("valid_lft", lease, "preferred_lft", lease)
+        ip("address", "replace", _host(address), "dev", wanted, *lifetime, *(["nodad"] if address.version == 6 else []))
 
 
 def release(address: Address, lock: Path) -> None:
     """Remove the address. The interfaces go with the last one."""
     with _locked(lock):
+        with suppress(AgentFailure):  # An address that was never announced has none.
+            ip("route", "delete", *_local_route(address))
         for nic in holders(address):
             ip("address", "delete", _host(address), "dev", nic)
         if ANNOUNCING in _links() and not any(nic in OURS for nic, _ in addresses()):
             ip("link", "delete", ANNOUNCING)
+
+
+def _local_route(address: Address) -> tuple[str, ...]:
+    return ("local", _host(address), "dev", "lo", "table", "local", "metric", "4096")
 
 
 def _host(address: Address) -> str:

@@ -102,7 +102,7 @@ def test_a_farm_keeps_its_connections_through_a_stop_and_a_power_cut(
         net.connect(f"s{number}", "net1", number)
         net.on(f"s{number}", f"ip address add {IP}/32 dev lo")
         servers.append(net.serve(f"s{number}"))
-    # A busy machine must not look like the death of all nodes.
+    # A busy machine must not look like the death of all nodes. For a measurement, 300 is what the nodes ask for.
     patience = os.environ.get("VIGIL_TEST_BFD_MS", "2000")
     patient = f'protocol bfd {{ interface "*" {{ interval {patience} ms; }}; }}'
     net.configure_router(blocks("director-farm.md", "bird")[0].replace("protocol bfd { }", patient))
@@ -142,7 +142,7 @@ def test_long_an_address_follows_its_service_into_another_network(make_site: Mak
     net, (set_up, remove) = site.net, blocks("routed-address.md", "sh")
     site.configure("primitive web ocf:vigil:WebServer op monitor interval=10s")
     site.wait(lambda: site.place("web") == "n1", "web does not run")
-    machine = "ip route; ip -br link; pgrep bird || true"
+    machine = "ip -4 route show table all; ip -br link; pgrep bird || true"
     before, web = net.on("n1", machine), site.pids_of("n1")["web"]
     net.configure_router(blocks("routed-address.md", "bird")[0])
     net.on("n1", set_up)
@@ -307,6 +307,7 @@ def test_long_the_machines_own_daemon_announces_also_after_its_restart(
     net.on("n1", start)
     site.routes(N1)
     site.says(f"{IP} is announced by n1, in sessions")
+    site.wait(lambda: bool(net.next_hops(IP6)), "the IPv6 route is not back")
     assert not net.next_hops("10.77.0.0/24"), "only the service's address is announced"
     net.on("n1", "touch /run/ill")
     site.routes()
