@@ -159,7 +159,9 @@ def _direct(service: Service, table: tuple[Real, ...], macs: Mapping[str, str]) 
         virtual = f"{ip} daddr {service.address} {service.protocol} dport {service.port}"
         choice = f"ether daddr set jhash {by} mod {BUCKETS} seed {SEED:#x} map {{ {targets} }}"
         target = f'ether saddr set {macs[""]} {choice} fwd to "{service.nic}"'
-        lines.append(f"add rule {family} {name} incoming {virtual} {target}")
+        # A switch may flood another Director's frame for a server. Two Directors would pass it back and forth.
+        fresh = f"ether daddr != {{ {', '.join(sorted({macs[real.address] for real in found}))} }}"
+        lines.append(f"add rule {family} {name} incoming {fresh} {virtual} {target}")
     return "\n".join(lines) + "\n"
 
 

@@ -85,6 +85,8 @@ class RoutedNetwork(ExitStack):
             pid = self._machine(name)
         peer = f"name eth2 address 02:79:00:00:01:{number:02x} netns {pid}"
         self.on("router", f"ip link add to{pid} up master {network} type veth peer {peer}")
+        # Like a network card, a machine must not get the frames for one that has died.
+        self.on("router", f"bridge link set dev to{pid} flood off")
         routes = "; ".join(f"ip route replace default via {prefix}1" for prefix in NETWORKS[network])
         self.on(name, f"ip link set eth2 up; {_addresses(network, number, 'eth2')}; {routes}")
 

@@ -10,7 +10,7 @@ from typing import Final
 
 from agents.routing import model
 from crm.commands.values import SetValue
-from crm.policy.model import ClusterState, Node, Primitive
+from crm.policy.model import Clone, ClusterState, Node, Primitive
 from crm.policy.reasons.words import listed
 from crm.verbs.status.findings import Code
 from crm.verbs.status.model import Level, Notice
@@ -28,7 +28,8 @@ def read(state: ClusterState) -> Iterator[Notice]:
         for node in nodes:
             yield from _sessions(name, node)
     for name, (rsc, nodes) in running(state, "RoutedAddress").items():
-        yield from _route(name, state.operations.parameters(rsc, None).get("ip", name), nodes)
+        ip = state.operations.parameters(rsc, None).get("ip", name)
+        yield from _route(name, ip, nodes, single=not isinstance(rsc.top, Clone))
 
 
 def running(state: ClusterState, agent: str) -> Mapping[str, tuple[Primitive, list[Node]]]:
@@ -61,7 +62,7 @@ def _sessions(name: str, node: Node) -> Iterator[Notice]:
             yield notice(text, "Check the firewall, and compare the router's settings and password")
 
 
-def _route(name: str, ip: str, nodes: list[Node]) -> Iterator[Notice]:
+def _route(name: str, ip: str, nodes: list[Node], *, single: bool) -> Iterator[Notice]:
     by_outcome: dict[str, list[Node]] = {}
     for node in sorted(nodes, key=lambda node: node.name):
         by_outcome.setdefault(node.attributes.get(model.ROUTE.format(name), ""), []).append(node)
@@ -79,6 +80,7 @@ def _route(name: str, ip: str, nodes: list[Node]) -> Iterator[Notice]:
             text = f"{ip} is announced by {who}, but a ping through {router} does not reach it."
             remedy = Remedy(
                 Step("Let the router's import filter accept this host route."),
+                Step("If it accepts another node, move the service there: the cluster does not.") if single else "",
                 Step("", SetValue(name, "param", "verify", "false"), condition="If only pings are blocked"),
             )
         else:
