@@ -185,6 +185,7 @@ class Keeper:
             addresses = [(host, self._given.port) for host in self._members.hosts_of(node)]
             self._spare = self._spare or Spare(self._copy, node, addresses, self._certificates, self._service.user)
             self._spare.addresses = addresses
+            self._spare.entitled = sight.record is not None and self._me in sight.record.entitled
 
     def _take_over(self, sight: Sight) -> None:
         chosen, digest = self._me in sight.chosen, self._copy.scope.digest

@@ -31,6 +31,10 @@ RESERVE, MAX_RESERVE_BYTES = 0.02, 256 << 20
 _PRIVATE: Final = 0o700
 
 
+class NoRoom(OSError):
+    """A transfer was not begun."""
+
+
 class Shelves:
     def __init__(self, scope: Scope, home: Path) -> None:
         self._scope, self._home = scope, os.path.realpath(home)
@@ -77,7 +81,7 @@ def incoming(shelf: str, size: int) -> Iterator[str]:
         tidy(shelf, size)
         usage = shutil.disk_usage(path)
         if size and usage.free - size < min(usage.total * RESERVE, MAX_RESERVE_BYTES):
-            raise OSError(errno.ENOSPC, f"{size} bytes do not fit into the file system of {shelf}")
+            raise NoRoom(errno.ENOSPC, f"{size} bytes do not fit into the file system of {shelf}")
         os.mkdir(place, _PRIVATE)
         try:
             yield place

@@ -55,6 +55,8 @@ class Spare:
         self.withheld: frozenset[str] = frozenset()
         self.withheld_roots: list[str] = []
         self.flaw = ""
+        self.entitled = False
+        """The cluster counts on this copy."""
         self._certificates = certificates
         self._link: Link | None = None
         self._closed = threading.Event()
@@ -123,6 +125,7 @@ class _Session:
         self._listing: Iterator[Entry] = iter(())
         self._next: Entry | None = None
         self._wary_until = 0.0
+        self._cramped: shelves.NoRoom | None = None
 
     def round(self) -> None:
         spare, copy, began = self._spare, self._copy, time.monotonic()
@@ -137,7 +140,12 @@ class _Session:
         self._wishes.update(name for top in self._checked(offer["moved"]) for _, name in tree.paths(self._scope, top))
         self._wishes.difference_update(each.name for each in entries)
         for shelf, batch in _batches(filter(self._needs_transfer, entries), placer):
-            self._fetch(batch, shelf, placer)
+            try:
+                self._fetch(batch, shelf, placer)
+            except shelves.NoRoom as error:
+                if spare.entitled:  # It must not delete a file whose new name does not fit.
+                    raise
+                spare.error = self._cramped = error  # The deletions may make the room.
         if entries:
             spare.withheld -= {each.name for each in entries}
         self._link.send(fetch=[])
@@ -145,8 +153,10 @@ class _Session:
         if offer["unpacked"] or placer.set_back:
             self._wary_until = time.monotonic() + RESTORE_S
         self._delete(self._checked(end["gone"]), end["empty"], placer)
+        if self._cramped and end["reached"] is not None and "page" not in offer:
+            raise self._cramped
         self._asked.difference_update(end["gone"], (each.name for each in entries))
-        self._reached = end["reached"] is not None and not self._wishes
+        self._reached = end["reached"] is not None and not (self._wishes or self._cramped)
         with copy.lock:
             if end["reached"] is not None:
                 edited = copy.edits.keys() - self._asked - spare.withheld

@@ -209,9 +209,11 @@ def test_an_overflow_of_the_kernels_queue_is_repaired(nodes: Nodes) -> None:
 def test_a_full_disk_and_an_unmounted_one_stop_only_the_spare(nodes: Nodes) -> None:
     a, b = nodes.a, nodes.b
     b.do("sh", "mount -t tmpfs -o size=1m none /mnt/shop")
-    (a.shop / "large").write_bytes(b"x" * 2_000_000)
+    (a.shop / "former").write_bytes(b"x" * 600_000)
+    caught_up(a, b)
+    (a.shop / "large").write_bytes(b"x" * 600_000)
     until(lambda: b.do("says", "is_full"))
-    b.do("sh", "mount -o remount,size=9m /mnt/shop")
+    (a.shop / "former").unlink()
     caught_up(a, b)
     assert b.do("sh", "ls /mnt/shop; umount -l /mnt/shop").split() == ["large", "one", "two"]
     until(lambda: "/mnt/shop is not mounted" in b.do("says", "error"))
