@@ -180,7 +180,7 @@ class Copy:
 
     def _enter(self, names: set[str]) -> None:
         if self._ledger_term != self.term:
-            self.ledger.begin_term(self.term)
+            self.ledger.begin_term(self.term, self.notes.history)
             self._ledger_term = self.term
         differing, tick = self._compare(names) if names else [], self.journal.drain()
         self.ledger.write((name, entry and row_for(entry, self.term, tick)) for name, entry, _ in differing)

@@ -303,7 +303,12 @@ class Keeper:
 
     def _trouble(self) -> str:
         copy, source = self._copy, self._source
-        if copy.problem and not copy.unmounted:
+        if copy.unmounted:
+            return f"has not mounted {', '.join(copy.unmounted)}"
+        unrepaired = copy.health is Health.OLD and (self._spare is None or self._spare.error)
+        if unrepaired and (lost := [name for name, is_loss in copy.edits.copy().items() if is_loss]):
+            return f"lacks the last version of {min(lost)}" + (f" and of {len(lost) - 1} more" if lost[1:] else "")
+        if copy.problem:
             return f"cannot keep track of its files: {copy.problem}"
         if copy.journal.blind:
             return f"finds some changes only late: {copy.journal.blind}"

@@ -9,7 +9,7 @@ import json
 import os
 import sqlite3
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
@@ -89,10 +89,11 @@ class Ledger:
                 else:
                     database.execute("replace into files values (?, ?, ?, ?, ?, ?, ?)", (os.fsencode(name), *row))
 
-    def begin_term(self, term: str) -> None:
-        """Note that all files were there at the beginning of a term."""
+    def begin_term(self, term: str, history: Mapping[str, int]) -> None:
+        """Note that the files which a history does not cover were there at the beginning of a term."""
         with self._using() as database:
-            database.execute("update files set term = ?, tick = 0", (term,))
+            database.create_function("reached", 1, lambda each: history.get(each, -1))
+            database.execute("update files set term = ?, tick = 0 where tick > reached(term)", (term,))
 
     @contextmanager
     def _using(self) -> Iterator[sqlite3.Connection]:

@@ -97,6 +97,16 @@ def is_superseded(row: Row | None, stamp: str, history: Mapping[str, int]) -> bo
     return row is not None and row.stamp == stamp and row.tick <= history.get(row.term, -1)
 
 
+def may_have_missed(row: Row | None, seen: tuple[str, int], history: Mapping[str, int], present: str) -> bool:
+    """Return whether a spare may lack the version of a file that the source has `seen`. Size and time can be equal.
+
+    `row` and `history` are the spare's, and `present` is the source's term.
+    """
+    term, tick = seen
+    fetched = row is not None and row.term == present and (term != present or row.tick >= tick)
+    return not fetched and tick > history.get(term, -1)
+
+
 def extended(history: Mapping[str, int], term: str, tick: int) -> dict[str, int]:
     return dict(list({**history, term: tick}.items())[-MAX_TERMS:])
 

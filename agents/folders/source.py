@@ -200,7 +200,14 @@ class _Session:
         self._standing.heard = time.monotonic()
         if len(entries) < PAGE:
             self._listing, self._compared = None, time.monotonic()
-        return {"page": entries, "first": first, "last": self._listing is None}
+        return {"page": entries, "seen": list(map(self._seen, entries)), "first": first, "last": self._listing is None}
+
+    def _seen(self, entry: Entry) -> tuple[str, int]:
+        """Return the term and the tick since which a file is known to be unchanged."""
+        with suppress(OSError):
+            if (row := self._copy.ledger.row(entry.name)) and row.stamp == entry.stamp:
+                return row.term, row.tick
+        return self._term, self._journal.tick
 
     def _is_overdue(self, name: str) -> bool:
         change = self._changes[name]

@@ -189,10 +189,11 @@ class _Session:
         page, own, rows = self._entries(offer["page"]), {}, {}
         while self._next and (offer["last"] or order_of(self._next.name) <= order_of(page[-1].name)):
             own[self._next.name], self._next = self._next, next(self._listing, None)
-        for theirs in page:
+        for theirs, seen in zip(page, offer["seen"], strict=True):
             mine, row = own.pop(theirs.name, None), self._copy.ledger.row(theirs.name)
             edited = mine and row and row.stamp != mine.stamp
-            if not mine or edited or theirs.version not in (mine.version, row and row.origin):
+            missed = theirs.size and rules.may_have_missed(row, seen, self._copy.notes.history, self._term)
+            if not mine or edited or missed or theirs.version not in (mine.version, row and row.origin):
                 self._wishes.add(theirs.name)
             elif row is None or row.term != self._term:
                 rows[mine.name] = row_for(mine, self._term, offer["tick"], theirs.version)

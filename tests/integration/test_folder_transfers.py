@@ -185,6 +185,15 @@ def test_a_restored_folder_destroys_no_newer_file(nodes: Nodes, restore: str) ->
     assert b.shelved("aside") == {"one": "newer", "three": "3"}
 
 
+def test_a_missed_change_arrives_although_size_and_time_are_equal(nodes: Nodes) -> None:
+    a, b = nodes.a, nodes.b
+    b.do("rest")
+    untouched = (b.shop / "two").stat().st_ino
+    a.do("sh", "cd /mnt; cp -a shop/one model; echo -n ONE > shop/one; touch -r model shop/one")
+    nodes.connect(a, b)
+    assert (b.shop / "one").read_text() == "ONE" and (b.shop / "two").stat().st_ino == untouched
+
+
 def test_a_copy_that_has_lost_a_file_while_it_was_off_knows_it(nodes: Nodes) -> None:
     nodes.a.do("rest")
     nodes.a.crash()
