@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import asdict, replace
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -11,6 +12,7 @@ from test_protect_plans import Nodes
 from agents.folders.survey import Content, Stock
 from crm.api import errors
 from crm.api.errors import ApiError
+from crm.console.forms import protecting
 from crm.editing.configuration import Configuration
 from crm.protect import giving
 from crm.protect.folders.resources import mirrors
@@ -43,6 +45,14 @@ def test_a_running_service_gets_folders_without_a_restart_and_gives_them_back() 
     assert mirrors(nodes.edit.root)[0].listed("paths") == ("/srv/shop", odd)
     giving.plan(nodes, edit := Configuration(nodes.edit.root), "shop")
     assert "shop" not in edit.text()
+
+
+def test_the_consoles_form_makes_the_same_command() -> None:
+    nodes = WithFiles()
+    nodes.edit = Configuration(nodes.edit.root)
+    form = protecting.protect(SimpleNamespace(target=nodes, cib=nodes.edit.base))
+    work = form.write(nodes.edit, {"units": "shop", "folders": "'/srv/my shop' /etc/shop", "source": "n2"})
+    assert work.line == "crm protect shop.service --folder '/srv/my shop' --folder /etc/shop --source n2"
 
 
 def test_different_files_need_a_choice() -> None:
