@@ -38,6 +38,7 @@ from crm.shell.importing.keepalived_vrrp import fingerprint
 from crm.shell.loading import parse_text
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, wait_idle
+from crm.shell.takeover import closed_ports
 from crm.verbs.target import edit, open_target
 
 KEPT: Final = Path(CONFIG).with_name("from-keepalived")
@@ -126,6 +127,7 @@ def _join(shell: Shell, made: _Import, node: str, conf: Path) -> None:
     if pids := process.strangers():
         doubts.append(f"{process.UNIT} has not started keepalived (process {pids[0]}), so it may be started again")
     _accept(shell, doubts)
+    closed_ports.check(shell, joining.config)
     kept = {each: textfile.read(str(made.folder / each)) for each in (SITE, CHANGE_OVER)}
     files = [setup.File(KEPT / each, text, 0o600) for each, text in {**kept, ORIGIN: str(conf.absolute())}.items()]
     setup.write_all([*joining.files, *_told_states(made, node), *files], force=True)
