@@ -54,6 +54,8 @@ class Stock:
     problems: Sequence[str] = ()
     open_sqlite: Sequence[str] = ()
     owners: Sequence[str] = ()
+    mount_points: Sequence[str] = ()
+    """Those among the folders, or in them."""
 
 
 def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
@@ -85,7 +87,8 @@ def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
     ]
     lacking = {each for pair in owners for each in tree.strangers(*pair.partition(":")[::2])}
     problems += [f"{each} is missing, and owns some of the files" for each in sorted(lacking)]
-    return Stock(contents, list(map(printable, problems)), sorted(map(printable, sqlite)), sorted(seen))
+    points = sorted(printable(each) for each in mounts.mounted() if scope.has(each))
+    return Stock(contents, list(map(printable, problems)), sorted(map(printable, sqlite)), sorted(seen), points)
 
 
 def _count(content: Content, entry: Entry) -> None:

@@ -14,7 +14,7 @@ from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING, Final
 
 from agents.folders import words
-from agents.folders.scope import Scope, is_within
+from agents.folders.scope import SHELF, Scope, is_within
 from agents.folders.survey import Stock
 from agents.replicated.record import RESTORE, TAKE_OVER
 from crm.api.errors import ApiError
@@ -213,7 +213,7 @@ def arrange(target: Target, state: ClusterState, subject: Subject, wish: FolderW
     chooses = first or bool(named and data and _needs_choice(data, named))
     problems = [f"{node}: {text}" for node, each in found.items() for text in each.problems]
     remaining = [
-        *_sqlite(found),
+        *_hazards(found),
         *(f"{n} is offline, and has no current copy." for n in subject.nodes if n not in found),
     ]
     if not new:  # An obstacle on one node must not prevent the choice of another.
@@ -323,7 +323,9 @@ def _files(stock: Stock) -> int:
     return sum(each.files + each.exists for each in stock.contents.values())
 
 
-def _sqlite(found: Mapping[str, Stock]) -> Iterator[str]:
+def _hazards(found: Mapping[str, Stock]) -> Iterator[str]:
+    for point in sorted({point for each in found.values() for point in each.mount_points}):
+        yield f"{point}/{SHELF} will have deleted files. A service that runs as root must not publish that folder."
     for name in sorted({name for each in found.values() for name in each.open_sqlite}):
         yield (
             f"{name} is an open SQLite database. It survives a planned move, but after a crash its copy can be old or "
