@@ -151,7 +151,7 @@ def _finish(shell: Shell, made: _Import, node: str) -> None:
         nodes = [each.name for each in daemons.load(CONFIG).nodes]
         if waiting := [each for each in nodes if each not in online or not speakers.has_changed(cib, each)]:
             shell.say(f"VRRP stays on. Next, on {' and on '.join(waiting)}:  crm takeover keepalived {made.folder}")
-            shell.say("if that is done already, repeat it when  crm status  shows all nodes online")
+            shell.say("if that is done already, repeat it when all nodes are online (same keys, open ports)")
             return
         if not _until(lambda: not speakers.unelected(shell.live.query_cib(), nodes), made.election_s(node)):
             names = ", ".join(speakers.unelected(shell.live.query_cib(), nodes))

@@ -95,6 +95,7 @@ class Code(StrEnum):
     FENCING_DISABLED = "fencing-disabled"
     FENCING_REQUIRED = "fencing-required"
     FENCING_WAITS = "fencing-waits"
+    VRRP_ON = "vrrp-on"
     DLM_WAITS = "dlm-waits"
     FENCING_CHECK = "fencing-check"
     NO_FENCE_DEVICE = "no-fence-device"

@@ -58,7 +58,8 @@ def read(state: ClusterState, about: Mapping[str, Any], *, quorate: bool, live: 
     found.extend(_failed_alert(*each) for each in (about.get("alert_failures") or {}).items())
     found.extend(map(_crashing, about.get("crashing") or ()))
     found.extend(map(_dlm_waits, about.get("dlm_awaits") or ()))
-    found.extend(_never_joined(state, about))
+    found.extend(changing := _changing_over(state))
+    found.extend(_never_joined(state, about, from_keepalived=bool(changing)))
     found.extend(_without_crm(about))
     found.extend(_misnamed(state, about))
     if not about.get("own_network"):
@@ -278,7 +279,20 @@ def _dlm_waits(node: str) -> Notice:
     return Notice(Level.ERROR, text, hint, about=(node,), code=Code.DLM_WAITS)
 
 
-def _never_joined(state: ClusterState, about: Mapping[str, Any]) -> list[Notice]:
+def _changing_over(state: ClusterState) -> list[Notice]:
+    """Return a notice while VRRP is on."""
+    agents = ((each.provider, each.type) for each in state.all_resources if isinstance(each, Primitive))
+    if ("vigil", "VRRP") not in agents:
+        return []
+    text = "The change from keepalived is not complete. keepalived may serve the addresses that count as down here."
+    hint = Remedy(
+        Step("Complete it on each node that still runs keepalived, or else on any", "crm takeover keepalived FOLDER"),
+        Step("Or go back on each node", "crm takeover back"),
+    )
+    return [Notice(Level.WARNING, text, hint, code=Code.VRRP_ON)]
+
+
+def _never_joined(state: ClusterState, about: Mapping[str, Any], *, from_keepalived: bool) -> list[Notice]:
     """Return notices about nodes of vigil.toml that are missing in the CIB.
 
     Their votes are expected, but they have never joined.
@@ -289,7 +303,9 @@ def _never_joined(state: ClusterState, about: Mapping[str, Any]) -> list[Notice]
         Notice(
             Level.ERROR,
             f"{name} is listed in vigil.toml and has never joined.",
-            Remedy(
+            Step(f"Replace keepalived on {name}", "crm takeover keepalived FOLDER", node=name)
+            if from_keepalived
+            else Remedy(
                 Step("Let it join", f"crm cluster invite {name}"),
                 Step("Or take it off the list", f"crm cluster remove {name}"),
             ),

@@ -19,6 +19,7 @@ from beside_keepalived.client import INTERVAL_S, LIMIT_S, Client
 from beside_keepalived.comparison import KEEPALIVED, VIGIL, install
 from beside_keepalived.room import SITE, Room, host
 from beside_keepalived.scenarios import Scenario, block
+from crm.lab.cluster import wait_for
 
 ADDRESS = host(100, "eth0")
 POWER_CUT_LIMIT = 0.9
@@ -71,8 +72,9 @@ def report(rounds: int) -> int:
 
 def _round(room: Room) -> Iterator[tuple[str, float]]:
     yield "boot alone", _moved(room, "boot n1", "n1")
+    checks = len(room.lines("n2", "checks"))
     room.boot("n2")
-    time.sleep(REST_S)
+    wait_for(lambda: len(room.lines("n2", "checks")) > checks + 3, LIMIT_S, "n2 does not run its check")
     with closing(Client(room.outside, ADDRESS)) as client:
         for fault, (step, repair) in FAULTS.items():
             time.sleep(REST_S + random.random())  # The fault must not be in step with the timers.

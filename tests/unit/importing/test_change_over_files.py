@@ -14,6 +14,7 @@ from crm.editing.grammar.statements import parse
 from crm.keepalived import speakers
 from crm.keepalived.folder import ChangeOver
 from crm.shell.importing import detect, write
+from crm.verbs.status.read import read
 
 
 def instance(more: str = "", address: str = "192.0.2.1", number: int = 51) -> str:
@@ -44,6 +45,14 @@ def test_vrrp_is_off_until_asked_for_and_leaves_nothing_behind(tmp_path: Path) -
     assert speakers.states(site.root, "n2") == {"vrrp-A51": ""}
     speakers.switch_off(site, change)
     assert site.text() == before
+
+
+def test_health_advises_the_next_step_and_no_invitation(tmp_path: Path) -> None:
+    site, change = imported(tmp_path, instance(), instance())
+    speakers.switch_on(site, change)
+    findings = read(site.root, {"nodes": [{"name": "n3"}]}, 0).verdict.findings
+    remedies = {each.code.value: each.remedy for each in findings}
+    assert all("crm takeover keepalived" in remedies[code] for code in ("vrrp-on", "node-never-joined"))
 
 
 @pytest.mark.parametrize(
