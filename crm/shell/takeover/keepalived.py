@@ -194,7 +194,7 @@ def back(shell: Shell) -> None:
     with suppress(FileNotFoundError):
         (config.state_dir / "cib").rename(config.state_dir / time.strftime("cib-until-%Y%m%d-%H%M%S"))
     shutil.rmtree(KEPT)
-    shell.say(f"{node} runs keepalived. On each node that still runs Vigil:  crm takeover back")
+    shell.say(f"{node} runs keepalived. If another node still runs Vigil, there:  crm takeover back")
 
 
 def _leave(shell: Shell, made: _Import, config: configuration.Config, doubts: list[str]) -> None:
