@@ -1,4 +1,4 @@
-# make setup | demo | quick | test | test-all | test-SUITE | soak | check | format | proto | deb
+# make setup | demo | quick | test | test-all | test-SUITE | soak | check | format | proto | dist | deb
 # Distributions compile Python with optimizations, version managers often do not: then everything takes a third longer.
 PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo /usr/bin/)python3
 VENV := .venv
@@ -6,7 +6,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: setup demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps mariadb-gaps soak check format proto deb clean
+.PHONY: setup demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps mariadb-gaps soak check format proto dist test-dist deb clean
 
 setup: $(STAMP)
 
@@ -32,7 +32,7 @@ basic: setup
 
 # Everything. tests/suites.py says what .ci/run leaves out.
 test-all:
-	@failed=0; for step in test test-ci test-extended test-newest test-oldest test-debian-13; do \
+	@failed=0; for step in test test-ci test-extended test-newest test-oldest test-debian-13 test-dist; do \
 		.ci/timed $(MAKE) --no-print-directory --keep-going $$step || failed=1; \
 	done; exit $$failed
 
@@ -145,6 +145,16 @@ format: setup
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
 
+# The self-contained packages. ARCH=amd64 and FORMATS=deb choose among them.
+dist: setup
+	install/dist
+
+# These packages on Debian 11, 12 and 13, and under QEMU.
+test-dist: setup
+	for release in 11 12 13; do .ci/debian-root $$release || exit; done
+	$(PYTEST) -q tests/portable
+
+# The packages for the Python of this system.
 deb: setup
 	install/deb/build
 	install/deb/build-pacemaker

@@ -1,4 +1,4 @@
-"""Adds the manual to the wheel, and the compiled commands (crm/warm/build.py) if a C compiler works."""
+"""Adds to the wheel: the manual, files of `install`, and the compiled commands if a C compiler works."""
 
 import shutil
 import sys
@@ -11,6 +11,7 @@ from setuptools.command.build_py import build_py
 
 sys.path.insert(0, str(Path(__file__).parent))
 
+from crm.installation.layout import DATA
 from crm.warm.build import build
 from crm.warm.commands import COMMANDS
 
@@ -54,4 +55,16 @@ class ModulesWithManual(build_py):
                 shutil.copyfile(page, copy)
 
 
-setup(cmdclass={"bdist_wheel": WheelWithPrograms, "build_py": ModulesWithManual})
+def data_files() -> list[tuple[str, list[str]]]:
+    """Return what `man` and the shells find beside an environment, and what `crm cluster install` needs."""
+    source = Path("install")
+    found = [(f"share/man/man{page.suffix[1:]}", page) for page in source.glob("man/*")]
+    found.append(("share/bash-completion/completions", source / "completion/vigil.bash"))
+    found.append(("share/zsh/site-functions", source / "completion/_vigil"))
+    for folder in DATA:
+        files = filter(Path.is_file, (source / folder).rglob("*"))
+        found += [(f"share/vigil/{file.parent.relative_to(source)}", file) for file in files]
+    return [(place, [str(file)]) for place, file in sorted(found)]
+
+
+setup(cmdclass={"bdist_wheel": WheelWithPrograms, "build_py": ModulesWithManual}, data_files=data_files())

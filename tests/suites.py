@@ -22,12 +22,14 @@ SUITES: dict[str, tuple[str, ...]] = {
     "units": ("unit/",),
     "storage": ("storage/",),
     "debian-13": ("debian_13/",),
+    "dist": ("portable/",),
 }
 """A test belongs to the first suite that has it. `make test-NAME` runs a suite."""
 
 EXTENDED: tuple[str, ...] = (
     "storage/",
     "debian_13/",
+    "portable/",
     "simulation/test_cluster_named_seeds.py",
     "integration/test_lab_health_alerts.py::test_long_day",
     *_labs("console_daily console_forms console_database console_protect console_manual"),

@@ -18,7 +18,9 @@ def built(folders: pytest.TempPathFactory) -> Path:
     with (shared / "package.lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not any(shared.glob("vigil_*.deb")):
-            ran = subprocess.run([ROOT / "install/deb/build"], capture_output=True, text=True, check=False)
+            ran = subprocess.run(
+                ["env", "SITE=no", ROOT / "install/deb/build"], capture_output=True, text=True, check=False
+            )
             assert ran.returncode == 0, ran.stdout + ran.stderr
             shutil.copy(max((ROOT / "dist").glob("vigil_*.deb"), key=lambda path: path.stat().st_mtime), shared)
     return next(shared.glob("vigil_*.deb"))

@@ -209,8 +209,10 @@ ALLOWED: dict[str, set[str]] = {
         *("crm.verbs", "crm.editing", "crm.api", "crm.cib", "crm.policy", "crm.config"),
         *("agents", "agents.durations"),
     },
+    "crm.installation": {"agents", "crm.warm"},
     "crm.shell": {
         *("crm.keepalived", "agents.preparation.job"),
+        "crm.installation",
         "crm.manual",
         "crm.fence_setup",
         "crm.availability",

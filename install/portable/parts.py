@@ -1,0 +1,70 @@
+"""Completes PARTS.tsv, the list of a tree's parts with their licences:  parts.py FOLDER x86_64|aarch64
+
+It fails if constraints.txt does not pin a library, or if a library names no licence.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import shutil
+import subprocess
+import sys
+from collections.abc import Iterator
+from importlib.metadata import distribution
+from pathlib import Path
+from typing import Any, Final
+
+HEAD: Final = "part\tversion\tlicence\tfrom\tSHA-256 of the download\n"
+
+
+def _normal(pin: str) -> str:
+    return re.sub(r"[-_.]+", "-", pin).lower()
+
+
+def library(wheel: dict[str, Any], constraints: str) -> tuple[str, ...]:
+    """Return the row for an entry of pip's report."""
+    about = wheel["metadata"]
+    pin = f"{about['name']}=={about['version']}"
+    if _normal(pin) not in _normal(constraints).split():
+        sys.exit(f"constraints.txt lacks the line {pin}")
+    classified = [each.rpartition(" :: ")[2] for each in about.get("classifier", ()) if each.startswith("License ::")]
+    stated = about.get("license_expression") or about.get("license", "")
+    licence = stated if stated and "\n" not in stated else ", ".join(classified)
+    if not licence:
+        sys.exit(f"{pin} names no licence")
+    return about["name"], about["version"], licence, "PyPI", wheel["download_info"]["archive_info"]["hashes"]["sha256"]
+
+
+def glibc(machine: str) -> tuple[str, ...]:
+    """Return the row for the C library that is linked into Vigil's compiled programs."""
+    source = "#include <features.h>\n__GLIBC__ __GLIBC_MINOR__\n"
+    numbers = subprocess.check_output([f"{machine}-linux-gnu-gcc", "-E", "-P", "-"], input=source, text=True).split()
+    return "glibc", ".".join(numbers[-2:]), "LGPL-2.1-or-later", "the build machine", "-"
+
+
+def of_the_site(licences: Path) -> Iterator[tuple[str, ...]]:
+    """Yield the rows for the scripts and styles in the manual's site, and copy their licences."""
+    for name, licence in (("sphinx", "BSD-2-Clause"), ("snowballstemmer", "BSD-3-Clause")):
+        found = distribution(name)
+        (licences / name).mkdir()
+        for file in found.files or ():
+            if file.name.startswith(("LICENSE", "COPYING")):
+                shutil.copy(file.locate(), licences / name)
+        yield name, found.version, licence, "PyPI", "-"
+
+
+def complete(folder: Path, machine: str) -> None:
+    report, parts = folder / "wheels.json", folder / "PARTS.tsv"
+    constraints = Path("constraints.txt").read_text(encoding="utf-8")
+    rows = [library(wheel, constraints) for wheel in json.loads(report.read_bytes())["install"]]
+    rows += of_the_site(folder / "licences")
+    report.unlink()
+    lines = [*parts.read_text(encoding="utf-8").splitlines(), *map("\t".join, (*rows, glibc(machine)))]
+    parts.write_text(HEAD + "\n".join(sorted(lines, key=str.lower)) + "\n", encoding="utf-8")
+    (folder / "licences/glibc").mkdir()
+    shutil.copy("/usr/share/common-licenses/LGPL-2.1", folder / "licences/glibc")
+
+
+if __name__ == "__main__":
+    complete(Path(sys.argv[1]), sys.argv[2])
