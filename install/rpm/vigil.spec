@@ -22,6 +22,7 @@ Requires:       %{interpreter}
 %endif
 Requires:       libstdc++.so.6()(64bit), libpam.so.0()(64bit), (iproute or iproute2), /usr/sbin/useradd
 Recommends:     resource-agents, (fence-agents-all or fence-agents), rsync
+Suggests:       bird
 
 %description
 Vigil notices dead nodes and failed services, makes sure that a lost node is really off, and starts the service elsewhere. It reads and writes the
