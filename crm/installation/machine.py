@@ -114,12 +114,13 @@ def _changing() -> Iterator[None]:
 
 
 def _node_runs() -> bool:
-    return _systemctl("is-active", DAEMON.name)
+    # The exit code does not tell: in a chroot, systemctl ignores the question and ends with 0.
+    return _systemctl("is-active", DAEMON.name) in ("active", "activating", "reloading", "deactivating")
 
 
-def _systemctl(*words: str) -> bool:
+def _systemctl(*words: str) -> str:
     program = shutil.which("systemctl")
-    return program is not None and subprocess.run([program, *words], capture_output=True).returncode == 0
+    return subprocess.run([program, *words], capture_output=True, text=True).stdout.strip() if program else ""
 
 
 def _script(name: str) -> list[str]:
