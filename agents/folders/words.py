@@ -5,7 +5,7 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import Final
 
-PORT: Final = 5420
+PORT: Final = 5470
 FOLLOWS_S: Final = 10
 """Lag up to which a spare is fit for a planned switch."""
 MAX_LAG_S: Final = 60

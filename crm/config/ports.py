@@ -8,13 +8,13 @@ from typing import Final, NamedTuple
 from crm.config.model import DEFAULT_GATEWAY_PORT, DEFAULT_METRICS_PORT, DEFAULT_PORT, Config
 
 INVITATION: Final = 5411
-FOLDERS: Final = range(5420, 5430)
+FOLDERS: Final = range(5470, 5480)
 RESERVED: Final = frozenset((3121, INVITATION, DEFAULT_GATEWAY_PORT, 5413, 5414, DEFAULT_METRICS_PORT))
 """The default ports of remote nodes, invitations, network API, arbiter, web console and metrics."""
 
 
 class Port(NamedTuple):
-    """`number` may be a range, such as 5420-5429."""
+    """`number` may be a range, such as 5470-5479."""
 
     number: str
     protocol: str

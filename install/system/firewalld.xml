@@ -5,5 +5,5 @@
   <port protocol="udp" port="5410"/>
   <port protocol="tcp" port="5410"/>
   <port protocol="tcp" port="5411"/>
-  <port protocol="tcp" port="5420-5429"/>
+  <port protocol="tcp" port="5470-5479"/>
 </service>

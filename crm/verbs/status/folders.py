@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from agents.folders import words
 from agents.folders.words import Condition
+from crm.commands.switchover import Switchover
 from crm.policy.model import Node
 from crm.policy.replicas import folders, records
 from crm.policy.replicas.copies import Copies
@@ -27,7 +28,7 @@ def warnings(data: Copies) -> Iterator[tuple[Code, str, Remedy]]:
             yield Code.DATA_KEPT_ASIDE, reason, Step("Copy what you need to the primary, then delete them.")
         if withheld:
             remedy = Remedy(
-                Step("To get them back", f"crm resource switchover {data.clone.id} {node.name}"),
+                Step("To get them back", Switchover(data.clone.id, node.name)),
                 Step("To accept the loss", _choose(data, primary)),
             )
             yield Code.FOLDER_EMPTIED, f"{withheld} is empty or gone on {primary}. {node.name} keeps its files", remedy

@@ -70,7 +70,7 @@ def test_resources_that_were_configured_by_hand_get_a_port_each() -> None:
         nodes.protect("wiki", folders=FolderWish.of(["/srv"]))
     nodes.protect("wiki", folders=FolderWish.of(["/srv/wiki"]))
     nodes.protect("web", folders=FolderWish.of(removed=["/srv/shop"]))
-    assert [(each.service, each.parameters["port"]) for each in mirrors(nodes.edit.root)] == [("wiki", "5421")]
+    assert [(each.service, each.parameters["port"]) for each in mirrors(nodes.edit.root)] == [("wiki", "5471")]
 
 
 @pytest.mark.parametrize(
