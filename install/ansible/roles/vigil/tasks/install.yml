@@ -11,7 +11,8 @@
     mode: "0644"
 
 # The recommended packages have the resource agents and the fence agents.
-- name: Install the .deb
+# The module apt would need python3-apt on the node.
+- name: Install the .deb  # noqa: command-instead-of-module
   when: vigil_package is search('deb$')
   ansible.builtin.command:
     cmd: apt-get install --yes --install-recommends -o DPkg::Lock::Timeout=300 /var/cache/vigil-package.deb

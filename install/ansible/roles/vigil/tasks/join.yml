@@ -24,7 +24,7 @@
 
     - name: Read the token
       ansible.builtin.shell: >-
-        timeout 300 sh -c 'until grep -qE -e "--token |=ended=" "$0"; do sleep 0.5; done' {{ vigil_letter.path }};
+        timeout 300 sh -c 'until grep -q -e "--token " -e "=ended=" "$0"; do sleep 0.5; done' {{ vigil_letter.path }};
         awk '$4 == "--token" { print $5; exit }' {{ vigil_letter.path }}
       changed_when: false
       delegate_to: "{{ vigil_first }}"
@@ -35,6 +35,7 @@
       ansible.builtin.command: {cmd: vigil cluster join --token -, stdin: "{{ vigil_token.stdout }}"}
       when: vigil_token.stdout is truthy
       register: vigil_joined
+      changed_when: true
       failed_when: false
       no_log: true
 

@@ -43,7 +43,8 @@
       when: inventory_hostname in vigil_members
       register: vigil_service
 
-    - name: Wait for the daemons
+    # A handler would run too late: the next tasks need the daemons.
+    - name: Wait for the daemons  # noqa: no-handler
       ansible.builtin.command: vigil cluster wait_for_startup {{ vigil_wait_seconds }}
       when: vigil_service is changed
       changed_when: false
@@ -65,7 +66,7 @@
 
     - name: Show how vigil.toml differs
       ansible.builtin.debug: {var: vigil_compared.stderr_lines}
-      when: vigil_compared is changed
+      when: vigil_compared.rc | default(0) != 0
 
     # In check mode, a node that does not run yet cannot compare anything.
     - name: Configure the cluster
