@@ -128,7 +128,8 @@ class Primary:
         received = {node: each.received for node, each in following.items()}
         fit = self._pace.fit(now_s, seen.applied, received, {*self._waited.names, *record.standbys})
         invited = self.pulse.invited
-        if confirmed != self._confirmed or not seen.is_on("Rpl_semi_sync_master_wait_sessions") or not fit & {*invited}:
+        arrived = any(received[node] >= seen.applied for node in fit & {*invited})
+        if confirmed != self._confirmed or not seen.is_on("Rpl_semi_sync_master_wait_sessions") or not arrived:
             self._confirmed, self._moved_s = confirmed, now_s
         elif now_s > self._moved_s + self._server.given.standby_timeout:
             fit, self._stuck = set(), True  # They have received a commit, and have not confirmed it.
@@ -181,6 +182,7 @@ class Primary:
             if seen.is_on("Rpl_semi_sync_master_wait_sessions"):
                 server.abandon_commits()
             if not seen.is_on("read_only"):
+                server.log("switching read_only on, until the only standby has its copy")
                 server.set(read_only=1)
         elif seen.is_on("read_only"):
             server.log("switching read_only off")
@@ -200,7 +202,8 @@ class Primary:
     def _inspect(self, seen: Seen) -> None:
         session, folder = self._server.session, self._server.folder
         if seen.replica and not seen.replicators:
-            session.query("RESET SLAVE ALL")
+            with suppress(SqlError):  # A killed thread still counts for a moment. The next inspection tries again.
+                session.query("RESET SLAVE ALL")
         # A statement is counted at its beginning, so the tables are read until it has ended.
         changes = session.query(_CHANGES), [each.id for each in seen.threads if "alter" in each.state.lower()]
         if changes != self._changes or self.tables:

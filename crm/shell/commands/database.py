@@ -184,6 +184,12 @@ def restart(context: typer.Context, resource: Database, timeout_s: Timeout = LIM
     clone, lowers = data.clone.id, databases.lowers_limit(target, data.name, timeout_s, shell.warn)
     successors = [each for each in data.standbys if not postgresql.is_never_promoted(data.name, each)]
     at_once = not successors or lowers
+    if data.needs_standby and len(data.standbys) == 1:
+        cost = (
+            f"With replication=strict, commits wait while a server of {data.name} is down, also after a failed start."
+        )
+        if not shell.sure(f"{cost} Restart?", cost=cost):
+            return
     if at_once:
         carry_out(shell, resources.Restart(clone, limit_s=timeout_s), wait=True)
         restarted = _database(shell, resource)
