@@ -38,7 +38,7 @@ WEB = AgentId.parse("ocf:vigil:WebServer")
 BRIDGE = "ip link set lo up; ip link add v0 type veth peer name v1; ip addr add 10.9.0.1/24 dev v0; ip link set v0 up; ip link set v1 up"
 
 
-def run(paths: AgentPaths, agent: str, action: str, resource: str = "r", **params: str) -> OperationResult:
+def run(paths: AgentPaths, agent: str, action: str, /, resource: str = "r", **params: str) -> OperationResult:
     async def scene() -> OperationResult:
         return await Runner(paths).run(Operation(AgentId.parse(agent), action, resource, params, node="n1"))
 
