@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import io
 import os
 import socket
 import struct
@@ -80,8 +81,22 @@ class LocalClient(asyncio.Protocol):
             self.transport.write(data)
 
     def connection_lost(self, exc: Exception | None) -> None:
+        if isinstance(exc, ConnectionError) and self._server.crm is self:
+            self._read_last_words()
         self.transport = None
         self._server.gone(self)
+
+    def _read_last_words(self) -> None:
+        """Read what the crm sent before it closed. asyncio stops reading when a write fails.
+
+        A missed goodbye would leave the watchdog running, which then resets a node that has left cleanly.
+        """
+        assert self.transport is not None
+        descriptor, unread = self.transport.get_extra_info("socket").fileno(), bytearray()
+        with contextlib.suppress(OSError):
+            while data := os.read(descriptor, io.DEFAULT_BUFFER_SIZE):
+                unread += data
+        self.data_received(bytes(unread))
 
     def close(self) -> None:
         if self.transport is not None:
