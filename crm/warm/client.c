@@ -194,11 +194,17 @@ static void ask(int count, char **words) {
     }
 }
 
+#ifdef OWN_PYTHON
+#define OPTIONS "-EP" /* The caller's PYTHONHOME and PYTHONPATH are meant for another Python. */
+#else
+#define OPTIONS "-P"
+#endif
+
 int main(int count, char **words) {
     int found = find_python();
     if (found && count > 0 && !getenv("VIGIL_COLD"))
         ask(count, words);
-    static char *start[] = {python, "-P", "-c", "import sys; del sys.argv[0]; from crm.warm.commands import main; main()"};
+    static char *start[] = {python, OPTIONS, "-c", "import sys; del sys.argv[0]; from crm.warm.commands import main; main()"};
     char **all = calloc((size_t)count + 5, sizeof *all);
     if (!all)
         return 126;

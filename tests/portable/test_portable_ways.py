@@ -63,6 +63,7 @@ def test_the_tarball_is_installed_upgraded_and_removed(dist: Path, tmp_path: Pat
         found_cluster(server)
         guides_work(server)
 
+        assert typed(server, "PYTHONHOME=/opt/other crm_node -n") == typed(server, "crm_node -n")
         before = typed(server, f"{PID} vigil-console")
         assert shell(server, "crm cluster install").stderr == ""
         assert typed(server, f"{PID} vigil-console") == before
