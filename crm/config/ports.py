@@ -9,8 +9,8 @@ from crm.config.model import DEFAULT_GATEWAY_PORT, DEFAULT_METRICS_PORT, DEFAULT
 
 INVITATION: Final = 5411
 FOLDERS: Final = range(5470, 5480)
-RESERVED: Final = frozenset((3121, INVITATION, DEFAULT_GATEWAY_PORT, 5413, 5414, DEFAULT_METRICS_PORT))
-"""The default ports of remote nodes, invitations, network API, arbiter, web console and metrics."""
+RESERVED: Final = frozenset((3121, 4444, INVITATION, DEFAULT_GATEWAY_PORT, 5413, 5414, DEFAULT_METRICS_PORT))
+"""The default ports of remote nodes, MariaDB's copies, invitations, network API, arbiter, web console and metrics."""
 
 
 class Port(NamedTuple):
