@@ -12,18 +12,17 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-COMPAT = ROOT.parent / "shared" / "compat"
-RELEASES = ("b7690ce", "9a968e5", "ef6e803", "bf580aa")
+RECORDS = ROOT / "tests/releases"
+RELEASES = sorted(path.stem for path in RECORDS.glob("*.json"))
 FORMER_PATHS = {
     "crm.shell.recipes": "Parameter Recipe every named parse",
     "crm.policy.history.entries": "DONE OPERATIONS PENDING HistoryEntry active_window compare expected_rc is_admitted "
     "is_plain_probe pending_entries read_entry sorted_entries",
 }
-needs_the_records = pytest.mark.needs("../shared/compat")
 
 
 def offered(release):
-    return json.loads((COMPAT / f"{release}.json").read_text(encoding="utf-8"))
+    return json.loads((RECORDS / f"{release}.json").read_text(encoding="utf-8"))
 
 
 def module_of(key):
@@ -46,13 +45,11 @@ def test_a_public_module_can_be_imported_and_has_its_former_names(module):
     assert [name for name in FORMER_PATHS.get(module, "").split() if not hasattr(found, name)] == []
 
 
-@needs_the_records
 def test_the_manual_names_each_module_that_a_release_has_offered():
     modules = {module_of(key) for release in RELEASES for key in offered(release)["signatures"]}
     assert modules | set(FORMER_PATHS) <= documented()
 
 
-@needs_the_records
 @pytest.mark.parametrize("release", RELEASES)
 def test_functions_keep_their_names_and_arguments(release):
     gone = []
@@ -65,9 +62,8 @@ def test_functions_keep_their_names_and_arguments(release):
     assert gone == []
 
 
-@needs_the_records
 def test_commands_options_methods_and_settings_stay():
-    printed = subprocess.run([sys.executable, COMPAT / "surface.py"], cwd=ROOT, capture_output=True, check=True)
+    printed = subprocess.run([sys.executable, RECORDS / "surface.py"], cwd=ROOT, capture_output=True, check=True)
     now = json.loads(printed.stdout)
 
     def items(surface):
