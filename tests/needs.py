@@ -2,7 +2,8 @@
 
     @pytest.mark.needs("root", "nginx", "ocf:heartbeat:IPaddr2", "/usr/share/pacemaker", "../shared/conformance")
 
-A need is one of `CAPABILITIES`, an OCF agent, a path (absolute, or from the root of the checkout), or a program.
+A need is one of `CAPABILITIES`, an OCF agent, a commit of the git history ("commit:a04808ec"), a path (absolute, or
+from the root of the checkout), or a program.
 """
 
 from __future__ import annotations
@@ -70,10 +71,21 @@ CAPABILITIES: dict[str, Callable[[], object]] = {
 }
 
 
+OUTSIDE = ("../shared/", "commit:")
+"""The needs that no installation can provide: the large outside sets, and the history that a shallow clone lacks."""
+
+
+def _commit(name: str) -> bool:
+    words = ["git", "cat-file", "-e", f"{name}^{{commit}}"]
+    return has("git") and subprocess.run(words, cwd=ROOT, capture_output=True, check=False).returncode == 0
+
+
 @cache
 def has(need: str) -> bool:
     if need in CAPABILITIES:
         return bool(CAPABILITIES[need]())
+    if need.startswith("commit:"):
+        return _commit(need.removeprefix("commit:"))
     if need.startswith("ocf:"):
         return Path("/usr/lib/ocf/resource.d", *need.split(":")[1:]).exists()
     return os.access(ROOT / need, os.F_OK) if "/" in need else bool(program(need))

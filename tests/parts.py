@@ -1,10 +1,11 @@
 """A plugin of pytest that divides the tests into parts and suites, and says what a run has left out.
 
 The part `basic` is `make test`: the tests that declare no needs and do not take long. `.ci/run` adds the part `ci`, and
-`make test-all` the part `extended` (`suites.py`). `rest` means both. The division does not depend on the machine, so
-that runs on different machines together cover every test.
+`make test-all` the part `extended`: the tests with that marker, unless they are the scenario of a workload. `rest`
+means both. The division does not depend on the machine, so that runs on different machines together cover every test.
 
-A test whose needs are missing is skipped. Where VIGIL_TEST_REQUIRE_ALL is set (`.ci/run`), a skipped test is a failure.
+A test whose needs are missing is skipped. Where VIGIL_TEST_REQUIRE_ALL is set (`.ci/run`), a skipped test is a failure,
+unless it lacks only what is outside the checkout.
 """
 
 from __future__ import annotations
@@ -36,6 +37,8 @@ def pytest_configure(config: pytest.Config) -> None:
     for marker in (
         "needs(*what): programs, agents, paths or capabilities besides Python (tests/needs.py)",
         "long: takes much processor time, so `make test` leaves it out",
+        "extended: takes long, and its subject has another test in `.ci/run`, which leaves it out",
+        "workload(name): the scenario of a workload (tests/suites.py); `.ci/run` has it, even if its file is extended",
         "basic: `make test` runs it, although its folder has long tests",
     ):
         config.addinivalue_line("markers", marker)
@@ -45,9 +48,13 @@ def needs_of(item: pytest.Item) -> list[str]:
     return sorted({need for marker in item.iter_markers("needs") for need in marker.args})
 
 
+def missing_for(item: pytest.Item) -> list[str]:
+    return [need for need in needs_of(item) if not needs.has(need)]
+
+
 def part_of(item: pytest.Item) -> str:
     in_long_folder = item.path.parent.name in LONG_FOLDERS and not item.get_closest_marker("basic")
-    if suites.is_extended(_name(item)):
+    if item.get_closest_marker("extended") and not item.get_closest_marker("workload"):
         return "extended"
     return "ci" if in_long_folder or item.get_closest_marker("long") or needs_of(item) else "basic"
 
@@ -71,7 +78,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
             config.stash[_LEFT_OUT] = [needs_of(item) for item in others]
             getattr(config, "workeroutput", {})["left_out"] = config.stash[_LEFT_OUT]
     for item in items:
-        if missing := [need for need in needs_of(item) if not needs.has(need)]:
+        if missing := missing_for(item):
             item.add_marker(pytest.mark.skip(reason=f"needs {', '.join(missing)}"))
 
 
@@ -81,10 +88,16 @@ def pytest_testnodedown(node: Any) -> None:
     node.config.stash[_LEFT_OUT] = getattr(node, "workeroutput", {}).get("left_out", [])
 
 
+def _is_required(item: pytest.Item) -> bool:
+    missing = missing_for(item)
+    is_excused = missing and all(need.startswith(needs.OUTSIDE) for need in missing)
+    return bool(os.environ.get("VIGIL_TEST_REQUIRE_ALL")) and not is_excused
+
+
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestReport, pytest.TestReport]:
     report = yield
-    if report.skipped and not hasattr(report, "wasxfail") and os.environ.get("VIGIL_TEST_REQUIRE_ALL"):
+    if report.skipped and not hasattr(report, "wasxfail") and _is_required(item):
         report.outcome = "failed"
         report.longrepr = f"{item.nodeid}: skipped, but everything is required here: {report.longrepr}"
     return report

@@ -13,6 +13,7 @@ from debian_package import ROOT, built
 from systemd_lan import Router, Server, lan
 
 pytestmark = [
+    pytest.mark.extended,
     pytest.mark.integration,
     pytest.mark.timeout(1800),  # The first test also builds the package, and runs the playbook three times.
     pytest.mark.needs("systemd", "/sys/fs/cgroup/systemd", "ansible-playbook", "sshd", "dpkg-deb", "fence_dummy"),

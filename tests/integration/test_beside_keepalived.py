@@ -13,7 +13,7 @@ from beside_keepalived.comparison import Result, compare
 from beside_keepalived.room import SITE
 from beside_keepalived.scenarios import Scenario, Step, block
 
-pytestmark = [pytest.mark.long, pytest.mark.needs("root", "namespaces", "keepalived")]
+pytestmark = [pytest.mark.extended, pytest.mark.long, pytest.mark.needs("root", "namespaces", "keepalived")]
 
 LIMIT_S = 300.0
 ADDRESSES = ["10.81.0.101", "10.81.1.102"]

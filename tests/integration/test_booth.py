@@ -86,6 +86,7 @@ def key() -> Iterator[Path]:
         yield Path(folder, "authkey")
 
 
+@pytest.mark.workload("two sites")
 def test_booth_passes_the_ticket_to_the_other_site_when_one_is_cut_off(key: Path, tmp_path: Path) -> None:
     key.write_text("a key that nobody else knows")
     key.chmod(0o600)

@@ -64,6 +64,7 @@ location web-on-remotes web rule -inf: #kind eq cluster
     assert answers(room, "n1", "10.77.0.150")
 
 
+@pytest.mark.workload("bundles")
 @pytest.mark.parametrize("engine", ["docker", "podman"])
 def test_a_bundle_serves_and_is_recovered(
     make_lab: MakeLab, engine: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch

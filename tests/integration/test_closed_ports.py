@@ -11,7 +11,11 @@ from pathlib import Path
 import pytest
 from systemd_lan import Server, lan
 
-pytestmark = [pytest.mark.integration, pytest.mark.needs("systemd", "/sys/fs/cgroup/systemd", "nft")]
+pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.integration,
+    pytest.mark.needs("systemd", "/sys/fs/cgroup/systemd", "nft"),
+]
 
 CRM = str(Path(sys.executable).with_name("crm"))
 KNOCK = """

@@ -135,6 +135,7 @@ def test_a_forged_cookie_is_refused_while_its_user_has_a_page_open(
     stranger.close()
 
 
+@pytest.mark.workload("the console")
 def test_the_page_shows_how_a_failed_node_is_replaced(lab: LabCluster, page: Page) -> None:
     """The node that runs the service dies. Another node serves the page."""
     serving = lab.place("web")

@@ -36,7 +36,7 @@ from crm.verbs.bans import read_bans
 from crm.verbs.resources import find, state_in
 from crm.verbs.target import edit
 
-pytestmark = [pytest.mark.integration, browsing.NEEDS]
+pytestmark = [pytest.mark.extended, pytest.mark.integration, browsing.NEEDS]
 AGENT = """#!/bin/sh
 file=/run/light-$OCF_RESOURCE_INSTANCE
 case $1 in

@@ -17,7 +17,7 @@ from playwright.sync_api import expect
 
 from agents.replicated.record import MEANINGS, Condition
 
-pytestmark = [pytest.mark.integration, browsing.NEEDS, pytest.mark.needs("/usr/lib/postgresql")]
+pytestmark = [pytest.mark.extended, pytest.mark.integration, browsing.NEEDS, pytest.mark.needs("/usr/lib/postgresql")]
 
 
 def test_the_wizards_database_is_switched_over_and_loses_no_write() -> None:

@@ -6,13 +6,14 @@ import shutil
 from contextlib import ExitStack
 
 import browsing
+import pytest
 from fenced_labs import devices, plugged
 from filling import fill, look, press
 from playwright.sync_api import expect
 
 from crm.lab.layout import Isolation
 
-pytestmark = browsing.NEEDS
+pytestmark = [pytest.mark.extended, browsing.NEEDS]
 
 
 def test_plugs_are_set_up_and_a_machine_is_replaced() -> None:

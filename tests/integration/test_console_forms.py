@@ -13,7 +13,7 @@ from playwright.sync_api import Page, expect
 from crm.cib import xml
 from crm.lab import cluster
 
-pytestmark = [browsing.NEEDS, pytest.mark.needs("nginx", "ocf:heartbeat:nginx", "fence_ipmilan")]
+pytestmark = [pytest.mark.extended, browsing.NEEDS, pytest.mark.needs("nginx", "ocf:heartbeat:nginx", "fence_ipmilan")]
 NGINX = """pid /run/nginx.pid;
 error_log /var/log/nginx/error.log;
 events {}

@@ -19,7 +19,7 @@ from crm.console.app import application
 from crm.console.daemon import Daemon
 from crm.console.web import Console
 
-pytestmark = [pytest.mark.needs("chromium"), pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.extended, pytest.mark.needs("chromium"), pytest.mark.timeout(900)]
 LIMIT_MS = 120_000
 
 

@@ -9,7 +9,7 @@ from playwright.sync_api import expect
 
 from crm.lab import cluster
 
-pytestmark = [pytest.mark.integration, browsing.NEEDS, pytest.mark.needs("systemd")]
+pytestmark = [pytest.mark.extended, pytest.mark.integration, browsing.NEEDS, pytest.mark.needs("systemd")]
 UNIT = "[Service]\nExecStart=/usr/bin/python3 -m http.server -d /usr/share/doc 8080\n[Install]\nWantedBy=multi-user.target\n"
 
 

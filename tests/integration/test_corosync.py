@@ -81,6 +81,7 @@ def made() -> Iterator[OnCorosync]:
         yield found
 
 
+@pytest.mark.workload("corosync")
 def test_a_service_survives_deaths_and_a_cut_cable(made: OnCorosync) -> None:
     # A killed crm must return in time, even on a busy machine.
     made.configure(web_service(made.lab) + "property crm-restart-grace=90s\n")

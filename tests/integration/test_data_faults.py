@@ -33,6 +33,7 @@ class TestPostgresql:
         assert result.acknowledged and not result.lost
 
 
+@pytest.mark.workload("Redis")
 @pytest.mark.needs("redis-server", "ocf:heartbeat:redis")
 def test_the_loss_is_found_if_replication_is_asynchronous_and_lags() -> None:
     with built(SERVICES["redis"]._replace(synchronous=True)) as site:

@@ -9,7 +9,12 @@ from conftest import LabCluster, make_labs
 from crm.lab import cluster
 from crm.lab.layout import SUBNET
 
-pytestmark = [pytest.mark.integration, pytest.mark.needs("root", "namespaces", "systemd"), pytest.mark.timeout(900)]
+pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.integration,
+    pytest.mark.needs("root", "namespaces", "systemd"),
+    pytest.mark.timeout(900),
+]
 PAGES = Path(__file__).resolve().parents[2] / "docs" / "recipes"
 
 

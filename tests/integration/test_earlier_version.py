@@ -1,8 +1,8 @@
 """The stored state of an earlier version can be read, and nodes of both versions form one cluster during an upgrade.
 
 `earlier/` has the state that a node stored at commit b7690ce: two nodes, every kind of configuration, a failure, a
-move. The code of each release comes from the git history. Without that history (a shallow clone, an sdist), only
-the stored state is tested.
+move. The code of each release comes from the git history. Without that history (a shallow clone, an sdist), the
+upgrades are skipped.
 """
 
 from __future__ import annotations
@@ -26,8 +26,7 @@ pytestmark = [pytest.mark.needs("namespaces"), pytest.mark.integration]
 
 ROOT = Path(__file__).resolve().parents[2]
 STORED = Path(__file__).with_name("earlier")
-RELEASES = ("b7690ce", "9a968e5", "ef6e803d", "bf580aa2")
-HISTORY = subprocess.run(["git", "rev-parse", *RELEASES, "--"], cwd=ROOT, capture_output=True, check=False)
+RELEASES = ("b7690ce", "9a968e5", "ef6e803d", "bf580aa2", "a04808ec")
 MOVE_LIMIT_S = 10.0
 """A planned move takes about a second. Without an answer for so long, the service was lost and recovered."""
 
@@ -81,67 +80,71 @@ def lines(shown: str) -> list[str]:
     return [line.strip(" \t\\") for line in shown.splitlines()]
 
 
-if HISTORY.returncode == 0:
+def case_of(release: str) -> object:
+    """`.ci/run` upgrades the first release and the last one."""
+    between = [] if release in (RELEASES[0], RELEASES[-1]) else [pytest.mark.extended]
+    return pytest.param(release, marks=[pytest.mark.needs(f"commit:{release}"), *between])
 
-    @pytest.mark.parametrize("release", RELEASES)
-    def test_nodes_are_upgraded_one_by_one_and_the_service_goes_on(made: LabCluster, release: str) -> None:
-        packed = subprocess.run(
-            ["git", "archive", release, "crm", "messaging", "agents", "fencing"],
-            cwd=ROOT,
-            capture_output=True,
-            check=True,
-        )
-        shutil.rmtree(made.lab.shared / "earlier", ignore_errors=True)
-        (made.lab.shared / "earlier").mkdir()
-        subprocess.run(["tar", "-xC", made.lab.shared / "earlier"], input=packed.stdout, check=True)
-        stop(made)
-        put_state(made, None)
-        running = {node: start_earlier(made, node) for node in made.lab.nodes}
+
+@pytest.mark.parametrize("release", [case_of(release) for release in RELEASES])
+def test_nodes_are_upgraded_one_by_one_and_the_service_goes_on(made: LabCluster, release: str) -> None:
+    packed = subprocess.run(
+        ["git", "archive", release, "crm", "messaging", "agents", "fencing"],
+        cwd=ROOT,
+        capture_output=True,
+        check=True,
+    )
+    shutil.rmtree(made.lab.shared / "earlier", ignore_errors=True)
+    (made.lab.shared / "earlier").mkdir()
+    subprocess.run(["tar", "-xC", made.lab.shared / "earlier"], input=packed.stdout, check=True)
+    stop(made)
+    put_state(made, None)
+    running = {node: start_earlier(made, node) for node in made.lab.nodes}
+    made.wait_formed()
+    made.configure(web_service(made.lab))
+    made.wait_idle("n1")
+    made.watch()
+    made.server()
+
+    begun = time.time()
+    made.crm("n1", "cluster", "stop")
+    running["n1"].wait(timeout=60)
+    upgraded = time.time()
+    made.ask("start-vigild", node="n1")
+    made.wait_formed()
+    made.wait_idle("n1")
+    made.server()
+    answers = [at for at, _ in made.answers(begun)]
+    assert max(after - before for before, after in pairwise(answers)) < MOVE_LIMIT_S
+    assert made.fenced_since(begun) == []
+
+    # The earlier version obeys the standby of an update, and its event log is part of the availability report.
+    assert "code 1" in made.crm("n1", "cluster", "update", "n1", "--run", "false", check=False).stderr
+    said = made.crm("n1", "status", check=False).stdout
+    assert "Mixed versions" in said and "update has stopped" in said
+    assert made.server() == "n2"
+    made.crm("n2", "cluster", "update", "--cancel")
+    made.crm("n1", "cluster", "update", "n1", "--run", "true")
+    report = json.loads(made.crm("n1", "availability", "web", "--json").stdout)
+    assert report["begin_ms"] + report["services"][0]["absent_ms"] < upgraded * 1000
+
+    # Each version accepts the changes of the other one, and fences it when it is lost.
+    for number, (lost, other) in enumerate((("n1", "n2"), ("n2", "n1")), start=1):
+        made.crm("n1", "configure", "property", f"cluster-recheck-interval={number}min")
+        made.crm("n2", "configure", "property", f"migration-limit={number}")
+        made.wait_idle(other)
+        cut = time.time()
+        made.ask("crash", node=lost)
+        running[lost].wait(timeout=60)
+        made.wait(lambda lost=lost, cut=cut: lost in made.fenced_since(cut), f"{lost} is not fenced")
+        made.first_answer(time.time(), by=other)
+        made.wait_idle(other)  # The cluster asks the switch again. A node that is on by then is fenced once more.
+        made.ask("power-on", node=lost)
         made.wait_formed()
-        made.configure(web_service(made.lab))
-        made.wait_idle("n1")
-        made.watch()
-        made.server()
-
-        begun = time.time()
-        made.crm("n1", "cluster", "stop")
-        running["n1"].wait(timeout=60)
-        upgraded = time.time()
-        made.ask("start-vigild", node="n1")
-        made.wait_formed()
-        made.wait_idle("n1")
-        made.server()
-        answers = [at for at, _ in made.answers(begun)]
-        assert max(after - before for before, after in pairwise(answers)) < MOVE_LIMIT_S
-        assert made.fenced_since(begun) == []
-
-        # The earlier version obeys the standby of an update, and its event log is part of the availability report.
-        assert "code 1" in made.crm("n1", "cluster", "update", "n1", "--run", "false", check=False).stderr
-        said = made.crm("n1", "status", check=False).stdout
-        assert "Mixed versions" in said and "update has stopped" in said
-        assert made.server() == "n2"
-        made.crm("n2", "cluster", "update", "--cancel")
-        made.crm("n1", "cluster", "update", "n1", "--run", "true")
-        report = json.loads(made.crm("n1", "availability", "web", "--json").stdout)
-        assert report["begin_ms"] + report["services"][0]["absent_ms"] < upgraded * 1000
-
-        # Each version accepts the changes of the other one, and fences it when it is lost.
-        for number, (lost, other) in enumerate((("n1", "n2"), ("n2", "n1")), start=1):
-            made.crm("n1", "configure", "property", f"cluster-recheck-interval={number}min")
-            made.crm("n2", "configure", "property", f"migration-limit={number}")
-            made.wait_idle(other)
-            cut = time.time()
-            made.ask("crash", node=lost)
-            running[lost].wait(timeout=60)
-            made.wait(lambda lost=lost, cut=cut: lost in made.fenced_since(cut), f"{lost} is not fenced")
-            made.first_answer(time.time(), by=other)
-            made.wait_idle(other)  # The cluster asks the switch again. A node that is on by then is fenced once more.
-            made.ask("power-on", node=lost)
-            made.wait_formed()
-            made.wait_idle(other)
-        shown = made.crm("n2", "configure", "show").stdout
-        assert "cluster-recheck-interval=2min" in shown
-        assert "migration-limit=2" in shown
+        made.wait_idle(other)
+    shown = made.crm("n2", "configure", "show").stdout
+    assert "cluster-recheck-interval=2min" in shown
+    assert "migration-limit=2" in shown
 
 
 def start_earlier(made: LabCluster, node: str) -> subprocess.Popen[bytes]:

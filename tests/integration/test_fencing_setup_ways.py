@@ -21,6 +21,8 @@ from crm.lab import cluster
 from crm.lab.layout import Isolation, TieBreaker
 from messaging.arbiter import certificates
 
+pytestmark = pytest.mark.extended
+
 MakeLab = Callable[..., LabCluster]
 
 

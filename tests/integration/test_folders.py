@@ -47,6 +47,7 @@ def shop() -> Iterator[Shop]:
         yield made
 
 
+@pytest.mark.workload("folders")
 def test_files_follow_a_switchover(shop: Shop) -> None:
     primary, spare = shop.roles()
     shop.sh(primary, "echo last > /srv/shop/last; crm resource switchover shop --timeout 300")
@@ -54,7 +55,8 @@ def test_files_follow_a_switchover(shop: Shop) -> None:
     assert shop.sh(spare, "cat /srv/shop/first /srv/shop/last").split() == ["first", "last"]
 
 
-def test_long_a_switchover_brings_an_emptied_folder_back(shop: Shop) -> None:
+@pytest.mark.extended
+def test_a_switchover_brings_an_emptied_folder_back(shop: Shop) -> None:
     primary, _ = shop.roles()
     shop.sh(primary, "rm -r /srv/shop")
     shop.until(primary, "crm status | grep folder-emptied")
@@ -62,8 +64,9 @@ def test_long_a_switchover_brings_an_emptied_folder_back(shop: Shop) -> None:
     assert shop.sh(primary, "cat /srv/shop/first") == "first"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("chosen", [True, False])
-def test_long_a_move_by_hand_destroys_nothing(shop: Shop, chosen: bool) -> None:
+def test_a_move_by_hand_destroys_nothing(shop: Shop, chosen: bool) -> None:
     (primary, spare), file = shop.roles(), f"/srv/shop/by-hand-{chosen}"
     shop.sh(primary, "crm --force -w resource maintenance shop on; systemctl stop shop")
     shop.sh(spare, f"systemctl start shop; touch {file}")
@@ -75,7 +78,8 @@ def test_long_a_move_by_hand_destroys_nothing(shop: Shop, chosen: bool) -> None:
     assert shop.roles()[0] == shop.place("shop.service") == (spare if chosen else primary)
 
 
-def test_long_a_folder_that_was_emptied_during_a_stop_does_not_serve(shop: Shop) -> None:
+@pytest.mark.extended
+def test_a_folder_that_was_emptied_during_a_stop_does_not_serve(shop: Shop) -> None:
     primary, spare = shop.roles()
     shop.sh(
         primary, "crm --force -w resource stop shop-folders && rm /srv/shop/*; crm --force resource start shop-folders"
@@ -84,7 +88,8 @@ def test_long_a_folder_that_was_emptied_during_a_stop_does_not_serve(shop: Shop)
     assert shop.roles() == (spare, primary)
 
 
-def test_long_an_old_copy_serves_only_when_it_is_chosen(shop: Shop) -> None:
+@pytest.mark.extended
+def test_an_old_copy_serves_only_when_it_is_chosen(shop: Shop) -> None:
     primary, spare = shop.roles()
     crm = "crm --force -w node"
     shop.sh(
@@ -96,7 +101,8 @@ def test_long_an_old_copy_serves_only_when_it_is_chosen(shop: Shop) -> None:
     shop.until(primary, f"ls {ASIDE}/*/srv/shop/alone")
 
 
-def test_long_an_unmount_moves_the_service(shop: Shop) -> None:
+@pytest.mark.extended
+def test_an_unmount_moves_the_service(shop: Shop) -> None:
     (primary, spare), mount = shop.roles(), "mount -t tmpfs none /srv/disk"
     pid = shop.shows(primary, "shop", "MainPID")
     shop.sh(primary, f"mkdir /srv/disk; {mount}; touch /srv/disk/file; crm protect shop --folder /srv/disk")
@@ -108,7 +114,8 @@ def test_long_an_unmount_moves_the_service(shop: Shop) -> None:
     shop.sh(primary, "crm -w resource cleanup; crm protect shop --no-folder /srv/disk")
 
 
-def test_long_a_service_that_cannot_start_takes_its_folders_along(shop: Shop) -> None:
+@pytest.mark.extended
+def test_a_service_that_cannot_start_takes_its_folders_along(shop: Shop) -> None:
     primary, spare = shop.roles()
     shop.sh(primary, "mkdir -p /etc/systemd/system/shop.service.d")
     shop.install("shop.service.d/broken.conf", "[Service]\nExecStartPre=/bin/false\n", primary)
@@ -119,7 +126,8 @@ def test_long_a_service_that_cannot_start_takes_its_folders_along(shop: Shop) ->
     assert shop.roles() == (spare, primary)
 
 
-def test_long_unprotect_leaves_nothing_and_can_be_taken_back(shop: Shop) -> None:
+@pytest.mark.extended
+def test_unprotect_leaves_nothing_and_can_be_taken_back(shop: Shop) -> None:
     primary, spare = shop.roles()
     pid = shop.shows(primary, "shop", "MainPID")
     shop.sh(spare, "crm unprotect shop")
@@ -130,8 +138,9 @@ def test_long_unprotect_leaves_nothing_and_can_be_taken_back(shop: Shop) -> None
     assert shop.shows(primary, "shop", "MainPID") == pid
 
 
+@pytest.mark.extended
 @pytest.mark.needs("haproxy", "openssl")
-def test_long_the_recipe_renews_a_certificate(shop: Shop) -> None:
+def test_the_recipe_renews_a_certificate(shop: Shop) -> None:
     recipe = (Path(__file__).parents[2] / "docs/recipes/folders.md").read_text()
     (hook,), (command,) = re.findall(r"```sh\n(.*?)```", recipe, re.DOTALL), re.findall("crm protect haproxy.*", recipe)
     renew = (

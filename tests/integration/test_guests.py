@@ -36,6 +36,7 @@ location web-there web 1000: r1
 """
 
 
+@pytest.mark.workload("guests")
 def test_a_guest_runs_services_while_its_resource_runs(make_lab: MakeLab, tmp_path: Path) -> None:
     agent = tmp_path / "agents" / "own" / "Machine"
     agent.parent.mkdir(parents=True)

@@ -20,7 +20,7 @@ from crm.lab.layout import SUBNET
 from crm.protect.work import Work
 from crm.verbs.target import read
 
-pytestmark = [pytest.mark.integration, pytest.mark.needs(*NEEDS, "curl")]
+pytestmark = [pytest.mark.extended, pytest.mark.integration, pytest.mark.needs(*NEEDS, "curl")]
 PAGES = Path(__file__).resolve().parents[2] / "docs" / "recipes"
 
 
@@ -45,6 +45,7 @@ def vm(hosts: Hosts) -> Iterator[Guest]:
     guest.disk.unlink()
 
 
+@pytest.mark.workload("libvirt")
 def test_the_recipe_for_a_machine(hosts: Hosts) -> None:
     guest = hosts.guest("mail")
     hosts.sh("n1", f"virsh define {guest.xml}; virsh autostart mail; virsh start mail; virsh migrate-setspeed mail 2")
@@ -58,6 +59,7 @@ def test_the_recipe_for_a_machine(hosts: Hosts) -> None:
     hosts.sh("n2", "virsh destroy mail; virsh undefine mail")
 
 
+@pytest.mark.workload("podman")
 def test_the_recipe_for_a_container(hosts: Hosts) -> None:
     for node in hosts.lab.nodes:
         hosts.image(node, "localhost/shop")

@@ -5,7 +5,11 @@ from __future__ import annotations
 import pytest
 from hosting.hosts import NEEDS, make_hosts
 
-pytestmark = [pytest.mark.integration, pytest.mark.needs(*NEEDS, "ocf:heartbeat:VirtualDomain", "curl")]
+pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.integration,
+    pytest.mark.needs(*NEEDS, "ocf:heartbeat:VirtualDomain", "curl"),
+]
 APPLICATION = """#!/bin/sh
 [ "$(hostname)" = n1 ] && trap 'curl -s -m 20 --noproxy "*" "http://n1:809[0-1]/" > $0.saw; exit' TERM
 while :; do sleep 1; done

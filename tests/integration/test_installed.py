@@ -17,7 +17,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.needs("namespaces"), pytest.mark.integration]
+pytestmark = [pytest.mark.extended, pytest.mark.needs("namespaces"), pytest.mark.integration]
 
 ROOT = Path(__file__).resolve().parents[2]
 SDIST = "import sys; from setuptools import build_meta; print(build_meta.build_sdist(sys.argv[1]))"

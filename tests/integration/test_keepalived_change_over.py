@@ -124,8 +124,9 @@ def test_one_command_on_each_node_replaces_keepalived(tmp_path: Path) -> None:
         assert "vrrp" not in beta.type(f"{CRM} configure show")
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("first", NODES)
-def test_long_way_there_and_back_costs_less_than_a_planned_failover(tmp_path: Path, first: str) -> None:
+def test_the_way_there_and_back_costs_less_than_a_planned_failover(tmp_path: Path, first: str) -> None:
     with running(tmp_path, varied) as site, ExitStack() as stack:
         order, alpha = [site.servers[first], site.servers[OTHER[first]]], site.servers["alpha"]
         site.expect(USUAL)
@@ -158,7 +159,8 @@ def test_long_way_there_and_back_costs_less_than_a_planned_failover(tmp_path: Pa
         assert all(sum(step[each] for step in there + back) <= planned for each in ALL)
 
 
-def test_long_mixed_pair_survives_faults_and_people(tmp_path: Path) -> None:
+@pytest.mark.extended
+def test_a_mixed_pair_survives_faults_and_people(tmp_path: Path) -> None:
     with running(tmp_path, varied) as site:
         alpha, beta = site.servers.values()
         site.expect(USUAL)

@@ -103,7 +103,8 @@ def test_an_outage_has_two_messages_although_the_dc_cannot_deliver_and_then_dies
     site.hears(RUNS)
 
 
-def test_long_day_of_planned_work_crashes_and_lost_quorum(site: Site) -> None:
+@pytest.mark.extended
+def test_a_day_of_planned_work_crashes_and_lost_quorum(site: Site) -> None:
     first = site.place("shop")
     for line in ("resource restart shop", f"node standby {first}", f"node online {first}", "resource refresh shop"):
         site.crm("n1", "--wait", *line.split())

@@ -95,6 +95,7 @@ def test_killing_one_kind_of_process_ten_times_loses_nothing(web: LabCluster, ro
             web.wait_idle("n1")
 
 
+@pytest.mark.workload("an address with a web server")
 def test_a_power_cut_moves_the_service_once_and_a_return_moves_nothing(web: LabCluster) -> None:
     victim = web.server()
     survivor = web.other(victim)

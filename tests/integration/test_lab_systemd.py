@@ -38,6 +38,7 @@ def has(made: LabCluster, node: str, *words: str) -> bool:
     return cluster.run(made.lab, node, list(words), capture_output=True).returncode == 0
 
 
+@pytest.mark.workload("systemd units")
 def test_a_machine_with_systemd_a_disk_and_custom_agents(made: LabCluster) -> None:
     with pytest.raises(LabError, match="exists already"):
         cluster.plan("sysd")

@@ -12,6 +12,8 @@ import pytest
 from debian_package import ROOT, built
 from systemd_lan import Server, lan
 
+pytestmark = pytest.mark.extended
+
 COROSYNC = """\
 totem {
     version: 2

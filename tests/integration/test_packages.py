@@ -254,6 +254,7 @@ def test_a_node_that_cannot_start_leaves_nothing_behind(servers: dict[str, Serve
     SystemdMachine.wait(lambda: servers["alpha"].online() == set(ADDRESSES), "beta has not come back")
 
 
+@pytest.mark.workload("the package")
 def test_the_web_page_of_the_guide_survives_a_power_cut(
     servers: dict[str, Server], network: tuple[dict[str, Server], Router], tmp_path: Path
 ) -> None:

@@ -9,7 +9,11 @@ from data_faults.services import POSTGRESQL_TABLE, SERVICES, sh
 from data_faults.site import built
 from data_faults.trial import Recovery, Trial
 
-pytestmark = [pytest.mark.integration, pytest.mark.needs("root", "namespaces", "nft", "ocf:heartbeat:pgsqlms")]
+pytestmark = [
+    pytest.mark.extended,
+    pytest.mark.integration,
+    pytest.mark.needs("root", "namespaces", "nft", "ocf:heartbeat:pgsqlms"),
+]
 
 DATA, CONFIG = "/var/lib/postgresql/15/main", "/etc/postgresql/15/main"
 SETTINGS = f"""

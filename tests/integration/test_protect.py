@@ -79,6 +79,7 @@ def test_a_running_unit_goes_to_the_cluster_and_back_without_a_restart(site: Sit
     assert site.shows("n1", "shop", "ActiveEnterTimestampMonotonic", "UnitFileState") == ["0", "disabled"]
 
 
+@pytest.mark.extended
 def test_a_return_that_was_interrupted_before_its_end_can_be_taken_back(site: Site) -> None:
     site.install("half.service", f"[Service]\nExecStart={SERVER} 8085\n{AT_BOOT}")
     pid = site.serve("n2", "half", 8085)
@@ -115,6 +116,7 @@ def test_all_that_is_missing_is_listed_at_once(site: Site) -> None:
     assert f"n2: {own} is its own address" in site.sh("n1", f"crm protect broken --ip {own}", 1)
 
 
+@pytest.mark.extended
 def test_a_hang_restarts_the_unit(site: Site) -> None:
     site.install("hang.service", f"[Service]\nExecStart={SERVER} 8081\n{AT_BOOT}")
     pid, ip = site.serve("n1", "hang", 8081), site.ip(151)
@@ -129,6 +131,7 @@ def test_a_hang_restarts_the_unit(site: Site) -> None:
     site.sh("n1", "crm unprotect hang")
 
 
+@pytest.mark.extended
 def test_linked_template_with_socket_on_both_nodes_and_a_second_unit(site: Site) -> None:
     site.install("/opt/app@.service", f"[Service]\nExecStart=/bin/sleep 9999\n{AT_BOOT}")
     site.install("app@.socket", "[Socket]\nListenStream=8082\n[Install]\nWantedBy=sockets.target\n")
@@ -157,6 +160,7 @@ def test_linked_template_with_socket_on_both_nodes_and_a_second_unit(site: Site)
     assert site.shows("n1", "app@a.socket app@a proxy", "UnitFileState") == ["enabled"] * 3
 
 
+@pytest.mark.extended
 def test_a_node_that_was_off_is_prepared_by_the_next_call(site: Site) -> None:
     site.install("late.service", f"[Service]\nExecStart={SERVER} --bind 127.0.0.1 8084\n{AT_BOOT}")
     site.sh("n2", "systemctl enable late")
@@ -173,7 +177,8 @@ def test_a_node_that_was_off_is_prepared_by_the_next_call(site: Site) -> None:
     site.sh("n1", "crm unprotect late")
 
 
-def test_long_life_with_a_restart_a_crash_a_new_address_and_a_check_that_fails_everywhere(site: Site) -> None:
+@pytest.mark.extended
+def test_a_life_with_a_restart_a_crash_a_new_address_and_a_check_that_fails_everywhere(site: Site) -> None:
     site.install("life.service", f"[Service]\nExecStart=/bin/sh -c 'sleep 6; exec {SERVER} --bind :: 8086'\n{AT_BOOT}")
     for number, node in enumerate(site.lab.nodes, start=1):
         site.sh(node, f"ip address add fd77::{number}/64 dev eth0 nodad")
@@ -200,7 +205,8 @@ def test_long_life_with_a_restart_a_crash_a_new_address_and_a_check_that_fails_e
     site.sh("n1", "crm unprotect life")
 
 
-def test_long_day_of_people_who_use_systemctl(site: Site) -> None:
+@pytest.mark.extended
+def test_a_day_of_people_who_use_systemctl(site: Site) -> None:
     site.install("job.service", f"[Service]\nExecStart=/bin/sleep 9999\nRestart=always\n{AT_BOOT}")
     site.sh("n1", f"systemctl start job && crm protect job --ip {site.ip(156)} --check '! ls /run/broken'")
     pid = site.shows("n1", "job", "MainPID")

@@ -120,6 +120,7 @@ def test_two_addresses_crosswise_with_a_checked_program(room: Room, tmp_path: Pa
     )
 
 
+@pytest.mark.workload("load balancers")
 def test_load_balancers_crosswise_with_four_real_servers_and_a_sorry_page(room: Room, tmp_path: Path) -> None:
     outside, pairs = room.outside, {FIRST: {"a21": 21, "a22": 22}, SECOND: {"a31": 31, "a32": 32}}
     for address, servers in pairs.items():
@@ -226,6 +227,7 @@ SETUPS = {
 """The classic keepalived setups without a recipe page. The other three of the six are tested above."""
 
 
+@pytest.mark.workload("an import of keepalived")
 @pytest.mark.parametrize("setup", SETUPS)
 def test_a_classic_setup_of_keepalived_moves_its_addresses(room: Room, tmp_path: Path, setup: str) -> None:
     text, addresses = SETUPS[setup]

@@ -65,6 +65,7 @@ def attribute_arrives(made: LabCluster, value: str) -> bool:
     return values.get("r1", {}).get("seen") == value
 
 
+@pytest.mark.workload("remote nodes")
 def test_a_service_goes_on_whatever_happens_to_its_connection(room: LabCluster) -> None:
     """The connection is moved, both of its ends are killed, and the member that holds it loses its power."""
     before, holder = web_pids(room, "r1"), room.place("r1")

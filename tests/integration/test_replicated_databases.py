@@ -13,7 +13,7 @@ from conftest import LabCluster, make_labs
 
 from crm.lab import cluster
 
-pytestmark = [pytest.mark.integration, pytest.mark.needs("root", "namespaces", "nft")]
+pytestmark = [pytest.mark.extended, pytest.mark.integration, pytest.mark.needs("root", "namespaces", "nft")]
 
 POWER = """
 property stonith-enabled=true stonith-action=off

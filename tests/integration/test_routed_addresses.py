@@ -137,7 +137,8 @@ def test_a_farm_keeps_its_connections_through_a_stop_and_a_power_cut(
     site.says("no real server of lb answers")
 
 
-def test_long_an_address_follows_its_service_into_another_network(make_site: Make) -> None:
+@pytest.mark.extended
+def test_an_address_follows_its_service_into_another_network(make_site: Make) -> None:
     site = make_site("net1", "net2")
     net, (set_up, remove) = site.net, blocks("routed-address.md", "sh")
     site.configure("primitive web ocf:vigil:WebServer op monitor interval=10s")
@@ -166,8 +167,9 @@ def test_long_an_address_follows_its_service_into_another_network(make_site: Mak
     assert site.place("web") == "n1"
 
 
+@pytest.mark.extended
 @pytest.mark.parametrize("protocol", ["bgp", "ospf"])
-def test_long_ipv6_a_password_and_a_filter(make_site: Make, protocol: str) -> None:
+def test_ipv6_a_password_and_a_filter(make_site: Make, protocol: str) -> None:
     site = make_site("net1", "net1")
     net = site.net
     net.configure_router(router(protocol, "first; word"))
@@ -189,7 +191,8 @@ def test_long_ipv6_a_password_and_a_filter(make_site: Make, protocol: str) -> No
     site.routes(N1, N2)
 
 
-def test_long_a_node_withdraws_its_route_when_it_is_ill(make_site: Make) -> None:
+@pytest.mark.extended
+def test_a_node_withdraws_its_route_when_it_is_ill(make_site: Make) -> None:
     site = make_site("net1", "net1")
     net = site.net
     net.configure_router(router("bgp"))
@@ -214,7 +217,8 @@ def test_long_a_node_withdraws_its_route_when_it_is_ill(make_site: Make) -> None
         site.wait_formed()
 
 
-def test_long_a_node_that_was_off_joins_later_and_maintenance_keeps_its_route(make_site: Make) -> None:
+@pytest.mark.extended
+def test_a_node_that_was_off_joins_later_and_maintenance_keeps_its_route(make_site: Make) -> None:
     site = make_site("net1", "net1")
     net = site.net
     net.configure_router(router("bgp", "word"))
@@ -279,11 +283,10 @@ router ospf6
 """
 
 
+@pytest.mark.extended
 @pytest.mark.needs("vtysh")
 @pytest.mark.parametrize(("daemon", "protocol"), [("bird", "bgp"), ("frr", "bgp"), ("frr", "ospf")])
-def test_long_the_machines_own_daemon_announces_also_after_its_restart(
-    make_site: Make, daemon: str, protocol: str
-) -> None:
+def test_the_machines_own_daemon_announces_also_after_its_restart(make_site: Make, daemon: str, protocol: str) -> None:
     site = make_site("net1", "net1")
     net = site.net
     site.crm("n1", "node", "standby", "n2")

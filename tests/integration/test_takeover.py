@@ -247,6 +247,7 @@ def vigil(server: Server, *words: str) -> str:
     return server.run(CRM, *words).stdout
 
 
+@pytest.mark.workload("a takeover from Pacemaker")
 def test_vigil_takes_over_and_gives_back_and_not_one_request_fails(cluster: tuple[dict[str, Server], Router]) -> None:
     servers, router = cluster
     alpha, beta = (servers[name] for name in ADDRESSES)

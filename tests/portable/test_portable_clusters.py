@@ -22,7 +22,7 @@ from plain_servers import (
 )
 from test_pacemakers_place import APT, shell, typed
 
-pytestmark = MARKS
+pytestmark = [pytest.mark.extended, *MARKS]
 
 AARCH64 = r":arm64:M:18:\xb7\x00::/opt/usr/bin/qemu-aarch64-static:"
 """Rule of binfmt_misc: the field e_machine of ELF is at offset 18."""

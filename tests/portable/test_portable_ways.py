@@ -8,12 +8,13 @@ import subprocess
 import sys
 from pathlib import Path
 
+import pytest
 from debian_package import ROOT
 from plain_servers import MARKS, ROOTS, apt, found_cluster, give, guides_work, is_member, leftovers, single, slowly
 from systemd_lan import Server
 from test_pacemakers_place import other_daemons_follow_the_package, shell, typed
 
-pytestmark = MARKS
+pytestmark = [pytest.mark.extended, *MARKS]
 
 PID = "systemctl show -P MainPID vigild"
 PING = "/usr/lib/ocf/resource.d/pacemaker/ping"

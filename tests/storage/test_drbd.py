@@ -9,6 +9,7 @@ import socket
 import threading
 from collections.abc import Iterator
 
+import pytest
 import recording
 from drbd_disks import BAN, is_banned, mirrored, wait_for_resync
 from rig import DISK_BYTES, NODES, REPLICATION, Rig, until
@@ -17,7 +18,7 @@ from rig_image import call
 from rig_recipes import ADDRESS, NAMES, commands, configure_slowly
 from rig_stages import MARKS, booted, clustered, machines, settle
 
-pytestmark = MARKS
+pytestmark = [pytest.mark.extended, *MARKS]
 
 
 def serving(rig: Rig) -> None:
@@ -88,6 +89,7 @@ def assert_same_disks(rig: Rig, primary: str) -> None:
     rig.run(primary, "fsfreeze -u /srv/data")
 
 
+@pytest.mark.workload("DRBD")
 def test_a_power_cut_loses_nothing() -> None:
     with written() as (rig, client):
         first = client.server()

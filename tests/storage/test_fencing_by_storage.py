@@ -6,13 +6,14 @@ import contextlib
 import re
 from collections.abc import Iterator
 
+import pytest
 from quorum_disk import disk_master, with_quorum_disk
 from rig import CLUSTER, NODES, REPLICATION, Rig, until
 from rig_faults import assert_clean, other
 from rig_stages import MARKS, booted, clustered, configure, joined, machines, settle
 from rig_writers import FILE, Writers
 
-pytestmark = MARKS
+pytestmark = [pytest.mark.extended, *MARKS]
 
 PORTAL = "10.77.0.3:3260"
 SERVE = f"""set -e

@@ -5,12 +5,13 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Iterator
 
+import pytest
 from rig import CLUSTER, NODES, REPLICATION, Rig, until
 from rig_recipes import NAMES, commands, configure_slowly
 from rig_stages import MARKS, POWER, booted, configure, joined, machines, settle, start_vigil
 from rig_writers import FILE, Writers
 
-pytestmark = MARKS
+pytestmark = [pytest.mark.extended, *MARKS]
 
 MOUNTED = "grep -q ' /srv/data gfs2 ' /proc/mounts"
 SYSTEMCTL = "SYSTEMCTL_SKIP_SYSV=1 systemctl --no-reload"  # each reload is costly in an emulator

@@ -15,7 +15,7 @@ from rig_faults import assert_clean, assert_kept, bring_back, cut_links, cut_pow
 from rig_recipes import ADDRESS, NAMES, commands, configure_slowly
 from rig_stages import MARKS, booted, clustered, machines
 
-pytestmark = MARKS
+pytestmark = [pytest.mark.extended, *MARKS]
 
 CLIENT = "n3"
 VERSIONS = ("3", "4.2")

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 import re
 
+import pytest
 import recording
 from quorum_disk import disk_master, with_quorum_disk
 from rig import NODES, until
 from rig_stages import MARKS, booted, joined, machines
 from rig_writers import Writers
 
-pytestmark = MARKS
+pytestmark = [pytest.mark.extended, *MARKS]
 
 CHANGES = 15
 CLIENT = """

@@ -17,6 +17,8 @@ def test_plain(): pass
 def test_present(): pass
 @pytest.mark.needs("sh", "no-such-program", "ocf:nobody:Nothing")
 def test_missing(): pass
+@pytest.mark.needs("../shared/no-such-set", "commit:0123456789ab")
+def test_outside(): pass
 @pytest.mark.long
 def test_long(): pass
 """,
@@ -26,7 +28,10 @@ def test_many_seeds(): pass
 def test_few_seeds(): pass
 """,
     "storage/test_c.py": """
+pytestmark = [pytest.mark.extended, pytest.mark.long]
 def test_emulated(): pass
+@pytest.mark.workload("DRBD")
+def test_scenario(): pass
 """,
 }
 
@@ -45,21 +50,21 @@ def run(folder, *options, require=""):
 def test_the_basic_part_says_what_it_has_left_out_and_how_to_run_it(tmp_path, workers):
     code, passed, said = run(tmp_path, "--part", "basic", *workers, require="1")
     assert (code, passed) == (0, {"plain", "few_seeds"}), said
-    assert "Long tests: 3. Tests that need more than Python: 2.\n`make test-all` runs them." in said
-    assert "Missing here: no-such-program, ocf:nobody:Nothing." in said
+    assert "Long tests: 4. Tests that need more than Python: 3.\n`make test-all` runs them." in said
+    assert "Missing here: ../shared/no-such-set, commit:0123456789ab, no-such-program, ocf:nobody:Nothing." in said
 
 
 @pytest.mark.parametrize(("require", "expected"), [("", 0), ("1", 1)])
 def test_the_rest_has_all_other_tests_and_a_missing_need_fails_only_in_ci(tmp_path, require, expected):
     code, passed, said = run(tmp_path, "--part", "rest", require=require)
-    assert (code, passed) == (expected, {"present", "long", "many_seeds", "emulated"}), said
+    assert (code, passed) == (expected, {"present", "long", "many_seeds", "emulated", "scenario"}), said
     assert "needs no-such-program, ocf:nobody:Nothing" in said
 
 
 @pytest.mark.parametrize(
     ("options", "expected"),
     [
-        (("--part", "ci"), {"present", "long", "many_seeds"}),
+        (("--part", "ci"), {"present", "long", "many_seeds", "scenario"}),
         (("--part", "extended"), {"emulated"}),
         (("--suite", "simulations"), {"few_seeds", "many_seeds"}),
     ],
@@ -77,9 +82,13 @@ def test_each_test_belongs_to_a_suite_that_has_a_target():
     assert {f"test-{name}" for name in suites.SUITES} <= {target for rule in rules for target in rule.split()}
 
 
-@pytest.mark.parametrize("entry", [*suites.EXTENDED, *suites.WORKLOADS.values()])
-def test_each_entry_of_the_tables_names_a_test(entry):
-    path, *names = entry.partition("[")[0].split("::")
-    found = list(TESTS.glob(f"{path.rstrip('/')}*"))
-    assert found
-    assert all(re.search(rf"(def|class) {name}", found[0].read_text()) for name in names)
+def test_a_test_that_lacks_only_outside_material_is_skipped_aloud_also_in_ci(tmp_path):
+    code, _, said = run(tmp_path, "--part", "ci", "-k", "outside", require="1")
+    assert code == 0, said
+    assert re.search("^SKIPPED .* needs ../shared/no-such-set, commit:0123456789ab", said, re.MULTILINE)
+
+
+def test_each_workload_has_one_scenario():
+    files = [path for path in TESTS.rglob("test_*.py") if path != Path(__file__).resolve()]
+    marked = [name for path in files for name in re.findall(r'mark\.workload\("(.+?)"\)', path.read_text())]
+    assert sorted(marked) == sorted(suites.WORKLOADS)

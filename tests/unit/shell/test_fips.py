@@ -39,9 +39,7 @@ WORD = "correct horse"
 def released(name, monkeypatch):
     """Return a module of crm.shell.cluster as the last release has it."""
     words = ["git", "show", f"bf580aa2:crm/shell/cluster/{name}.py"]
-    shown = subprocess.run(words, cwd=Path(__file__).parent, capture_output=True, check=False)
-    if shown.returncode:
-        pytest.skip("this checkout lacks the history")
+    shown = subprocess.run(words, cwd=Path(__file__).parent, capture_output=True, check=True)
     module = types.ModuleType(f"released_{name}")
     monkeypatch.setitem(sys.modules, module.__name__, module)
     exec(shown.stdout, module.__dict__)
@@ -65,6 +63,7 @@ def test_a_machine_joins_if_the_policy_has_no_ed25519(strict):
         assert joined.stdout == "beta\n", joined.stderr
 
 
+@pytest.mark.needs("commit:bf580aa2")
 def test_a_machine_of_the_last_release_joins(monkeypatch):
     earlier = released("handover", monkeypatch)
     with invited() as (token, said), earlier.received(earlier.Token.parse(str(token))) as files:
@@ -72,6 +71,7 @@ def test_a_machine_of_the_last_release_joins(monkeypatch):
     assert said == ["joined"]
 
 
+@pytest.mark.needs("commit:bf580aa2")
 def test_a_member_of_the_last_release_invites_and_a_policy_that_forbids_it_is_named(monkeypatch, strict):
     monkeypatch.setattr(test_invitation, "Invitation", released("handover", monkeypatch).Invitation)
     with invited(limit_s=120) as (token, said):
@@ -82,6 +82,7 @@ def test_a_member_of_the_last_release_invites_and_a_policy_that_forbids_it_is_na
     assert "upgrade the member first" in refused.stderr
 
 
+@pytest.mark.needs("commit:bf580aa2")
 def test_backups_open_with_and_without_scrypt(monkeypatch):
     def unsupported(*_, **__):
         raise ValueError("[digital envelope routines] unsupported")
