@@ -1,43 +1,124 @@
 """Keeps files outside the folders, but on their file system, so that each move is one rename.
 
-    incoming/       what rsync has received
-    aside/TIME/     what only this node had. It stays until a person deletes it
-    deleted/TIME/   what the source has deleted. It stays for a day, if there is room
+    incoming/        what rsync has received
+    aside/BATCH/     versions that no primary has seen. They stay until a person decides
+    deleted/BATCH/   the bin: what the primary has deleted
+    replaced/BATCH/  the bin: what the primary has replaced
+    mass/            one note for each mass deletion
 
-The shelf is in the state folder, or else at the top of the file system. Only root can enter it.
+A batch has the files of one minute under their whole paths, in folders with the owners and modes of the real ones.
+Version 0.3.0 has written one batch for each hour, in which all folders belong to root.
+
+The bin keeps a file for a day, and a mass deletion for a week. If room is short, replaced files go first, and mass
+deletions last. The shelf is in the state folder, or else at the top of the file system. Only root can enter it.
 """
 
 from __future__ import annotations
 
+import calendar
 import errno
+import hashlib
 import itertools
+import json
 import os
+import re
 import shutil
+import stat
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from collections import deque
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager, suppress
+from functools import lru_cache
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
 from agents.folders import mounts, tree
 from agents.folders.scope import SHELF, Scope, parent_of
 
-ASIDE, DELETED, INCOMING = "aside", "deleted", "incoming"
-DELETED_S: Final = 24 * 3600
-ROOMY: Final = 0.2
-"""Deleted files are kept while this part of the file system is free."""
+ASIDE, DELETED, REPLACED, INCOMING = "aside", "deleted", "replaced", "incoming"
+BIN: Final = (REPLACED, DELETED)
+BATCH_S: Final = 60
+DELETED_S, MASS_S = 24 * 3600, 7 * 24 * 3600
+ROOMY, BIN_SHARE = 0.2, 0.1
+"""The bin leaves the first part of the file system free, and takes at most the second."""
+TIGHT, MAX_TIGHT_BYTES = 0.05, 10 << 30
+"""A mass deletion stays while this part is free. So does each deletion that may still become part of one."""
 RESERVE, MAX_RESERVE_BYTES = 0.02, 256 << 20
 """A transfer leaves this part free for the node's other work."""
+MASS_WINDOW_S: Final = 600
+MASS_FILES, MASS_MOST_FILES = 1000, 10
+"""A mass deletion shrinks a folder by the first number of files, or by the second and by half."""
+_NOTES: Final = "mass"
 _PRIVATE: Final = 0o700
+_MINUTE, _HOUR = "%Y-%m-%dT%H%MZ", "%Y-%m-%d-%Hh"
+_BATCH: Final = re.compile(r"(?:(\d{4}-\d\d-\d\dT\d{4}Z)|(\d{4}-\d\d-\d\d-\d\dh))(?:-(\d+))?")
+_LOCAL: Final = re.compile(r"ext[234]|xfs|btrfs|zfs|f2fs|bcachefs|jfs|tmpfs")
+"""Shelves of former folders are sought on these file systems. A look at another one could hang."""
 
 
 class NoRoom(OSError):
     """A transfer was not begun."""
 
 
+class MassDeletion(NamedTuple):
+    """`root` has shrunk by `files` between two times of this node's clock."""
+
+    root: str
+    since_s: float
+    until_s: float
+    files: int
+
+
+class Batch(NamedTuple):
+    """`number` orders the batches of one time. `has_rights`: its folders have the owners and modes of the real ones."""
+
+    time_s: float
+    number: int
+    shelf: str
+    part: str
+    name: str
+    has_rights: bool
+
+    @property
+    def path(self) -> str:
+        return f"{self.shelf}/{self.part}/{self.name}"
+
+    def belongs_to(self, mass: MassDeletion) -> bool:
+        return self.part in BIN and mass.since_s - BATCH_S < self.time_s <= mass.until_s
+
+
+class Deletions:
+    """Recognizes mass deletions (sans-I/O). It compares sizes, so a busy queue that keeps its length is none."""
+
+    def __init__(self) -> None:
+        self._peaks: dict[str, deque[tuple[float, int]]] = {}
+        self._open: dict[str, tuple[MassDeletion, int]] = {}
+
+    def count(self, root: str, before: int, after: int, began_s: float, now_s: float) -> MassDeletion | None:
+        """Note a removal that has changed the number of a root's files. Return the mass deletion that it is part of."""
+        mass, peak = self._open.pop(root, (None, 0))
+        if mass and began_s - mass.until_s <= BATCH_S and peak - after > mass.files:
+            self._open[root] = (mass._replace(until_s=now_s, files=peak - after), peak)
+            return self._open[root][0]
+        peaks = self._peaks.setdefault(root, deque())
+        while peaks and peaks[-1][1] <= before:
+            peaks.pop()
+        peaks.append((began_s, before))
+        while began_s - peaks[0][0] > MASS_WINDOW_S:
+            peaks.popleft()
+        since_s, peak = peaks[0]
+        if (lost := peak - after) < MASS_FILES and (lost < MASS_MOST_FILES or lost < after):
+            return None
+        peaks.clear()
+        self._open[root] = (MassDeletion(root, since_s, now_s, lost), peak)
+        return self._open[root][0]
+
+
 class Shelves:
-    def __init__(self, scope: Scope, home: Path) -> None:
-        self._scope, self._home = scope, os.path.realpath(home)
+    """The shelves of one resource. It reads the mount points once, so make a new one for each round."""
+
+    def __init__(self, scope: Scope, home: Path, clock: Callable[[], float] = time.time) -> None:
+        self._scope, self._home, self._clock = scope, os.path.realpath(home), clock
         self._points = mounts.mounted()
         self._known: dict[str, str] = {}
 
@@ -45,43 +126,96 @@ class Shelves:
         """Return the shelf for the files in a folder."""
         if folder not in self._known:
             top = mounts.top_of(folder, self._points)
-            own = f"{top.rstrip('/')}/{SHELF}/{os.path.basename(self._home)}"
-            self._known[folder] = self._home if top == mounts.top_of(self._home, self._points) else own
+            self._known[folder] = self._home if top == mounts.top_of(self._home, self._points) else self._at(top)
         return self._known[folder]
 
     def existing(self) -> list[str]:
+        """Return the shelves, also those of folders that are no longer mirrored."""
         folders = (*self._scope.roots, *filter(self._scope.has, self._points))
-        return sorted(filter(tree.look, {self._home, *map(self.of, folders)}))
+        present = [self._home, *map(self.of, folders)]
+        former = [self._at(point) for point, kind in self._points.items() if _LOCAL.fullmatch(kind)]
+        found: dict[tuple[int, int], str] = {}
+        for shelf in (*present, *former):
+            with suppress(OSError), tree.folder(shelf) as path:
+                given = os.stat(path)
+                if shelf in present or given.st_uid == os.geteuid():  # Anybody can make a folder in /tmp.
+                    found.setdefault((given.st_dev, given.st_ino), shelf)
+        return sorted(found.values())
 
     def with_files_aside(self) -> list[str]:
         places = (f"{shelf}/{ASIDE}" for shelf in self.existing())
         return [each for each in places if not tree.is_empty(Scope((each,)), each)]
 
     def keep(self, path: str, name: str, part: str) -> None:
-        """Give a file a second name on its shelf. So its own name is never missing while it is replaced."""
-        hour = time.strftime("%Y-%m-%d-%Hh")
-        with _entered(self.of(parent_of(name))) as shelf:
+        """Keep a file, a link or a folder without its content. Call this while its folders still exist. Raise OSError.
+
+        A file gets a second name on the shelf. So its own name is never missing while it is replaced. Of a file that
+        changes all the time, the bin keeps the first and the last version of each minute.
+        """
+        minute = time.strftime(_MINUTE, time.gmtime(self._clock()))
+        is_folder = stat.S_ISDIR(os.lstat(path).st_mode)
+        with entered(self.of(parent_of(name))) as shelf:
             for number in itertools.count(1):
-                batch = hour if number == 1 else f"{hour}-{number}"
+                batch = f"/{part}/{minute}" + (f"-{number}" if number > 1 else "")
                 with (
-                    suppress(FileExistsError, NotADirectoryError),
-                    tree.reach(f"/{part}/{batch}{name}", below=shelf, create=_PRIVATE) as kept,
+                    suppress(FileExistsError, _Taken),
+                    tree.folder(batch, below=shelf, create=_PRIVATE) as top,
+                    _mirrored(name if is_folder else parent_of(name), top, durable=part == ASIDE) as folder,
                 ):
-                    if part == DELETED and tree.entry_at(kept, name) and not os.path.isdir(kept):
-                        os.unlink(kept)  # A lock file would otherwise get thousands of folders.
-                    os.link(path, kept, follow_symlinks=False)
+                    if not is_folder:
+                        kept = f"{folder}/{name.rpartition('/')[2]}"
+                        if part in BIN and number > 1:
+                            with suppress(FileNotFoundError, IsADirectoryError):
+                                os.unlink(kept)
+                        os.link(path, kept, follow_symlinks=False)
                     return
+
+    def hold(self, mass: MassDeletion) -> bool:
+        """Keep what the bin has got during a mass deletion for a week. Return whether this one is new."""
+        name = f"{mass.since_s:.3f}-{hashlib.sha256(os.fsencode(mass.root)).hexdigest()[:8]}"
+        new = []
+        for shelf in self.existing():
+            with suppress(OSError), entered(shelf) as path, tree.folder(_NOTES, below=path, create=_PRIVATE) as notes:
+                new.append(not os.path.exists(f"{notes}/{name}"))
+                Path(notes, ".new").write_text(json.dumps(mass))
+                os.rename(f"{notes}/.new", f"{notes}/{name}")
+        return bool(new) and all(new)
+
+    def _at(self, top: str) -> str:
+        return f"{top.rstrip('/')}/{SHELF}/{os.path.basename(self._home)}"
+
+
+def batches(shelf: str, *parts: str) -> list[Batch]:
+    """Return the batches in some parts of a shelf, oldest first."""
+    found = []
+    for part in parts:
+        with suppress(*tree.ABSENT), tree.folder(f"{shelf}/{part}") as path:
+            for name in os.listdir(path):
+                time_s, number, has_rights = _read_name(name)
+                with suppress(FileNotFoundError):
+                    found.append(
+                        Batch(time_s or os.lstat(f"{path}/{name}").st_mtime, number, shelf, part, name, has_rights)
+                    )
+    return sorted(found)
+
+
+def mass_deletions(shelf: str) -> dict[str, MassDeletion]:
+    """Return the mass deletions that a shelf holds, by the names of their notes."""
+    found = {}
+    with suppress(*tree.ABSENT), tree.folder(f"{shelf}/{_NOTES}") as path:
+        for name in sorted(os.listdir(path)):
+            with suppress(OSError, ValueError, TypeError), tree.opened(f"/{name}", path) as file:
+                root, since_s, until_s, files = json.load(file)[:4]
+                found[name] = MassDeletion(str(root), float(since_s), float(until_s), int(files))
+    return found
 
 
 @contextmanager
 def incoming(shelf: str, size: int) -> Iterator[str]:
     """Yield an empty folder with room for so many bytes. Raise OSError."""
-    with _entered(shelf) as path:
+    with entered(shelf) as path:
         shutil.rmtree(place := f"{path}/{INCOMING}", ignore_errors=True)
-        tidy(shelf, size)
-        usage = shutil.disk_usage(path)
-        if size and usage.free - size < min(usage.total * RESERVE, MAX_RESERVE_BYTES):
-            raise NoRoom(errno.ENOSPC, f"{size} bytes do not fit into the file system of {shelf}")
+        make_room(shelf, size)
         os.mkdir(place, _PRIVATE)
         try:
             yield place
@@ -89,20 +223,144 @@ def incoming(shelf: str, size: int) -> Iterator[str]:
             shutil.rmtree(place, ignore_errors=True)
 
 
-def tidy(shelf: str, needed: int = 0) -> None:
-    """Remove the deleted files that are old, or whose room is needed."""
-    with suppress(FileNotFoundError), _entered(shelf) as path:
-        for batch in sorted(Path(path, DELETED).iterdir()):
-            usage = shutil.disk_usage(path)
-            if time.time() - batch.stat().st_mtime > DELETED_S or usage.free - needed < usage.total * ROOMY:
-                shutil.rmtree(batch, ignore_errors=True)
+def make_room(shelf: str, size: int) -> None:
+    """Empty the bin as far as so many bytes need it. Raise NoRoom if they cannot fit; then the bin stays as it is."""
+    with entered(shelf) as path:
+        usage = shutil.disk_usage(path)
+        lacking = size + min(usage.total * RESERVE, MAX_RESERVE_BYTES) - usage.free
+        if size and (lacking <= 0 or lacking <= sum(_blocks(each.path) for each in batches(shelf, *BIN))):
+            if usage.free - size < usage.total * ROOMY:
+                tidy(shelf, size)
+            lacking -= shutil.disk_usage(path).free - usage.free
+        if size and lacking > 0:
+            raise NoRoom(errno.ENOSPC, f"{size} bytes do not fit into the file system of {shelf}")
+
+
+def tidy(shelf: str, needed: int = 0, now_s: float | None = None) -> None:
+    """Remove from the bin what is old, or whose room is needed. Files that are set aside are never removed."""
+    now_s = time.time() if now_s is None else now_s
+    with suppress(*tree.ABSENT), tree.folder(shelf) as path:
+        masses = mass_deletions(shelf)
+        for name in [name for name, each in masses.items() if now_s - each.until_s > MASS_S]:
+            del masses[name]
+            os.unlink(f"{path}/{_NOTES}/{name}")
+        plain, precious = [], []
+        for batch in sorted(batches(shelf, *BIN), key=lambda each: BIN.index(each.part)):
+            age_s = now_s - batch.time_s - BATCH_S
+            if any(map(batch.belongs_to, masses.values())) or (batch.part == DELETED and age_s < MASS_WINDOW_S):
+                precious.append(batch)
+            elif age_s > DELETED_S:
+                remove(batch)
+            else:
+                plain.append(batch)
+        usage = shutil.disk_usage(path)
+        taken = sum(_closed_blocks(each.path) for each in plain if now_s - each.time_s > 2 * BATCH_S)
+        _shrink(plain, max(usage.total * ROOMY + needed - usage.free, taken - usage.total * BIN_SHARE), ROOMY)
+        tight = min(usage.total * TIGHT, MAX_TIGHT_BYTES)
+        _shrink(precious, tight + needed - shutil.disk_usage(path).free, TIGHT, gently=True)
+
+
+def remove(batch: Batch) -> None:
+    with suppress(*tree.ABSENT), tree.reach(batch.path) as path:
+        shutil.rmtree(path, ignore_errors=True)
+
+
+def give_rights(path: str, owner: int, group: int, mode: int, attributes: dict[str, bytes]) -> None:
+    """Give a file or a folder exactly these rights. It may have inherited others. `path` is followed."""
+    os.chown(path, owner, group)
+    with suppress(OSError):  # Not each file system has extended attributes.
+        for name in {*os.listxattr(path)} - {*attributes, "security.selinux"}:
+            os.removexattr(path, name)
+    for name, value in attributes.items():
+        os.setxattr(path, name, value)
+    os.chmod(path, stat.S_IMODE(mode))
 
 
 @contextmanager
-def _entered(shelf: str) -> Iterator[str]:
+def entered(shelf: str) -> Iterator[str]:
+    """Yield a path to a shelf, which is made if it is missing."""
     with tree.folder(shelf, create=_PRIVATE) as path:
         found = os.stat(path)
         if found.st_uid != os.geteuid() or found.st_mode & 0o077:  # As after a `chown -R` of the file system.
             os.chown(path, os.geteuid(), -1)
             os.chmod(path, _PRIVATE)
         yield path
+
+
+class _Taken(Exception):
+    """A batch has a file where a folder is needed."""
+
+
+@contextmanager
+def _mirrored(name: str, top: str, *, durable: bool) -> Iterator[str]:
+    """Yield the folder that stands for a real one in a batch. Missing ones get the rights of the real ones.
+
+    `durable`: flush it afterwards, because the caller is about to remove the only other name of a file.
+    """
+    with ExitStack() as held:
+        try:
+            path = held.enter_context(tree.folder(name, below=top))
+        except NotADirectoryError:
+            raise _Taken from None
+        except FileNotFoundError:
+            path = _make_mirrors(name, top, held)
+        yield path
+        if durable:
+            os.fsync(int(path.rpartition("/")[2]))
+
+
+def _make_mirrors(name: str, top: str, held: ExitStack) -> str:
+    real, path = "/", top
+    with ExitStack() as models:
+        for part in filter(None, name.split("/")):
+            real = models.enter_context(tree.folder(part, below=real))
+            if is_new := not os.path.lexists(f"{path}/{part}"):
+                os.mkdir(f"{path}/{part}", _PRIVATE)
+            path = held.enter_context(tree.folder(part, below=path))
+            if is_new:
+                given = os.stat(real)
+                with suppress(OSError):  # The file matters more. A folder above may be on another file system.
+                    give_rights(path, given.st_uid, given.st_gid, given.st_mode, tree.attributes(f"{real}/."))
+    return path
+
+
+@lru_cache(maxsize=1 << 14)
+def _read_name(name: str) -> tuple[float, int, bool]:
+    """Return time, number and `has_rights` of a batch. The time is 0 for a folder that a person has made."""
+    with suppress(ValueError):
+        if (found := _BATCH.fullmatch(name)) and found[1]:
+            return calendar.timegm(time.strptime(found[1], _MINUTE)), int(found[3] or 1), True
+        if found:
+            return time.mktime(time.strptime(found[2], _HOUR)), int(found[3] or 1), False
+    return 0, 1, False
+
+
+def _sizes(top: str) -> Iterator[tuple[str, os.stat_result]]:
+    for path, _ in tree.paths(Scope((top,))):
+        with suppress(FileNotFoundError):
+            yield path, os.lstat(path)
+
+
+def _blocks(top: str) -> int:
+    """Return the bytes that a removal frees."""
+    return sum(512 * each.st_blocks for _, each in _sizes(top) if each.st_nlink == 1 or stat.S_ISDIR(each.st_mode))
+
+
+_closed_blocks: Final = lru_cache(maxsize=1 << 14)(_blocks)
+
+
+def _shrink(given: list[Batch], excess: float, free_inodes: float, *, gently: bool = False) -> None:
+    """Remove batches until `excess` bytes, and this part of the inodes, are free. `gently`: file by file."""
+    for batch in given:
+        counts = os.statvfs(batch.shelf)
+        if counts.f_favail >= counts.f_files * free_inodes:
+            if excess <= 0:
+                return
+            for path, found in _sizes(batch.path):
+                if not stat.S_ISDIR(found.st_mode) and found.st_nlink == 1:
+                    excess -= 512 * found.st_blocks
+                    with suppress(FileNotFoundError):
+                        os.unlink(path)
+                    if gently and excess <= 0:
+                        return
+        remove(batch)
