@@ -62,7 +62,8 @@ def add(package: Path, digest: str, folder: Path) -> None:
                 binary = entry["file_mode"] == "binary"
                 file.write_bytes(relocated(file.read_bytes(), placeholder.encode(), binary=binary))
     index = json.loads((package / "info/index.json").read_bytes())
-    shutil.copytree(package / "info/licenses", folder / "licences" / index["name"])
+    if index["license"] != "blessing":  # SQLite is in the public domain, and has no licence file.
+        shutil.copytree(package / "info/licenses", folder / "licences" / index["name"])
     with (folder / "PARTS.tsv").open("a", encoding="utf-8") as parts:
         parts.write("\t".join((index["name"], index["version"], index["license"], "conda-forge", digest)) + "\n")
 

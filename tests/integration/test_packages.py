@@ -38,12 +38,16 @@ FOREIGN = ("/usr/sbin/crm_mon", "/usr/sbin/cibadmin")
 
 
 def told(step: int | str) -> list[str]:
-    """Return the commands of a section, without comments. The fixture `network` stands in for `apt-get`."""
+    """Return the commands of a section, without comments.
+
+    The servers have no mirror. So dpkg installs our package, and the fixture `network` provides what apt would add.
+    """
     title = step if isinstance(step, str) else rf"{step}\. "
     section = re.search(rf"^## {title}.*?(?=^## |\Z)", PAGES, re.MULTILINE | re.DOTALL)
     assert section, f"the pages have no section {title}"
     lines = (line.split("  #")[0].strip() for line in re.findall(r"^    (\S.*)$", section[0], re.MULTILINE))
-    return [line for line in lines if not line.startswith("apt-get ")]
+    typed = (re.sub(r"^apt-get install -y \./(\S+).*", r"dpkg -i \1", line) for line in lines)
+    return [line for line in typed if not line.startswith("apt-get ")]
 
 
 @pytest.fixture(scope="module")
@@ -57,7 +61,10 @@ def network(tmp_path_factory: pytest.TempPathFactory, package: Path) -> Iterator
 
     They have only the programs that the page's `apt-get` brings. So a test fails if the page forgets a package.
     """
-    installed = re.search(r"^    apt-get install -y (.*)$", PAGES, re.MULTILINE)[1].split()
+    installed = re.search(r"^    apt-get install -y \S+\.deb (.*)$", PAGES, re.MULTILINE)[1].split()
+    for field in ("Depends", "Recommends"):
+        wanted = subprocess.check_output(["dpkg-deb", "--field", package, field], text=True)
+        installed += re.findall(r"(?:^|,)\s*([\w.+-]+)", wanted)  # apt takes the first of several alternatives
     absent = programs_beyond(installed) - set(FOREIGN)
     with lan(tmp_path_factory.mktemp("servers"), ADDRESSES, lasting=True) as (found, router):
         for server in found.values():

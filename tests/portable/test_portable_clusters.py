@@ -9,7 +9,9 @@ import pytest
 from plain_servers import (
     ADDRESSES,
     FENCING,
+    LIMIT_S,
     MARKS,
+    PYTHON,
     ROOTS,
     SERVICE,
     WEB,
@@ -32,6 +34,13 @@ EMULATED = f"""#!/bin/sh
 shift
 mount -t binfmt_misc none /mnt && printf %s '{AARCH64}' > /mnt/register && exec "$@"
 """
+LOAD_ALL = """
+import importlib, pkgutil
+for package in map(importlib.import_module, ("agents", "crm", "fencing", "messaging")):
+    for found in pkgutil.walk_packages(package.__path__, f"{package.__name__}.", onerror=importlib.import_module):
+        if not found.name.endswith(".__main__"):
+            print(importlib.import_module(found.name).__name__)
+"""
 
 
 @pytest.mark.parametrize("release", ROOTS)
@@ -50,6 +59,23 @@ def test_the_same_package_fails_over_without_a_python(release: int, dist: Path, 
         typed(both.alpha, "dpkg --purge vigil")
         assert leftovers(both.alpha) == []
         assert not both.alpha.path("/var/lib/pacemaker/lrm/secrets").exists()
+
+
+def test_the_oldest_system_loads_every_module_and_mirrors_a_folder(dist: Path, tmp_path: Path) -> None:
+    with pair(tmp_path, min(ROOTS)) as both:
+        for server in (both.alpha, both.beta):
+            give(server, dist, "vigil_*_amd64.deb", "vigil.deb")
+            apt(server, "install ./vigil.deb rsync")
+        both.alpha.write("/root/load.py", LOAD_ALL)
+        assert "agents.folders.ledger" in typed(both.alpha, f"{PYTHON} load.py").split()
+        both.form()
+        both.served_by("beta")
+        typed(both.beta, "mkdir /srv/pages; echo first > /srv/pages/first")
+        slowly(both.beta, "crm protect front --folder /srv/pages")
+        typed(both.beta, "echo later > /srv/pages/later")
+        both.alpha.wait(both.alpha.path("/srv/pages/later").exists, "the file does not arrive", LIMIT_S)
+        both.fails_over()
+        assert typed(both.alpha, "cat /srv/pages/first /srv/pages/later") == "first\nlater\n"
 
 
 def test_the_earlier_package_is_upgraded_and_then_debian(dist: Path, earlier: Path, tmp_path: Path) -> None:

@@ -56,7 +56,7 @@ def build(image: Path) -> None:
         shutil.copy(PROJECT / name, source / name, follow_symlinks=False)
     with ThreadPoolExecutor() as beside:
         system = beside.submit(debian)
-        call(source / "install/deb/build", PIP_PYTHON=sys.executable, SITE="no")
+        call(source / "install/deb/build", BUILD_PYTHON=sys.executable, SITE="no")
     (package,) = source.glob("dist/vigil_*.deb")
     call(SCRIPTS / "disk", system.result(), package, unfinished)
     unfinished.rename(image)
