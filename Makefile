@@ -1,4 +1,4 @@
-# make setup | demo | quick | test | test-all | test-SUITE | soak | check | format | proto | dist | deb
+# `make help` lists the targets that people type: those with `##` in their rule.
 # Distributions compile Python with optimizations, version managers often do not: then everything takes a third longer.
 PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))' 2>/dev/null && echo /usr/bin/)python3
 VENV := .venv
@@ -6,9 +6,12 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: setup demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps mariadb-gaps soak check format proto dist test-dist deb clean
+.PHONY: help setup site test-changed test-folders demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-contracts test-labs test-units test-simulations test-storage test-debian-13 test-newest test-oldest power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps mariadb-gaps soak check format proto dist test-dist deb clean
 
-setup: $(STAMP)
+setup: $(STAMP) ## .venv with Vigil and the tools for its development
+
+help: ## this list
+	@awk -F ':.*## ' '/^[a-z][^:=]*:.*## / { n = split($$1, names, " "); for (i = 1; i <= n; i++) printf "  make %-19s %s\n", names[i], $$2 }' Makefile
 
 $(STAMP): constraints.txt pyproject.toml
 	@test -x $(BIN)/python || $(PYTHON) -m venv $(VENV)
@@ -17,21 +20,24 @@ $(STAMP): constraints.txt pyproject.toml
 	@$(BIN)/python -m crm.warm.build
 	@touch $@
 
-demo: setup
+demo: setup ## a cluster on this machine, and a power cut
 	@$(BIN)/crm lab demo
 
-# The unit tests that start no daemons and wait for nothing. Run them after each change.
-quick: setup
+quick: setup ## the unit tests that start no daemons and wait for nothing
 	$(PYTEST) -q -n 2 -m "not long" tests/unit
 
-# What needs only Python, make and git, and does not take long (tests/parts.py).
-test: check basic
+test: check basic ## lint, types, and the short tests that need only Python, make and git
 
 basic: setup
 	$(PYTEST) -q -n 2 --dist worksteal --part basic
 
-# Everything. tests/suites.py says what .ci/run leaves out.
-test-all:
+test-changed: setup ## the whole suites of the folders that differ from BASE=COMMIT
+	@suites=$$($(BIN)/python tests/changed.py $(BASE)) || exit; echo "Suites: $${suites:-none}"; failed=0; \
+	for suite in $$suites; do \
+		.ci/timed $(MAKE) --no-print-directory --keep-going test-$$suite || failed=1; \
+	done; exit $$failed
+
+test-all: ## all tests; run them before a release
 	@failed=0; for step in test test-ci test-extended test-newest test-oldest test-debian-13 test-dist; do \
 		.ci/timed $(MAKE) --no-print-directory --keep-going $$step || failed=1; \
 	done; exit $$failed
@@ -39,6 +45,9 @@ test-all:
 # Tests with machines wait much, so other tests run beside them. Beside those that are sensitive to delays, only the
 # lowest priority is allowed. The logs of a failed lab are long, so all failures are repeated at the end.
 SIDE_BY_SIDE = .ci/timed $(MAKE) --no-print-directory --keep-going --jobs 2 --output-sync PART=--part=$(@:test-%=%)
+test-ci: ## what .ci/run adds to `make test`
+test-extended: ## the tests that .ci/run leaves out
+test-rest: ## both of these
 test-ci test-extended test-rest: setup
 	@export VIGIL_TEST_FAILURES=$$(mktemp); failed=0; \
 	$(SIDE_BY_SIDE) machines units || failed=1; \
@@ -52,6 +61,7 @@ IN_LABS := -n 4 --dist loadfile --no-loadscope-reorder -m "not undisturbed"
 units: setup
 	$(PYTEST) -q $(PART) tests/unit $(OR_NONE)
 
+test-simulations: ## a whole suite
 computed test-simulations: setup
 	$(BIN)/python tests/spare_time.py $(PYTEST) -q $(PART) -n 2 --dist worksteal --timeout 1800 tests/scenarios tests/properties tests/simulation
 
@@ -65,99 +75,86 @@ undisturbed: setup
 	$(PYTEST) -q $(PART) -m undisturbed tests/integration $(OR_NONE)
 
 # The suites of tests/suites.py.
-test-console test-databases test-packages test-recipes test-hosting test-contracts: setup
+test-console test-databases test-folders test-packages test-recipes test-hosting test-contracts: setup ## a whole suite
 	$(PYTEST) -q --suite $(@:test-%=%) $(IN_LABS) tests/integration tests/contracts
 
-test-labs: setup undisturbed
+test-labs: setup undisturbed ## a whole suite
 	$(PYTEST) -q --suite labs $(IN_LABS) tests/integration
 
-test-units: setup
+test-units: setup ## a whole suite
 	$(PYTEST) -q --suite units -n 2 --dist worksteal tests/unit
 
-# DRBD, NFS and shared disks in emulated machines (docs/internals/testing.md).
-test-storage: setup
+test-storage: setup ## DRBD, NFS and shared disks in emulated machines
 	$(PYTEST) -v --tb=short $(PART) --durations 0 tests/storage
 
-# The scenario of test-storage that .ci/run has.
-power-cut:
+power-cut: ## the scenario of test-storage that .ci/run has
 	@$(MAKE) --no-print-directory test-storage PART=--part=ci
 
-# The quick tests on the newest Python, from another build than Debian's.
-test-newest: setup
+test-newest: setup ## the quick tests on the newest Python, from another build than Debian's
 	.ci/newest-python
 
-# The packages, the takeover, crmsh and pcs on Debian 13, and the RPMs.
-test-debian-13: setup
+test-debian-13: setup ## the packages, the takeover, crmsh and pcs on Debian 13, and the RPMs
 	.ci/debian-13
 	$(PYTEST) -q tests/debian_13
 
-# An installation with the lower bounds of pyproject.toml.
-test-oldest: setup
+test-oldest: setup ## an installation with the lower bounds of pyproject.toml
 	.ci/oldest-libraries
 
-# Further seeds of all scopes on all cores, each for a third of MINUTES, from SEED on; fails when a checker did.
 MINUTES ?= 10
 SEED ?= 1000001
-soak: setup
+soak: setup ## further seeds of the simulator on all cores, for MINUTES and from SEED on
 	@minutes=$$(echo "$(MINUTES)" | awk '{ print $$1 / 4 }'); failed=0; \
 	for scope in membership cluster edits meddling; do \
 		echo "$$scope: $$minutes minutes, from seed $(SEED) on"; \
 		$(BIN)/python -m crm.simulator --scope $$scope --minutes $$minutes --jobs 0 --seeds $(SEED) || failed=1; \
 	done; exit $$failed
 
-# Random faults around a database (docs/internals/data-faults.md).
 WITH_LABS := env -u PYTHONDONTWRITEBYTECODE -u PYTHONUNBUFFERED PYTHONPATH=tests/integration:tests $(BIN)/python
-data-faults: setup
+
+data-faults: setup ## random faults around a database or a folder; see OPTIONS=--help
 	$(WITH_LABS) -m data_faults $(or $(OPTIONS),postgresql)
 
-# Generated configurations under keepalived and under Vigil (docs/guide/keepalived.md).
-beside-keepalived: setup
+beside-keepalived: setup ## generated configurations under keepalived and under Vigil
 	$(WITH_LABS) -m beside_keepalived $(OPTIONS)
 
-# PostgreSQL's gaps with Vigil and with Patroni. Needs Debian's etcd-server.
 PATRONI := $(VENV)/patroni/bin/patroni
-database-gaps: setup $(PATRONI)
+database-gaps: setup $(PATRONI) ## PostgreSQL's gaps with Vigil and with Patroni; needs Debian's etcd-server
 	$(WITH_LABS) benchmarks/database_gaps.py --patroni $(PATRONI) $(OPTIONS)
 
-mariadb-gaps: setup
+mariadb-gaps: setup ## MariaDB's gaps beside PostgreSQL's
 	$(WITH_LABS) benchmarks/mariadb_gaps.py $(OPTIONS)
 
 $(PATRONI):
 	$(PYTHON) -m venv $(VENV)/patroni
 	$(VENV)/patroni/bin/pip install --quiet 'patroni[etcd3,psycopg2-binary]==4.1.6'
 
-.PHONY: site
-site: setup
+site: setup ## the manual as HTML, in build/site
 	install/site
 	@echo "Open file://$(CURDIR)/build/site/index.html"
 
-# The code of cluster.proto, for clients and gateway.
-proto: setup
+proto: setup ## the code of cluster.proto, for clients and gateway
 	$(BIN)/python -m grpc_tools.protoc -I. --python_out=. --pyi_out=. crm/gateway/proto/cluster.proto
 
-check: setup
+check: setup ## format, lint and types
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy
 	MYPYPATH=tests/scenarios/policy $(BIN)/mypy --explicit-package-bases tests/scenarios/policy
 
-format: setup
+format: setup ## repair what ruff can repair
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
 
-# The self-contained packages. ARCH=amd64 and FORMATS=deb choose among them.
-dist: setup
-	install/dist
+dist: ## the self-contained packages; ARCH=amd64 and FORMATS=deb choose among them
+	PYTHON=$(PYTHON) install/dist
 
-# These packages on Debian 11, 12 and 13, and under QEMU.
-test-dist: setup
+test-dist: setup ## the self-contained packages on Debian 11, 12 and 13, and under QEMU
 	for release in 11 12 13; do .ci/debian-root $$release || exit; done
 	$(PYTEST) -q tests/portable
 
-# The packages for the Python of this system.
-deb: setup
+deb: setup ## the packages for the Python of this system
 	install/deb/build
 	install/deb/build-pacemaker
 
-clean:
+clean: ## delete .venv and all that was built
 	rm -rf $(VENV) build dist *.egg-info .pytest_cache .mypy_cache .ruff_cache .hypothesis

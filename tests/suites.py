@@ -1,6 +1,6 @@
-"""The table of suites, and the list of workloads. `parts.py` applies them.
+"""The suites, the source folders that each of them tests, and the workloads of `.ci/run`.
 
-An entry is the beginning of a test's id below `tests/`: a folder, a file, or a test.
+An entry of a suite is the beginning of a test's id below `tests/`: a folder, a file, or a test.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ def _labs(names: str) -> tuple[str, ...]:
 SUITES: dict[str, tuple[str, ...]] = {
     "console": _labs("console"),
     "databases": _labs("postgresql mariadb database_layouts paf data_faults database_wizards replicated_databases"),
+    "folders": _labs("folder"),
     "packages": _labs("packages installed ansible closed_ports takeover pacemakers_place"),
     "recipes": _labs("recipes keepalived beside_keepalived director routed_addresses booth two_sites monitoring"),
     "hosting": _labs("hosting"),
@@ -25,6 +26,31 @@ SUITES: dict[str, tuple[str, ...]] = {
     "dist": ("portable/",),
 }
 """A test belongs to the first suite that has it. `make test-NAME` runs a suite."""
+
+_ROWS = {
+    "labs simulations": "messaging crm/attributes crm/cib crm/controller crm/daemon crm/interlock crm/remote",
+    "labs simulations contracts storage": "fencing",
+    "labs simulations databases folders": "crm/policy crm/rehearsal crm/verbs",
+    "labs simulations console": "crm/commands crm/editing crm/why",
+    "labs contracts": "agents agents/alerts agents/built_in agents/sdk agents/workbench crm/executor crm/tools",
+    "labs contracts recipes databases folders hosting": "agents/ocf agents/shipped",
+    "labs console databases folders packages": "crm/shell",
+    "labs console folders hosting": "agents/application crm/protect",
+    "labs console": "crm/api crm/fence_setup",
+    "labs packages": "crm crm/config crm/warm",
+    "labs": "crm/alerts crm/availability crm/client crm/events crm/gateway crm/lab",
+    "simulations": "crm/simulator",
+    "console": "crm/console crm/manual docs/site",
+    "databases": "agents/mariadb agents/postgresql agents/preparation crm/wizards",
+    "databases folders": "agents/replicated",
+    "folders": "agents/folders",
+    "hosting": "agents/guests",
+    "recipes": "agents/director agents/routing agents/vrrp crm/keepalived crm/metrics docs/recipes",
+    "packages debian-13 dist": "install crm/installation",
+    "": ". .ci benchmarks docs",
+}
+FOLDERS = {folder: tuple(names.split()) for names, folders in _ROWS.items() for folder in folders.split()}
+"""The suites that test each source folder, besides `units`. The nearest folder of a file counts."""
 
 WORKLOADS = (
     "an address with a web server",

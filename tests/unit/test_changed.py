@@ -1,0 +1,71 @@
+"""`make test-changed` finds the suites of a change, and `make help` the targets."""
+
+import re
+import subprocess
+from pathlib import Path
+
+import changed
+import pytest
+import suites
+
+ROOT = changed.ROOT
+
+
+def test_each_folder_has_a_row_and_each_row_a_folder_and_real_suites():
+    def below(folder):
+        return [each for each in folder.iterdir() if each.is_dir() and any(each.glob("[!_.]*"))]
+
+    parts = [each for top in ("agents", "crm") for each in below(ROOT / top) if each.name != "__pycache__"]
+    tops = {"agents", "crm", "fencing", "messaging", "install", "docs", "benchmarks", ".ci", "."}
+    tops |= {each.parent.name for each in ROOT.glob("*/__init__.py")}
+    assert {str(each.relative_to(ROOT)) for each in parts} | tops <= set(suites.FOLDERS)
+    assert [folder for folder in suites.FOLDERS if not (ROOT / folder).is_dir()] == []
+    assert {name for row in suites.FOLDERS.values() for name in row} | {"units"} == set(suites.SUITES)
+
+
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        ([], ""),
+        (["agents/mariadb/keeper.py"], "databases units"),
+        (["agents/replicated/rules.py", "crm/console/static/gone.css"], "console databases folders units"),
+        (["docs/internals/testing.md", "README.md"], "units"),
+        (["tests/integration/test_mariadb_agent.py"], "databases"),
+        (["tests/integration/bare_mariadb.py"], "databases"),
+        (["tests/integration/beside_keepalived/room.py"], "recipes"),
+        (["tests/scenarios/differences.toml"], "simulations"),
+        (["tests/storage/conftest.py"], "storage"),
+    ],
+)
+def test_a_change_concerns_the_suites_of_its_folders(files, expected):
+    assert changed.concerned(files) == expected.split()
+
+
+def test_a_helper_concerns_the_tests_that_use_it_through_another_one(tmp_path):
+    for name, text in {
+        "integration/low.py": "",
+        "integration/high.py": "from low import thing",
+        "integration/test_console.py": "import high",
+        "integration/test_hosting.py": "import lower",
+    }.items():
+        (tmp_path / name).parent.mkdir(exist_ok=True)
+        (tmp_path / name).write_text(text)
+    assert changed.concerned(["tests/integration/low.py"], tmp_path) == ["console"]
+
+
+def test_a_change_has_committed_edited_moved_and_new_files(tmp_path):
+    script = """
+        git init -q; git config user.name t; git config user.email t@example.org
+        for name in same committed edited moved; do echo $name > $name; done
+        git add .; git commit -qm base; git tag base
+        echo 2 > committed; git mv moved 'to ä'; git commit -qam next; echo 2 > edited; touch new
+    """
+    subprocess.run(["sh", "-ec", script], cwd=tmp_path, check=True)
+    assert sorted(changed.changed_files("base", tmp_path)) == ["committed", "edited", "moved", "new", "to ä"]
+
+
+def test_help_lists_each_target_that_the_pages_name():
+    said = subprocess.check_output(["make", "--no-print-directory", "help"], cwd=ROOT, text=True)
+    pages = [ROOT / "README.md", ROOT / "CONTRIBUTING.md", *Path(ROOT, "docs").rglob("*.md")]
+    named = {name for page in pages for name in re.findall(r"(?:`|^    )make ([a-z][\w-]+)", page.read_text(), re.M)}
+    assert named - set(re.findall(r"^  make ([\w-]+)", said, re.MULTILINE)) == set()
