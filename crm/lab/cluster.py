@@ -47,6 +47,7 @@ def plan(
     gateways: bool = False,
     consoles: bool = False,
     remotes: int = 0,
+    forgetting_disks: bool = False,
 ) -> tuple[Lab, str]:
     """Return the description of a new lab, and the reason for its kind of isolation. Nothing is created yet."""
     layout.check_name(name)
@@ -62,6 +63,11 @@ def plan(
     verdict = isolation.choose(isolation_wanted)
     if systemd:
         _check_systemd(verdict)
+    if forgetting_disks and (verdict.isolation is not Isolation.MACHINE or verdict.rootless):
+        raise LabError(
+            f"disks that forget need root and machine isolation; this lab would have {verdict.isolation} isolation "
+            f"({verdict.reason})"
+        )
     if remotes and verdict.isolation is not Isolation.MACHINE:
         raise LabError(f"remote machines need machine isolation, and this lab would have none: {verdict.reason}")
     lab = Lab(
@@ -80,6 +86,7 @@ def plan(
         gateways=gateways,
         console_base_port=_free_ports(nodes) if consoles else 0,
         remotes=tuple(f"r{number}" for number in range(1, remotes + 1)),
+        forgetting_disks=forgetting_disks,
     )
     layout.check_paths(lab)
     return lab, verdict.reason

@@ -40,8 +40,8 @@ def write_configuration(lab: Lab) -> None:
     for node in lab.nodes:
         lab.state_dir(node).mkdir(parents=True)
         lab.run_dir(node).mkdir(parents=True)
-        if own_disks and (why := disk.make(lab.disk(node))):
-            if lab.systemd:
+        if own_disks and (why := disk.make(lab.disk(node), forgets=lab.forgetting_disks)):
+            if lab.systemd or lab.forgetting_disks:
                 raise LabError(why)
             own_disks = False
         lab.config(node).write_text(config.render(node_configuration(lab, node)), encoding="utf-8")

@@ -7,6 +7,8 @@ same for the host and the node: the lab's folder (sockets, state, logs), the pro
 development. They are mounted again on top of the overlays. /tmp is the host's, for files that nodes share. A node with
 systemd has its own /tmp, because systemd cleans it at boot.
 
+A disk that forgets (`forgetting`) has a journal, and also holds the node's STATE_DIR.
+
 This module uses only the standard library, because it runs in the node's process 1. Without the right to mount such a
 disk (a lab without root), the node only has a few folders of its own, in memory.
 """
@@ -15,6 +17,7 @@ from __future__ import annotations
 
 import ctypes
 import os
+import shutil
 import stat
 import subprocess
 import sys
@@ -25,6 +28,19 @@ from pathlib import Path
 SIZE = 64 << 30
 """Size of the disk in bytes. The file only takes the space of its contents."""
 KEPT = Path("/run/lab-host")
+TOP = KEPT / "disk"
+"""Where a node has mounted its disk."""
+FILLER = TOP / "filler"
+FILL = (
+    f"for size in 1G 32M 1M 32K 4K; do while fallocate -o $(stat -c %s {FILLER} 2>/dev/null || echo 0) "
+    f"-l $size {FILLER} 2>/dev/null; do :; done; done"
+)
+"""Script for a node that fills its disk until FREE or the next boot. The blocks take no space on the host."""
+FREE = f"rm -f {FILLER}"
+JOURNAL_MIB = 64
+FORGETFUL = "noauto_da_alloc,commit=300"
+"""Mount options that end two favours of ext4 to programs without fsync (ext4(5)): it writes a file that replaces
+another one, and it commits its journal every five seconds."""
 SHARED = frozenset(("boot", "dev", "lost+found", "proc", "run", "sys"))
 """Folders of the root that do not belong to the disk. /tmp is added if it is the host's."""
 REAL = frozenset(("ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "zfs", "overlay", "nfs", "nfs4", "9p", "virtiofs"))
@@ -36,11 +52,12 @@ _MS_REC = 0x4000
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
-def make(path: Path) -> str:
+def make(path: Path, *, forgets: bool = False) -> str:
     """Create an empty disk. Return the reason if that is impossible, else an empty text."""
     with path.open("wb") as file:
         file.truncate(SIZE)
-    options = ("-q", "-F", "-m", "0", "-O", "^has_journal", "-E", "lazy_itable_init=1", "-i", "65536")
+    journal = ("-J", f"size={JOURNAL_MIB}") if forgets else ("-O", "^has_journal")
+    options = ("-q", "-F", "-m", "0", *journal, "-E", "lazy_itable_init=1,lazy_journal_init=1", "-i", "65536")
     try:
         subprocess.run(("mkfs.ext4", *options, str(path)), check=True, capture_output=True)
     except (OSError, subprocess.CalledProcessError) as error:
@@ -90,14 +107,16 @@ def _not_on_disk(own_tmp: bool) -> frozenset[str]:
     return SHARED if own_tmp else SHARED | {"tmp"}
 
 
-def insert(disk: Path, same: Iterable[Path], own_tmp: bool) -> None:
+def insert(disk: Path, same: Iterable[Path], own_tmp: bool, state: Path | None = None) -> None:
     """Cover the host's folders with overlays whose changes go to `disk`. The node must already have its own /run.
 
-    `same`: folders that stay shared with the host. `own_tmp`: the node has its own /tmp.
+    `same`: folders that stay shared with the host. `own_tmp`: the node has its own /tmp. `state`: the node's
+    STATE_DIR, if the disk forgets.
     """
-    held, upper = KEPT / "same", KEPT / "disk"
+    held, upper = KEPT / "same", TOP
     upper.mkdir(parents=True)
-    subprocess.run(("mount", "-o", "loop", str(disk), str(upper)), check=True)
+    subprocess.run(("mount", "-o", f"loop,{FORGETFUL}" if state else "loop", str(disk), str(upper)), check=True)
+    FILLER.unlink(missing_ok=True)  # On a full disk, the overlays would be read-only.
     tops = sorted(path for path in Path("/").iterdir() if path.is_dir() and not path.is_symlink())
     own = [path for path in tops if path.name not in _not_on_disk(own_tmp)]
     below = [path for path in _mounted() if any(top in path.parents for top in own)]
@@ -116,6 +135,17 @@ def insert(disk: Path, same: Iterable[Path], own_tmp: bool) -> None:
         mount(str(held / str(number)), path, "", _MS_BIND | _MS_REC)
     for folder in to_open(kept, own_tmp):
         folder.chmod(folder.stat().st_mode | stat.S_IXOTH)
+    if state:
+        _take_state(state)
+
+
+def _take_state(state: Path) -> None:
+    """Cover STATE_DIR with a folder on the disk. At the first boot, that gets what the lab has prepared."""
+    own = TOP / "state"
+    if not own.exists():
+        shutil.copytree(state, own)
+        subprocess.run(("sync", "--file-system", str(own)), check=True)
+    mount(str(own), state, "", _MS_BIND)
 
 
 def _cover(lower: Path, target: Path, disk: Path) -> None:

@@ -76,6 +76,7 @@ class Keeper:
             "power-on": self._power_on,
             "power-off": self._power_off,
             "crash": self._crash,
+            "crash-all": self._crash_all,
             "pause": self._pause,
             "resume": self._resume,
             "stop-vigild": self._tell_init,
@@ -135,9 +136,7 @@ class Keeper:
     async def close(self) -> None:
         for probe in self.probes.values():
             await probe.stop()
-        for watchdog in self.watchdogs.values():
-            watchdog.off()
-        await asyncio.gather(*(node.power_off() for node in self.nodes.values()))
+        await asyncio.gather(*(self._cut_power(name) for name in self.nodes))
         await self._arbiter_stop({})
 
     # --- commands ---------------------------------------------------------------------------------------------------
@@ -227,7 +226,19 @@ class Keeper:
     async def _crash(self, request: Reply) -> Reply:
         at = time.time()
         async with self.locks[request["node"]]:
-            await self._cut_power(request["node"])
+            if problem := await self._cut_power(request["node"]):
+                raise LabError(problem)
+        return {"at": at, "gone_at": time.time()}
+
+    async def _crash_all(self, _: Reply) -> Reply:
+        """Cut the power of all machines at once, so that none can react to the loss of another one."""
+        at = time.time()
+        async with contextlib.AsyncExitStack() as held:
+            for lock in self.locks.values():
+                await held.enter_async_context(lock)
+            problems = await asyncio.gather(*map(self._cut_power, self.nodes))
+        if any(problems):
+            raise LabError("; ".join(filter(None, problems)))
         return {"at": at, "gone_at": time.time()}
 
     async def _power_off(self, request: Reply) -> Reply:
@@ -443,13 +454,22 @@ class Keeper:
             self.power_log.append({"at": time.time(), "action": "watchdog", "plug": name})
         await self._start_again(name)
 
-    async def _cut_power(self, name: str) -> None:
-        """Cut a node's power. The caller holds the node's lock. The watchdog is off while the node has no power."""
+    async def _cut_power(self, name: str) -> str:
+        """Cut a node's power. The caller holds the node's lock. The watchdog is off while the node has no power.
+
+        Return the problem if the node's disk should have forgotten, and has not. That must not fail a fencing.
+        """
+        problem = ""
         if name in self.watchdogs:
             self.watchdogs[name].off()
-        await self.nodes[name].power_off()
+        try:
+            await self.nodes[name].power_off()
+        except LabError as error:
+            problem = str(error)
+            print(f"keeper: {problem}", flush=True)
         if name in self.watchdogs:
             self.watchdogs[name].drain()
+        return problem
 
     async def _start_again(self, name: str) -> None:
         await asyncio.sleep(REBOOT_PAUSE_S)

@@ -8,7 +8,7 @@
     LAB/qdisk             the quorum disk that all nodes share, if it is the tie-breaker
     LAB/arbiter/          files of the network arbiter, if it is the tie-breaker
     LAB/NODE/vigil.toml   the node's configuration
-    LAB/NODE/state/       STATE_DIR: survives a power cut
+    LAB/NODE/state/       STATE_DIR: survives a power cut. A disk that forgets has its own, which begins as a copy
     LAB/NODE/run/         RUN_DIR: emptied at power-on
     LAB/NODE/disk         the node's own disk, if it has one (`disk`)
     LAB/shared/           folder that all nodes and the host share, to simulate shared storage
@@ -102,6 +102,8 @@ class Lab:
     """Port on 127.0.0.1 for the web console of the first node. Those of the other nodes follow. 0: no consoles."""
     remotes: tuple[str, ...] = ()
     """Machines that are no members. They run `vigil-remote`."""
+    forgetting_disks: bool = False
+    """True if a power cut loses what a node has not synced."""
 
     @property
     def machines(self) -> tuple[str, ...]:
@@ -296,6 +298,7 @@ def load(name: str) -> Lab:
             gateways=bool(data.get("gateways")),
             console_base_port=int(data.get("console_base_port", 0)),
             remotes=tuple(data.get("remotes", ())),
+            forgetting_disks=bool(data.get("forgetting_disks")),
         )
     except (KeyError, TypeError, ValueError) as error:
         raise LabError(f"{path} is damaged ({error!r}); crm lab down --name {name} removes the lab") from None

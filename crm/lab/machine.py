@@ -8,7 +8,8 @@ cut, as in a machine room.
 A power cut kills the node's process 1. The kernel then kills every process of its PID namespace before process 1 counts
 as ended. So the end of process 1 (seen on a pidfd) proves that all have ended. The process that created the namespaces
 only waits for process 1. Its state proves nothing, because a paused node stops it, too. The cables are removed first: a
-namespace can briefly outlive its processes, and the kernel would still answer for its addresses.
+namespace can briefly outlive its processes, and the kernel would still answer for its addresses. A disk that
+forgets does so after the last process has ended.
 """
 
 from __future__ import annotations
@@ -25,8 +26,8 @@ import time
 from pathlib import Path
 
 from agents.syscalls import pidfd_open
-from crm.lab import systemd_init
-from crm.lab.layout import POWER_ADDRESS, POWER_SUBNET, PREFIX, SUBNET, SWITCH_ADDRESS, Lab
+from crm.lab import forgetting, systemd_init
+from crm.lab.layout import POWER_ADDRESS, POWER_SUBNET, PREFIX, SUBNET, SWITCH_ADDRESS, Lab, LabError
 
 LAN_BRIDGES = 4  # The main part of the network, and up to three separated parts.
 _PR_SET_PDEATHSIG = 1
@@ -47,6 +48,9 @@ STRANGERS_S = 1.0
 """Time in seconds for which a node remembers processes that do not belong to it."""
 CALLERS_S = 0.5
 """Time in seconds after which a power cut that has not ended looks for stopped callers."""
+RELEASE_LIMIT_S = 30.0
+"""Time limit in seconds for the kernel to release a disk that forgets, after its node has ended."""
+RELEASE_POLL_S = 0.02
 SYSTEM_PATH = "/usr/local/sbin:/usr/sbin:/sbin"
 """Folders of programs such as `ip` and `nft`, which are not in the PATH of Debian's ordinary users."""
 
@@ -119,6 +123,8 @@ class MachineNode:
         self.lab = lab
         self.name = name
         self._systemd = lab.systemd and name in lab.nodes
+        self._forgets = lab.forgetting_disks and name in lab.nodes
+        self._disk: forgetting.Disk | None = None
         self.part = 0  # Part of the network that the cable is connected to.
         self.init_pid: int | None = None
         self._process: asyncio.subprocess.Process | None = None
@@ -152,6 +158,9 @@ class MachineNode:
         files: tuple[str, ...] = ("--log", str(lab.log(self.name)), "--hosts", str(lab.folder / "hosts"))
         if lab.disk(self.name).exists():
             files = (*files, "--disk", str(lab.disk(self.name)))
+        if self._forgets:
+            await self._wait_for_disk()
+            files = (*files, "--state", str(lab.state_dir(self.name)))
         if lab.gateways and not remote:
             files = (*files, "--gateway")
         if url := lab.console_url(self.name):
@@ -180,6 +189,14 @@ class MachineNode:
                 env=os.environ | lab.environment(self.name),
             )
 
+    async def _wait_for_disk(self) -> None:
+        deadline = time.monotonic() + RELEASE_LIMIT_S
+        while self._disk is not None and self._disk.in_use():
+            if time.monotonic() > deadline:
+                raise LabError(f"the disk of {self.name} is still in use: a process of the host has a file of it open")
+            await asyncio.sleep(RELEASE_POLL_S)
+        self._disk = None
+
     async def plug_in(self, init_pid: int) -> list[dict[str, str]]:
         """Connect the cables of a node whose process 1 has started.
 
@@ -187,6 +204,8 @@ class MachineNode:
         """
         self.init_pid = init_pid
         self._ended = _end_of(init_pid)
+        if self._forgets:
+            self._disk = forgetting.Disk(self.lab.disk(self.name), init_pid)
         number = self.lab.number(self.name)
         for kind, bridge in (("lan", f"lan{self.part}"), ("pwr", "power0")):
             outside = f"{kind}-{self.name}"[:15]
@@ -208,14 +227,20 @@ class MachineNode:
             await command("ip", "link", "set", f"lan-{self.name}"[:15], "master", f"lan{part}")
 
     async def power_off(self) -> None:
-        """Cut the node's power. Return when all its processes have ended."""
+        """Cut the node's power. Return when all its processes have ended.
+
+        Raise LabError if its disk should have forgotten, and has not. The node is off then, too.
+        """
         if self._process is None:
             return
         if self.init_pid is not None:
             for kind in ("lan", "pwr"):
                 with contextlib.suppress(RuntimeError):  # The cable may have been removed with its namespace.
                     await command("ip", "link", "delete", f"{kind}-{self.name}"[:15])
+        disk = None  # A node that has ended by itself has unmounted its disk.
         if self.init_pid is not None and self._ended is not None and not self._ended.done():
+            if disk := self._disk:
+                disk.hold()
             os.kill(self.init_pid, signal.SIGKILL)
         while self._ended is not None and not (await asyncio.wait([self._ended], timeout=CALLERS_S))[0]:
             self.continue_callers()
@@ -225,6 +250,11 @@ class MachineNode:
         self._process = self._ended = self.init_pid = None
         if self._systemd:
             systemd_init.leave(systemd_init.groups(str(self.lab.node_folder(self.name))))
+        if disk is not None:
+            try:
+                await asyncio.to_thread(disk.forget)
+            except (LabError, OSError) as error:
+                raise LabError(f"{self.name} is off, but its disk has forgotten nothing: {error}") from None
 
     def continue_callers(self) -> None:
         """Continue the processes outside the node that have started a command in it.

@@ -37,13 +37,15 @@ def _sh(*command: str) -> None:
     subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
 
 
-def make_own_mounts(hosts: Path, run_dir: Path, own_disk: str, same: list[str], own_tmp: bool) -> None:
-    """Mount the node's own folders. `own_disk` empty: the node has no disk."""
+def make_own_mounts(
+    hosts: Path, run_dir: Path, own_disk: str, same: list[str], own_tmp: bool, state: Path | None = None
+) -> None:
+    """Mount the node's own folders. `own_disk` empty: the node has no disk. `state`: as for `disk.insert`."""
     for folder in ("/run", "/dev/shm", *(() if own_disk else disk.IN_MEMORY)):
         if Path(folder).is_dir():
             disk.in_memory(Path(folder))
     if own_disk:
-        disk.insert(Path(own_disk), [Path(folder) for folder in same], own_tmp)
+        disk.insert(Path(own_disk), [Path(folder) for folder in same], own_tmp, state)
     # The host must reach the sockets in RUN_DIR, so that folder is on a disk. These parts of it get files for each
     # operation, and are in memory as on a server.
     for name in ("executor", "operations"):
@@ -221,6 +223,7 @@ def main() -> None:
     for name in ("keeper", "node", "config", "log", "hosts"):
         parser.add_argument(f"--{name}", required=True)
     parser.add_argument("--disk", default="")
+    parser.add_argument("--state", type=Path, help="the disk forgets, and holds this STATE_DIR")
     parser.add_argument("--remote", default="", help="the machine is no member: the RUN_DIR of its vigil-remote")
     parser.add_argument("--process", action="store_true")
     parser.add_argument("--systemd", action="store_true")
@@ -234,7 +237,7 @@ def main() -> None:
         socket.sethostname(arguments.node)
         same = same_as_the_host(arguments)
         run_dir = Path(os.environ["VIGIL_RUN_DIR"])
-        make_own_mounts(Path(arguments.hosts), run_dir, arguments.disk, same, arguments.systemd)
+        make_own_mounts(Path(arguments.hosts), run_dir, arguments.disk, same, arguments.systemd, arguments.state)
     init.greet()
     if arguments.systemd:
         signal.set_wakeup_fd(-1)

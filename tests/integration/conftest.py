@@ -326,6 +326,7 @@ def make_labs() -> Iterator[Callable[..., LabCluster]]:
         remotes: int = 0,
         agents: Sequence[Path] = (),
         systemd: bool = False,
+        forgetting_disks: bool = False,
         kind: type[LabCluster] = LabCluster,
     ) -> LabCluster:
         lab, _ = cluster.plan(
@@ -340,6 +341,7 @@ def make_labs() -> Iterator[Callable[..., LabCluster]]:
             remotes=remotes,
             agents=agents,
             systemd=systemd,
+            forgetting_disks=forgetting_disks,
         )
         each = kind(lab)
         made.append(each)

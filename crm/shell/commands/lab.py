@@ -83,6 +83,9 @@ def up(
         list[Path] | None,
         typer.Option(help="A folder of your own agents, PROVIDER/TYPE; the nodes see it as it is. Again for more."),
     ] = None,
+    forgetting_disks: Annotated[
+        bool, typer.Option("--forgetting-disks", help="A power cut loses what a node has not synced. Needs root.")
+    ] = False,
 ) -> None:
     """Create a lab and power its nodes on."""
     folders = [_agents_folder(folder) for folder in agents or ()]
@@ -99,6 +102,7 @@ def up(
         gateways=gateways,
         consoles=console and not systemd,
         remotes=remotes,
+        forgetting_disks=forgetting_disks,
     )
     typer.echo(f"{lab.isolation}: {reason}; powering {', '.join(lab.machines)} on ...", err=True)
     cluster.up(lab)
@@ -199,12 +203,21 @@ def shell(node: NodeArgument, name: Name = "lab") -> None:
 
 @app.command()
 @_refusals
-def crash(node: NodeArgument, name: Name = "lab") -> None:
+def crash(
+    node: NodeArgument = "",
+    name: Name = "lab",
+    everything: Annotated[bool, typer.Option("--all", help="All nodes at the same moment.")] = False,
+) -> None:
     """Cut a node's power. All its processes end at once."""
+    if bool(node) == everything:
+        raise typer.BadParameter("expected either a node or --all")
     lab = layout.load(name)
-    cluster.check_node(lab, node)
-    ask(lab, "crash", node=node)
-    typer.echo(f"{node}: power cut")
+    if everything:
+        ask(lab, "crash-all")
+    else:
+        cluster.check_node(lab, node)
+        ask(lab, "crash", node=node)
+    typer.echo(f"{node or ', '.join(lab.machines)}: power cut")
 
 
 @app.command("power-on")
