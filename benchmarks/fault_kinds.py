@@ -15,6 +15,7 @@ from pathlib import Path
 
 from fault_site import Site
 
+from crm.lab import disk
 from crm.lab.client import ask
 from crm.lab.layout import LabError
 
@@ -35,8 +36,7 @@ def crash(site: Site, _: random.Random, node: str) -> End:
 
 def crash_all(site: Site, _: random.Random, __: str) -> End:
     """Cut the power of the whole room."""
-    for node in site.lab.nodes:
-        ask(site.lab, "crash", node=node)
+    ask(site.lab, "crash-all")
     return None
 
 
@@ -168,14 +168,9 @@ def lose_address(site: Site, _: random.Random, node: str) -> End:
 
 
 def disk_full(site: Site, _: random.Random, node: str) -> End:
-    """Fill the disk on which the node keeps its state, to the last byte."""
-    path = site.lab.state_dir(node) / "filler"
-    with suppress(OSError), path.open("wb", buffering=0) as file:
-        for size in (1 << 20, 1 << 12, 1):
-            with suppress(OSError):
-                while file.write(b"x" * size) == size:
-                    pass
-    return lambda: path.unlink(missing_ok=True)
+    """Fill the disk on which the node keeps its state, to the last block."""
+    site.run(node, "sh", "-c", disk.FILL)
+    return lambda: site.run(node, "sh", "-c", disk.FREE)
 
 
 FAULTS: dict[str, Fault] = {

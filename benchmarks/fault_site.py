@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import itertools
 import os
-import shutil
 import subprocess
 import sys
 from contextlib import suppress
@@ -18,7 +17,6 @@ from crm.lab.layout import Isolation, LabError, TieBreaker, Timers
 
 FORM_S = 90.0
 MOUNT_POINT = "/srv/faults"
-STATE_MIB = 100
 DATA_MIB = 64
 CONFIGURATION = """\
 primitive power stonith:fence_faults params ip={power} ipport={port} pcmk_host_list="{nodes}" op monitor interval=60s
@@ -90,10 +88,14 @@ class Site:
         os.environ["VIGIL_FENCE_PATH"] = str(folder)
         timers = Timers(deadtime_ms // 5, deadtime_ms * 3 // 5, deadtime_ms, 3 * deadtime_ms)
         self.lab, _ = cluster.plan(
-            "faults", nodes=nodes, tie_breaker=tie_breaker, isolation_wanted=Isolation.MACHINE, timers=timers
+            "faults",
+            nodes=nodes,
+            tie_breaker=tie_breaker,
+            isolation_wanted=Isolation.MACHINE,
+            timers=timers,
+            forgetting_disks=True,
         )
         self._loops: list[str] = []
-        self._mounted: list[Path] = []
 
     def _program(self, name: str, text: str) -> None:
         path = self.folder / name
@@ -105,20 +107,13 @@ class Site:
         (self.folder / "mode").write_text(f"{mode}\n", encoding="ascii")
 
     def up(self) -> None:
-        """Start the cluster and its service. The state folder of each node is on a small disk, which can be filled."""
-        cluster.up(self.lab, power_on=False)
-        for node in self.lab.nodes:
-            state, kept = self.lab.state_dir(node), self.folder / f"{node}.state"
-            disk = self._disk(f"{node}.img", STATE_MIB)
-            shutil.copytree(state, kept)
-            subprocess.run(["mount", disk, state], check=True)
-            self._mounted.append(state)
-            shutil.copytree(kept, state, dirs_exist_ok=True)
-            ask(self.lab, "power-on", node=node)
+        """Start the cluster and its service. A power cut loses what a node has not synced."""
+        cluster.up(self.lab)
         cluster.wait_for(lambda: cluster.online(self.lab) == set(self.lab.nodes), FORM_S, "the cluster has not formed")
         device = self._disk("data.img", DATA_MIB)
         for node in self.lab.nodes:
             self.run(node, "mkdir", "-p", MOUNT_POINT)
+            self.run(node, "sync", "-f", MOUNT_POINT)
         configure(self.lab, CONFIGURATION, device=device, mount_point=MOUNT_POINT, folder=str(self.folder))
         address = self.lab.service_address
         ask(self.lab, "probe-start", address=address, port=self.lab.service_port(), interval_ms=100)
@@ -136,8 +131,6 @@ class Site:
         for node in self.lab.nodes:
             with suppress(LabError):
                 ask(self.lab, "crash", node=node)
-        for path in self._mounted:
-            subprocess.run(["umount", path], check=False)
         with suppress(LabError):
             cluster.down(self.lab.name)
         for device in self._loops:

@@ -47,7 +47,6 @@ def shop() -> Iterator[Shop]:
         yield made
 
 
-@pytest.mark.workload("folders")
 def test_files_follow_a_switchover(shop: Shop) -> None:
     primary, spare = shop.roles()
     shop.sh(primary, "echo last > /srv/shop/last; crm resource switchover shop --timeout 300")

@@ -62,7 +62,6 @@ def test_a_switch_needs_no_new_copy(pair):
     assert sum(map(copies, pair)) == before
 
 
-@pytest.mark.workload("MariaDB")
 def test_a_crashed_primary_takes_back_what_nobody_has_confirmed(pair):
     old, new = pair.roles
     before = copies(old)

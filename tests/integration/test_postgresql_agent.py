@@ -183,7 +183,6 @@ def test_a_switchover_needs_no_repair_and_shows_no_password(debian: Pair) -> Non
         assert PASSWORD[:4] not in debian.on(node, f"ps -eww -o args; runuser -u postgres -- cat {files}")
 
 
-@pytest.mark.workload("PostgreSQL")
 def test_a_crashed_primary_is_rewound(debian: Pair) -> None:
     primary, standby = debian.healed()
     debian.on(primary, f"test -f {debian.data}/standby.signal")

@@ -63,7 +63,7 @@ class Files(Database):
 
 def set_up(lab: LabCluster) -> None:
     for node in lab.lab.nodes:
-        sh(lab, node, f"mkdir {FOLDER}")
+        sh(lab, node, f"mkdir {FOLDER}; sync -f {FOLDER}")
     server = f"{sys.executable} -I -S {Path(__file__).with_name('uploads.py')}"
     lab.configure(
         RESOURCES.format(server=server, writer=WRITER, reader=READER, folder=FOLDER, ip=lab.lab.service_address)

@@ -50,6 +50,8 @@ def sh(lab: LabCluster, node: str, script: str) -> str:
 def wizard(lab: LabCluster, name: str, *parameters: str) -> str:
     """Run a wizard, and return the primary."""
     address = lab.lab.service_address
+    for node in lab.lab.nodes:  # What the wizard writes, it has to sync by itself.
+        sh(lab, node, "sync -f /etc")
     lab.crm("n1", "--force", "script", "run", name, "id=db", f"ip={address}", "primary=n1", *parameters)
     return lab.place("db-ip")
 

@@ -55,6 +55,9 @@ class Site:
     def crash(self, node: str) -> None:
         self.lab.ask("crash", node=node)
 
+    def power_cut(self) -> None:
+        self.lab.ask("crash-all")
+
     def boot(self, node: str) -> None:
         self.lab.ask("power-on", node=node)
 
@@ -104,12 +107,12 @@ def built(
 ) -> Iterator[Site]:
     """Yield a fenced cluster with the database, whose clients have begun. `limit_s`: the time for each wait.
 
-    `flushes`: the nodes wait for the host's disk. That only changes times: a lab's power cut keeps the page cache.
+    The disks forget what was not synced. `flushes`: the nodes also wait for the host's disk. That only changes times,
+    because the host does not lose its power.
     """
     with make_labs() as make:
-        lab = make(
-            nodes=nodes, timers=timers, tie_breaker=TieBreaker.PING if nodes == 2 else TieBreaker.NONE, power_on=False
-        )
+        tie_breaker = TieBreaker.PING if nodes == 2 else TieBreaker.NONE
+        lab = make(nodes=nodes, timers=timers, tie_breaker=tie_breaker, power_on=False, forgetting_disks=True)
         room = lab.lab
         for node in room.nodes:
             if not flushes:

@@ -175,7 +175,7 @@ class Trial:
             "pause": site.pause,
             "cut": site.cut,
             "kill": site.kill,
-            "power-cut": self._power_cut,
+            "power-cut": site.power_cut,
             "lag": site.lag,
             "switchover": self._switch_over,
             "begin-switchover": self._begin_switchover,
@@ -184,6 +184,7 @@ class Trial:
             "wait": lambda: time.sleep(step.value),
             "boot": site.boot,
             "heal": site.heal,
+            "served": lambda: self._server(Check.HEALING),
             "recovered": lambda: Recovery(site).primary(),
             "noticed": self._noticed,
             "rehearse": self._rehearse,
@@ -215,10 +216,6 @@ class Trial:
         since, served = time.time(), self._site.clients.served
         await_none(self._site, check, lambda: "" if {ADDRESS} < served(since).keys() else "the service stays down")
         return max((write.began, name) for name, write in served(since).items() if name != ADDRESS)[1]
-
-    def _power_cut(self) -> None:
-        for node in self._nodes:
-            self._site.crash(node)
 
     # --- planned work -------------------------------------------------------------------------------------------------
 

@@ -1,4 +1,7 @@
-"""A server that stores each key as a file: `uploads.py NAME PORT FOLDER`. It writes in place and in two parts."""
+"""A server that stores each key as a file: `uploads.py NAME PORT FOLDER`. It writes in place and in two parts.
+
+It answers when the file is on its own disk.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +25,11 @@ def store(path: Path, key: str) -> None:
         file.write(content(key)[:1000])
         time.sleep(PAUSE_S)
         file.write(content(key)[1000:])
+        os.fsync(file)
+    for folder in path.parents[:2]:
+        descriptor = os.open(folder, os.O_RDONLY)
+        os.fsync(descriptor)
+        os.close(descriptor)
 
 
 class Handler(socketserver.StreamRequestHandler):
