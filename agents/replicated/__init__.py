@@ -11,6 +11,8 @@ Each instance has a background process, the keeper. The agent's actions only sta
 | `pace` | finds the standbys that keep up (sans-I/O) |
 | `actions`, `given`, `verdict` | the OCF actions |
 | `keeping`, `background`, `election` | the keeper's loop, its repairs, and the votes for a promotion |
+| `promotion` | the order of a promotion, and of giving it back |
+| `maintenance` | whether the cluster leaves the database alone (sans-I/O) |
 | `checks` | HTTP for load balancers |
 | `cluster` | the record and the node attributes, through the local API |
 | `files`, `account` | the notes, and the owner of the data |

@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 from xml.etree import ElementTree
 
 from agents import measurement
-from agents.replicated import facts, record, rules
+from agents.replicated import facts, maintenance, record, rules
 from agents.replicated.account import privileged
 from agents.replicated.facts import Report
 from agents.replicated.given import Given
@@ -37,6 +37,14 @@ class NoQuorum(NotNow):
     """It is of no use to wait for this: the cluster wants to stop the resources of this node."""
 
 
+class Replaying(NotNow):
+    """A server works on its log. That may take hours, and is no failure."""
+
+
+class Outpaced(Replaying):
+    """Another copy is ready for the promotion. The cluster can turn to it only when this action has ended."""
+
+
 class Unsaved(NotNow):
     """A change is in effect, but some members cannot save it. The text names them."""
 
@@ -45,6 +53,7 @@ class View(NamedTuple):
     """The cluster at one moment. `version`: that of the CIB. `own`: the transient attributes of this node.
 
     `doubtful`: the record comes from a backup. `restored`: the nodes that `crm database restore` has named.
+    `maintenance`: the cluster leaves the database alone on this node.
     """
 
     nodes: tuple[str, ...]
@@ -55,6 +64,7 @@ class View(NamedTuple):
     own: Mapping[str, str]
     doubtful: bool = False
     restored: frozenset[str] = frozenset()
+    maintenance: bool = False
 
 
 class Cluster:
@@ -66,6 +76,7 @@ class Cluster:
         self._property = record.PROPERTY.format(given.instance)
         self._set = record.PROPERTY_SET.format(given.instance)
         self._report = f"{given.instance}-report"
+        self._maintenance = "", False
 
     def view(self) -> View:
         membership = self._call("membership")
@@ -78,7 +89,17 @@ class Cluster:
         texts = {node: values.get(node, {}).get(self._report, "") for node in membership["group"]}
         reports = {node: report for node, text in texts.items() if (report := facts.parse_report(text))}
         own = values.get(self._given.node, {})
-        return View(_nodes(membership), frozenset(texts), stored, version, reports, own, doubtful, restored)
+        alone = self._is_in_maintenance(version)
+        return View(_nodes(membership), frozenset(texts), stored, version, reports, own, doubtful, restored, alone)
+
+    def _is_in_maintenance(self, version: str) -> bool:
+        configuration, given = version.rpartition(".")[0], self._given
+        if configuration != self._maintenance[0]:
+            parts = ElementTree.fromstring(
+                self._call("cib.query", xpath=maintenance.XPATH.format(given.instance))["xml"]
+            )
+            self._maintenance = configuration, maintenance.is_set(parts, given.instance, given.node)
+        return self._maintenance[1]
 
     def addresses(self) -> dict[str, str]:
         """Return the address for replication of each node."""

@@ -14,7 +14,7 @@ from collections.abc import Callable
 from typing import Final
 
 from agents.replicated import rules
-from agents.replicated.cluster import Cluster, NotNow, View
+from agents.replicated.cluster import Cluster, NotNow, Replaying, View
 from agents.replicated.facts import Copy, Position
 from agents.replicated.files import Notebook
 from agents.replicated.record import Record
@@ -47,11 +47,12 @@ class Election:
             raise NotNow("too few other copies have told how much WAL they have")
         # The server of a former primary may stay shut down.
         donor = max(ahead, key=lambda node: (node != record.primary, votes[node]))
-        if self._progress is None or self._progress[0] != copy.position:
+        busy = view.reports[donor].replaying
+        if self._progress is None or self._progress[0] != copy.position or busy:
             self._progress = copy.position, time.monotonic()
         address = self._cluster.addresses().get(donor)
         if address is None or time.monotonic() > self._progress[1] + FETCH_S:
             self._notebook.note_past(self._notebook.notes.past._replace(failed=True))
             raise AgentFailure(f"{self._me} is not promoted: it cannot get the last WAL from {donor}")
         self._fetch(view, donor, address)
-        raise NotNow(f"it lacks WAL that {donor} has")
+        raise (Replaying if busy else NotNow)(f"it lacks commits that {donor} has")

@@ -31,6 +31,16 @@ class Hold(StrEnum):
     ARCHIVE = "the replay waits for restore_command"
 
 
+class Surplus(StrEnum):
+    """What a copy has beyond the history of the primary."""
+
+    NONE = "nothing"
+    """It was compared with that history."""
+    UNACKNOWLEDGED = "at most commits of which no client was told"
+    COMMITTED = "commits that clients could see"
+    UNKNOWN = "unknown"
+
+
 class Past(NamedTuple):
     """What has happened to a copy (`origins`).
 
@@ -120,7 +130,8 @@ class Report(NamedTuple):
     `informed`: it cannot have missed a record. `broken`: its copy needs a repair. `claims`: the database has to go on
     from its copy. `unfit`: it should not be promoted, even if the record names it. `rogue`: it is writable without the
     cluster. `ballot`: it is being promoted, and asks the others for a `vote`. `logical`: the logical slots that it
-    offers as a primary, or has copied as a standby. `pulse`: what only its kind of database needs.
+    offers as a primary, or has copied as a standby. `pulse`: what only its kind of database needs. `replaying`: it
+    works on WAL that it has received, and can pass that on only afterwards.
     """
 
     record: Record | None = None
@@ -136,6 +147,7 @@ class Report(NamedTuple):
     vote: Vote | None = None
     logical: tuple[str, ...] = ()
     pulse: str = ""
+    replaying: bool = False
 
 
 class Copy(NamedTuple):
@@ -146,7 +158,8 @@ class Copy(NamedTuple):
     not help. `independent`: it is not set up as a standby. `unreplayed`: it has confirmed records beyond its position.
     `lagging`: that has lasted. `spoilt`: a restart has not helped it. `full`: its disk has no room for a new timeline.
     `targeted`: a recovery target is in force. `unwanted`: it is to be replaced by a new copy. `drained`: it has
-    replayed all WAL on its disk. `forgetful`: it may have lost something that it had confirmed.
+    replayed all WAL on its disk. `forgetful`: it may have lost something that it had confirmed. `surplus`: see
+    `rules.is_superseded`.
     """
 
     database: str = ""
@@ -166,6 +179,7 @@ class Copy(NamedTuple):
     unwanted: bool = False
     drained: bool = False
     forgetful: bool = False
+    surplus: Surplus = Surplus.UNACKNOWLEDGED
 
 
 def text_of(value: Notes | Report) -> str:
@@ -203,7 +217,7 @@ def parse_report(text: str) -> Report | None:
         claims, unfit, rogue = (bool(each.get(name)) for name in ("claims", "unfit", "rogue"))
         report = Report(*_known(each), each["informed"], each["running"], each["broken"], source, claims, unfit, rogue)
         vote = _vote(each["vote"]) if each.get("vote") else None
-        report = report._replace(pulse=str(each.get("pulse", "")))
+        report = report._replace(pulse=str(each.get("pulse", "")), replaying=bool(each.get("replaying")))
         return report._replace(ballot=each.get("ballot", ""), vote=vote, logical=tuple(each.get("logical", ())))
     except (KeyError, TypeError, ValueError):
         return None

@@ -1,4 +1,8 @@
-"""The part of a keeper that is the same for each database: its loop, and its dealings with agent and cluster."""
+"""The part of a keeper that is the same for each database: its loop, and its dealings with agent and cluster.
+
+A promotion that still waits for a replay at the end of its action counts as done, and goes on in the rounds. A failure
+would make the cluster restart the server, and the replay of a long statement would begin again each time.
+"""
 
 from __future__ import annotations
 
@@ -8,18 +12,18 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable
 from contextlib import chdir, suppress
-from typing import TYPE_CHECKING, Final
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from agents.replicated import rules, verdict
 from agents.replicated.account import privileged
-from agents.replicated.cluster import Cluster, NoQuorum, NotNow, View
+from agents.replicated.cluster import Cluster, NoQuorum, NotNow, Outpaced, Replaying, View
 from agents.replicated.facts import Report, Stage
 from agents.replicated.files import Notebook
 from agents.replicated.given import Given
 from agents.replicated.record import COPY_ANEW, RESTORE, TAKE_OVER, Condition
 from agents.replicated.rules import Knowledge
 from agents.replicated.verdict import Verdict
-from agents.sdk import AgentFailure, Misconfigured
+from agents.sdk import AgentFailure, Misconfigured, State
 
 if TYPE_CHECKING:
     from _typeshed import HasFileno
@@ -36,9 +40,23 @@ ROUND_LIMIT_S: Final = 30.0
 """Time for a round, besides `server_timeout`. After it, the monitor replaces the keeper."""
 BROKEN: Final = (Condition.OLD, Condition.UNUSABLE, Condition.REWINDING, Condition.COPYING, Condition.STRANGER)
 UNREADABLE: Final = (*BROKEN, Condition.FAILED, Condition.RESTORED)
+NOT_YET_WRITABLE: Final = "the promotion has not ended"
+"""Value of `record.HELD` while a promotion waits."""
+SLOW_PROMOTION_S: Final = 1.0
+"""Time after which a promotion that waits tells people about it. The report would slow down an ordinary one."""
+
+
+class _Pending(NamedTuple):
+    """A promotion that has outlasted its action. It fails if no replay works for `patience_s`."""
+
+    promote: Callable[[], None]
+    patience_s: float
+    worked_s: float
 
 
 class Keeping(ABC):
+    """`_awaited`: what a slow promotion waits for; empty if there is none. `_own_ballot`: that of its election."""
+
     def __init__(self, given: Given, cluster: Cluster, notebook: Notebook) -> None:
         self._given = given
         self._me = given.node
@@ -46,7 +64,9 @@ class Keeping(ABC):
         self._notebook = notebook
         self._checks: Checks | None = None
         self._refusal: Verdict | None = None
-        self._trouble = ""
+        self._trouble = self._awaited = self._own_ballot = ""
+        self._pending: _Pending | None = None
+        self._given_up: Verdict | None = None
         self._situation: object = None
         self._changed_s = time.monotonic()
 
@@ -83,10 +103,13 @@ class Keeping(ABC):
 
     def _try_round(self, log: Callable[[str], None]) -> None:
         trouble = ""
+        if self._pending:
+            self._go_on(self._pending, log)
         try:
             view, known = self._look()
             try:
-                self._work(view, known)
+                if not self._pending:
+                    self._work(view, known)
             finally:
                 self._publish(view, known)
         except (AgentFailure, OSError) as error:
@@ -103,6 +126,7 @@ class Keeping(ABC):
             known.informed,
             running=True,
             broken=condition in BROKEN,
+            ballot=self._own_ballot,
             claims=rules.claims(known, notes, condition, chosen=self._is_chosen(view, known)),
             unfit=condition not in (Condition.ENTITLED, Condition.BLOCKED, Condition.LAGGING, Condition.RECOVERING),
         )
@@ -151,21 +175,60 @@ class Keeping(ABC):
                 raise AgentFailure(f"http_port {self._given.http_port} cannot be used: {error.strerror}") from None
 
     def _write_verdict(self, found: Verdict) -> None:
+        if self._pending and found.code in (State.RUNNING, State.FAILED):
+            found = found._replace(code=State.PROMOTED if found.code == State.RUNNING else State.FAILED_PROMOTED)
         with privileged():
             valid_s = self._given.server_timeout + ROUND_LIMIT_S
-            verdict.write(self._given.file("verdict"), self._refusal or found, valid_s)
+            verdict.write(self._given.file("verdict"), self._given_up or self._refusal or found, valid_s)
 
     def _keep_trying(self, deadline: float, promote: Callable[[], None]) -> None:
-        problem = "its time was over"
-        while time.monotonic() < deadline:
-            try:
-                return promote()
-            except NotNow as error:
-                problem = str(error)
-                if isinstance(error, NoQuorum):
-                    break
-                time.sleep(BUSY_S / 2)
-        raise AgentFailure(f"{self._me} is not promoted: {problem}")
+        """Call `promote` until it raises no NotNow. After Replaying at the deadline, the rounds go on with it."""
+        self._end_promotion()
+        began_s = told_s = time.monotonic()
+        problem = NotNow("its time was over")
+        try:
+            while time.monotonic() < deadline and not isinstance(problem, (NoQuorum, Outpaced)):
+                try:
+                    return promote()
+                except NotNow as error:
+                    problem = error
+                if time.monotonic() > told_s + SLOW_PROMOTION_S:
+                    told_s, self._awaited = time.monotonic(), str(problem)
+                    with suppress(AgentFailure, OSError):
+                        self._publish(*self._look())
+                time.sleep(CALM_S if self._awaited and isinstance(problem, Replaying) else BUSY_S / 2)
+            if not isinstance(problem, Replaying):
+                raise AgentFailure(f"{self._me} is not promoted: {problem}")
+            self._pending, self._awaited = _Pending(promote, deadline - began_s, time.monotonic()), str(problem)
+            return None
+        finally:
+            if not self._pending:
+                self._end_promotion()
+
+    def _go_on(self, pending: _Pending, log: Callable[[str], None]) -> None:
+        """Make one more attempt at a promotion that has outlasted its action."""
+        try:
+            pending.promote()
+        except NotNow as error:
+            self._awaited = str(error)
+            if isinstance(error, Replaying):
+                self._pending = pending._replace(worked_s=time.monotonic())
+            elif time.monotonic() > pending.worked_s + pending.patience_s:
+                self._give_up(f"{self._me} is not promoted: {error}", log)
+        except (AgentFailure, OSError) as error:
+            self._give_up(str(error), log)
+        else:
+            self._end_promotion()
+
+    def _give_up(self, reason: str, log: Callable[[str], None]) -> None:
+        log(reason)
+        self._end_promotion()
+        self._given_up = Verdict(State.FAILED_PROMOTED, reason)
+
+    def _end_promotion(self) -> None:
+        """Forget a promotion that has outlasted its action. A demotion has to call this."""
+        self._pending, self._given_up, self._awaited, self._own_ballot = None, None, "", ""
+        self._changed_s = time.monotonic()
 
 
 def listen(given: Given) -> socket.socket:

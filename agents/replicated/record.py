@@ -35,7 +35,13 @@ TABLES: Final = "{}-tables"
 """Transient attribute of the primary: some tables that have no transactions."""
 FOREIGN: Final = "{}-foreign-replica"
 """Transient attribute of the primary: a replica outside the cluster confirms its commits."""
-WARNINGS: Final = (LOWERED, UNSYNCED, KEPT, UNARCHIVED, PENDING, REJECTED, SLOTS, TABLES, FOREIGN)
+HELD: Final = "{}-held"
+"""Transient attribute of the promoted node: why a new client cannot log in, or why a commit does not end."""
+DISKS: Final = "{}-disks"
+"""Transient node attribute: the folders in which the server cannot write, each with the reason."""
+EVENTS: Final = "{}-events"
+"""Transient attribute of the primary: some scheduled events that do not run, although nobody has disabled them here."""
+WARNINGS: Final = (LOWERED, UNSYNCED, KEPT, UNARCHIVED, PENDING, REJECTED, SLOTS, TABLES, FOREIGN, HELD, DISKS, EVENTS)
 
 
 class Record(NamedTuple):

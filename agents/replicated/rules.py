@@ -22,7 +22,7 @@ agreed record on its disk, and reports it. Only an entitled node writes the next
 none of its nodes knows a later one. Data can be old, too, if somebody has restored them. The floor shows that.
 
 A copy that was writable without the cluster is a stranger, unless it is the last primary. It is never promoted, and its
-data are kept. So are those of any copy that may have acknowledged a write which the primary lacks.
+data are kept. `is_superseded` alone decides which data may be deleted.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ from collections.abc import Collection, Mapping
 from enum import Enum, StrEnum, auto
 from typing import Final, NamedTuple
 
-from agents.replicated.facts import NOWHERE, Copy, Hold, Notes, Position, Report, Source, Vote
+from agents.replicated.facts import NOWHERE, Copy, Hold, Notes, Position, Report, Source, Surplus, Vote
 from agents.replicated.record import PROMOTABLE, Condition, Record
 
 NOBODY: Final = "(no standby)"
@@ -222,11 +222,14 @@ def ballot_for(me: str, known: Knowledge, notes: Notes, copy: Copy, reports: Map
     return ballot if ballot and not notes.past.outside and condition(me, known, notes, copy) in sound else ""
 
 
-def vote(ballot: str, known: Knowledge, notes: Notes, copy: Copy) -> Vote | None:
-    """Return the answer to a ballot; None while the end of the WAL is unknown. A restarted server has to find it."""
-    if ballot and known.record and copy.position and (copy.drained or copy.position == notes.past.end):
-        return Vote(ballot, known.record.version, copy.position)
-    return None
+def vote(ballot: str, known: Knowledge, notes: Notes, copy: Copy, end: Position | None = None) -> Vote | None:
+    """Return the answer to a ballot; None while the end of the WAL is unknown. A restarted server has to find it.
+
+    `end`: that of all it has received, if the server knows it before the replay gets there.
+    """
+    if end is None and (copy.drained or copy.position == notes.past.end):
+        end = copy.position
+    return Vote(ballot, known.record.version, end) if ballot and known.record and end else None
 
 
 def votes_for(ballot: str, record: Record, reports: Mapping[str, Report]) -> dict[str, Position]:
@@ -296,6 +299,11 @@ def promote(
 def next_era(last: Record | None, now_s: int) -> int:
     """Return the number of a new era. The time lets it outrank one that only absent nodes know."""
     return max(now_s, last.era + 1 if last else 1)
+
+
+def begun_anew(record: Record, now_s: int) -> Record:
+    """Return the record of a primary whose log no longer tells what the standbys have. Their data are then kept."""
+    return record._replace(era=next_era(record, now_s), serial=1, standbys=(), slack=0)
 
 
 def must_replay(copy: Copy, *, chosen: bool) -> bool:
@@ -404,11 +412,14 @@ def may_repair(me: str, known: Knowledge) -> bool:
 
 
 def is_superseded(record: Record, notes: Notes, copy: Copy) -> bool:
-    """Return whether the primary has all that a copy has acknowledged. Any other copy is kept when it is replaced."""
-    past = notes.past
-    if notes.era != record.era or copy.database not in ("", record.database):
-        return False
-    return not (past.outside or past.doubtful or copy.spoilt)
+    """Return whether a copy may be rewound, or deleted after its replacement. Any other is kept, and a person is told.
+
+    That needs proof that the primary has each of its commits, or that no client was told of the others. A comparison
+    proves it only within one history, and only if the log of the copy has all that was done to it.
+    """
+    comparable = notes.era == record.era and copy.database in ("", record.database)
+    logged = not (notes.past.outside or notes.past.doubtful or copy.spoilt)
+    return comparable and logged and copy.surplus in (Surplus.NONE, Surplus.UNACKNOWLEDGED)
 
 
 def _has_outrun(notes: Notes, copy: Copy, source: Source) -> bool:

@@ -16,7 +16,8 @@ class Sight(NamedTuple):
     `lags`: by standby, the bytes that it has yet to receive and to replay; only a primary knows them. `settings`: those
     from the server's files, with a checksum in the place of each free text. `pending`: those that need a restart.
     `lowers`: the files lower a limit that standbys compare. `applied`: the `checksum` of the parameter `settings` that
-    the other fields have taken into account.
+    the other fields have taken into account. `writing_s`: the age of a primary's oldest open write. `writer`: its kind
+    and its session, without any data. `encrypted`: of a standby's connection to its primary; None if that is unknown.
     """
 
     timeline: int = 0
@@ -28,6 +29,9 @@ class Sight(NamedTuple):
     pending: tuple[str, ...] = ()
     lowers: bool = False
     applied: str = ""
+    writing_s: int = 0
+    writer: str = ""
+    encrypted: bool | None = None
 
     def text(self) -> str:
         return json.dumps(self._asdict(), separators=(",", ":"))
@@ -52,6 +56,9 @@ def parse(text: str) -> Sight | None:
             tuple(map(str, each["pending"])),
             bool(each["lowers"]),
             str(each["applied"]),
+            int(each.get("writing_s", 0)),
+            str(each.get("writer", "")),
+            None if each.get("encrypted") is None else bool(each["encrypted"]),
         )
     except (AttributeError, KeyError, TypeError, ValueError):
         return None

@@ -1,0 +1,174 @@
+"""What both database agents share: the rule for deletion, the order of a promotion, and maintenance."""
+
+import time
+from types import SimpleNamespace
+from xml.etree import ElementTree
+
+import pytest
+
+from agents.replicated import facts, keeping, maintenance, rules, sight, verdict
+from agents.replicated.cluster import NotNow, Replaying, View
+from agents.replicated.facts import NOWHERE, Copy, Notes, Past, Position, Report, Surplus
+from agents.replicated.files import Notebook
+from agents.replicated.promotion import Promoting
+from agents.replicated.record import Record
+from agents.replicated.rules import Do, Knowledge, Store, WaitFor
+from agents.replicated.verdict import Verdict
+from agents.sdk import AgentFailure, State
+
+PAIR = Record("db", 7, 3, "n1", ("n2",), True)
+ALONE = Record("db", 7, 4, "n2", (), True)
+STEPS = (Store(ALONE), WaitFor(()), Do.PROMOTE)
+VIEW = View(("n1", "n2"), frozenset(("n2",)), PAIR, "1.1.1", {}, {})
+
+
+def knowing(record):
+    return Knowledge(record, NOWHERE, True, True, None, frozenset())
+
+
+@pytest.mark.parametrize("surplus", Surplus)
+def test_a_copy_is_deleted_only_with_proof(surplus):
+    notes, copy = Notes(PAIR, era=7), Copy("db", surplus=surplus)
+    assert rules.is_superseded(PAIR, notes, copy) is (surplus in (Surplus.NONE, Surplus.UNACKNOWLEDGED))
+    for other in (notes._replace(era=6), *(notes._replace(past=Past(**{n: True})) for n in ("outside", "doubtful"))):
+        assert not rules.is_superseded(PAIR, other, copy)
+
+
+def test_a_copy_that_knows_the_end_of_its_log_votes_before_it_has_replayed_it():
+    busy = Copy("db", Position(1, 5), 9)
+    assert rules.vote("b", knowing(PAIR), Notes(), busy) is None
+    assert rules.vote("b", knowing(PAIR), Notes(), busy, Position(1, 9)).end == Position(1, 9)
+
+
+def test_reports_of_the_last_release_promise_nothing_new():
+    text = '{"timeline":0,"lsn":1,"streaming":true,"problem":"","lags":{},"settings":{},"pending":[],"lowers":false,'
+    assert sight.parse(text + '"applied":""}') == sight.Sight(lsn=1, streaming=True)
+    told = sight.Sight(writing_s=12, writer="UPDATE in session 7", encrypted=False)
+    assert sight.parse(told.text()) == told
+    assert facts.parse_report(facts.text_of(Report(replaying=True))).replaying
+
+
+class Promotion(Promoting):
+    def __init__(self, folder, records, *, writable=False, proven=True):
+        self.notebook, self.writable, self.proven = Notebook(folder), writable, proven
+        cluster = SimpleNamespace(store=lambda record, _: records.append(record))
+        super().__init__("n2", cluster, self.notebook, lambda _: None)
+
+    def _stored(self, past):
+        return past
+
+    def _wait_for(self, step):
+        assert self.notebook.notes.attempt == PAIR
+
+    def _open(self, deadline):
+        raise AgentFailure("the keeper is killed here")
+
+    def _succeeded(self, past):
+        return past if self.writable else None
+
+    def _halt(self, past, *, watched):
+        return past if self.proven else None
+
+
+@pytest.mark.parametrize(("writable", "proven"), [(False, True), (False, False), (True, True)])
+def test_a_later_keeper_gives_a_promotion_back_only_if_it_has_taken_no_write(tmp_path, writable, proven):
+    records = []
+    with pytest.raises(AgentFailure):
+        Promotion(tmp_path, records).carry_out(STEPS, VIEW, knowing(PAIR), 0)
+    later = Promotion(tmp_path, records, writable=writable, proven=proven)
+    assert later.is_open
+    later.settle(VIEW, knowing(ALONE))
+    given_back = proven and not writable
+    assert records == [ALONE, PAIR._replace(serial=5)][: 1 + given_back]
+    notes = Notebook(tmp_path).notes
+    assert (notes.record, notes.attempt, notes.past.failed) == (records[-1], None, given_back)
+
+
+class Keeper(keeping.Keeping):
+    """Its promotion raises `obstacle`, if there is one."""
+
+    def __init__(self, folder, obstacle):
+        self.obstacle, self.told, self.file = obstacle, [], folder / "verdict"
+        given = SimpleNamespace(node="n2", server_timeout=10, file=lambda _: self.file)
+        super().__init__(given, None, Notebook(folder))
+
+    def round(self):
+        self._try_round(lambda _: None)
+        self._write_verdict(Verdict(State.RUNNING if self.obstacle else State.PROMOTED))
+        return verdict.read(self.file, int(self.file.read_text().split()[1])).code
+
+    def serve(self, action, deadline):
+        self._keep_trying(float(deadline), self._promote)
+
+    def _promote(self):
+        if self.obstacle:
+            raise self.obstacle
+
+    def _watched(self):
+        return None
+
+    def _look(self):
+        return VIEW, knowing(PAIR)
+
+    def _work(self, view, known):
+        assert not self._awaited
+
+    def _publish(self, view, known):
+        self.told.append(self._awaited)
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    passed = [time.monotonic()]
+    fake = SimpleNamespace(monotonic=lambda: sum(passed), sleep=passed.append)
+    monkeypatch.setattr(keeping, "time", fake)
+    return fake
+
+
+def test_a_replay_that_works_outlasts_the_action_and_is_published(tmp_path, clock):
+    keeper = Keeper(tmp_path, Replaying("9 commits are left"))
+    keeper.serve("promote", clock.monotonic() + 20)
+    assert set(keeper.told) == {"9 commits are left"}
+    clock.sleep(10_000)
+    assert keeper.round() == State.PROMOTED
+    keeper.obstacle = None
+    assert (keeper.round(), keeper.told[-1]) == (State.PROMOTED, "")
+
+
+def test_a_replay_that_stops_working_fails_after_the_time_of_the_action(tmp_path, clock):
+    keeper = Keeper(tmp_path, NotNow("an error"))
+    with pytest.raises(AgentFailure, match="n2 is not promoted: an error"):
+        keeper.serve("promote", clock.monotonic() + 20)
+    keeper.obstacle = Replaying("9 commits are left")
+    keeper.serve("promote", clock.monotonic() + 20)
+    keeper.obstacle = NotNow("an error")
+    assert keeper.round() == State.PROMOTED
+    clock.sleep(21)
+    assert [keeper.round(), keeper.round()] == [State.FAILED_PROMOTED] * 2
+
+
+@pytest.mark.parametrize(
+    ("settings", "alone"),
+    [
+        ({}, False),
+        ({"cluster": "maintenance-mode=true"}, True),
+        ({"cluster": "maintenance-mode=false"}, False),
+        ({"n1": "maintenance=on"}, True),
+        ({"n2": "maintenance=on"}, False),
+        ({"clone": "maintenance=True"}, True),
+        ({"db": "is-managed=false"}, True),
+        ({"sibling": "is-managed=false"}, False),
+        ({"defaults": "is-managed=false"}, True),
+        ({"defaults": "is-managed=false", "clone": "is-managed=true"}, False),
+    ],
+)
+def test_maintenance_is_read_from_cluster_node_and_resource(settings, alone):
+    def of(place, kind="meta_attributes"):
+        name, _, value = settings.get(place, "other=1").partition("=")
+        return f'<{kind}><nvpair name="{name}" value="{value}"/></{kind}>'
+
+    nodes = "".join(f'<node uname="{each}">{of(each, "instance_attributes")}</node>' for each in ("n1", "n2"))
+    leaves = "".join(f'<primitive id="{each}">{of(each)}</primitive>' for each in ("sibling", "db"))
+    parts = f"""<found><crm_config>{of("cluster", "cluster_property_set")}</crm_config><nodes>{nodes}</nodes>
+        <clone>{of("clone")}<group>{leaves}</group></clone><rsc_defaults>{of("defaults")}</rsc_defaults></found>"""
+    assert maintenance.is_set(ElementTree.fromstring(parts), "db", "n1") is alone
