@@ -138,7 +138,7 @@ class Keeper(Keeping):
         instance, notes, primary = self._instance, self._folder.notes, self._primary
         condition = self._condition(view, known)
         score = rules.score(self._me, known, condition)
-        report = self._report(view, known, condition)
+        report = self._report(view, known, condition)._replace(database=self._instance.copy.database)
         report = report._replace(
             broken=report.broken or instance.is_mute or notes.past.restoring,
             source=primary.source if primary and score != NEVER else None,

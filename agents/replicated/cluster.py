@@ -53,7 +53,8 @@ class View(NamedTuple):
     """The cluster at one moment. `version`: that of the CIB. `own`: the transient attributes of this node.
 
     `doubtful`: the record comes from a backup. `restored`: the nodes that `crm database restore` has named.
-    `maintenance`: the cluster leaves the database alone on this node.
+    `maintenance`: the cluster leaves the database alone on this node. `void`: the CIB has no record, or one from before
+    the resource was removed.
     """
 
     nodes: tuple[str, ...]
@@ -65,6 +66,7 @@ class View(NamedTuple):
     doubtful: bool = False
     restored: frozenset[str] = frozenset()
     maintenance: bool = False
+    void: bool = False
 
 
 class Cluster:
@@ -89,8 +91,9 @@ class Cluster:
         texts = {node: values.get(node, {}).get(self._report, "") for node in membership["group"]}
         reports = {node: report for node, text in texts.items() if (report := facts.parse_report(text))}
         own = values.get(self._given.node, {})
-        alone = self._is_in_maintenance(version)
-        return View(_nodes(membership), frozenset(texts), stored, version, reports, own, doubtful, restored, alone)
+        view = View(_nodes(membership), frozenset(texts), stored, version, reports, own, doubtful, restored)
+        void = stored is None or record.VOID in text.split()
+        return view._replace(maintenance=self._is_in_maintenance(version), void=void)
 
     def _is_in_maintenance(self, version: str) -> bool:
         configuration, given = version.rpartition(".")[0], self._given

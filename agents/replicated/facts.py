@@ -131,7 +131,8 @@ class Report(NamedTuple):
     from its copy. `unfit`: it should not be promoted, even if the record names it. `rogue`: it is writable without the
     cluster. `ballot`: it is being promoted, and asks the others for a `vote`. `logical`: the logical slots that it
     offers as a primary, or has copied as a standby. `pulse`: what only its kind of database needs. `replaying`: it
-    works on WAL that it has received, and can pass that on only afterwards.
+    works on WAL that it has received, and can pass that on only afterwards. `database`: the identifier of its data;
+    None from an earlier version.
     """
 
     record: Record | None = None
@@ -148,6 +149,7 @@ class Report(NamedTuple):
     logical: tuple[str, ...] = ()
     pulse: str = ""
     replaying: bool = False
+    database: str | None = None
 
 
 class Copy(NamedTuple):
@@ -217,6 +219,7 @@ def parse_report(text: str) -> Report | None:
         claims, unfit, rogue = (bool(each.get(name)) for name in ("claims", "unfit", "rogue"))
         report = Report(*_known(each), each["informed"], each["running"], each["broken"], source, claims, unfit, rogue)
         vote = _vote(each["vote"]) if each.get("vote") else None
+        report = report._replace(database=each.get("database"))
         report = report._replace(pulse=str(each.get("pulse", "")), replaying=bool(each.get("replaying")))
         return report._replace(ballot=each.get("ballot", ""), vote=vote, logical=tuple(each.get("logical", ())))
     except (KeyError, TypeError, ValueError):

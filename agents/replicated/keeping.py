@@ -14,7 +14,7 @@ from collections.abc import Callable
 from contextlib import chdir, suppress
 from typing import TYPE_CHECKING, Final, NamedTuple
 
-from agents.replicated import rules, verdict
+from agents.replicated import rules, verdict, void
 from agents.replicated.account import privileged
 from agents.replicated.cluster import Cluster, NoQuorum, NotNow, Outpaced, Replaying, View
 from agents.replicated.facts import Report, Stage
@@ -141,12 +141,15 @@ class Keeping(ABC):
         with suppress(OSError):  # A node with a full disk still has to withdraw its score.
             self._notebook.note(notes)
         known = rules.know(self._me, view.stored, notes, view.reports, len(view.nodes), doubtful=view.doubtful)
+        if view.void:
+            known = void.doubt(self._me, known, notes, view.nodes, view.reports)
         return known._replace(outranked=True) if view.restored - {self._me} and not known.source else known
 
     def _is_chosen(self, view: View, known: Knowledge) -> bool:
         """Return whether the operator has named this copy as the database."""
-        if known.record is None:
-            return self._me == self._given.first_primary
+        first = self._given.first_primary
+        if known.record is None and void.may_adopt(first, view.stored, view.nodes, view.reports):
+            return self._me == first
         served = any(report.source for report in view.reports.values())
         return view.own.get(TAKE_OVER.format(self._given.instance)) in ("true", RESTORE) and not served
 
