@@ -6,5 +6,5 @@
 - `editor`, `operations`, `acl`, `nvpairs` and `patchset` change the document.
 - `wire`, `replica` and `lineage` keep the members' copies equal.
 - `history` reads the operations in the status section, and `states` says where a resource may be active.
-- `store` saves the document to disk.
+- `store` saves the document to disk, and `record_changes` tells the records of agents from the configuration.
 """

@@ -78,6 +78,11 @@ class Operation:
     Without it, the document keeps its `crm_feature_set`, whatever the XML of the operation says.
     """
 
+    @property
+    def author(self) -> tuple[tuple[str, str], ...]:
+        """The stamp, also of a change that does not write it into the document (`crm.cib.record_changes`)."""
+        return self.stamp or (self.steps[0].stamp if self.steps else ())
+
 
 @dataclass(frozen=True, slots=True)
 class Applied:

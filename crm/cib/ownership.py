@@ -6,7 +6,8 @@ present, which no such copy can know:
 - Grants: the accepted certificates, the maintenance windows, and a rolling update with its standby. A copy neither
   gives nor takes them.
 - Records: what the daemons and the agents write, such as the name of the present primary. A copy neither changes nor
-  removes them. A file may bring a record that the cluster lacks, because that is how a cluster is moved.
+  removes them. A file may bring a record that the cluster lacks, because that is how a cluster is moved. The record
+  of copies ends with its resource (`crm.policy.replicas.lifetime`).
 - Sizes: the utilization that the agent of a virtual machine measures. It stays unless the copy names it.
 
 `take` removes these parts from a document, and `put_back` returns them to their places. In between, the rest can be
@@ -86,6 +87,20 @@ def take(root: _Element, kinds: Collection[Kind] = tuple(Kind)) -> list[Part]:
     for part in found:
         _remove(part)
     return found
+
+
+def take_records(root: _Element) -> None:
+    """Remove the records from a CIB. This is faster than `take`, because it does not look at the resources."""
+    for section in ("crm_config", "nodes"):
+        for kind, part in list(_parts(xml.ensure_section(root, section))):
+            if kind is Kind.RECORD:
+                _remove(part)
+
+
+def is_set_of_records(holder: _Element) -> bool:
+    """Return whether an element is a set of cluster properties that has nothing but an agent's records."""
+    named = holder.tag == "cluster_property_set" and _SETS_OF_AGENTS.fullmatch(holder.get("id", ""))
+    return bool(named) and all(each.tag == "nvpair" and _kind(holder, each) is Kind.RECORD for each in holder)
 
 
 def strip(given: _Element, taken: Sequence[Part], kinds: Collection[Kind] = tuple(Kind)) -> bool:

@@ -460,7 +460,7 @@ class CibReplica:
         effects: list[Effect] = []
         if result.sections or result.durable:
             self._digest = self._text = None
-            stamp = () if change.automatic else change.operation.stamp
+            stamp = () if change.automatic else change.operation.author
             effects.append(Changed(result.version, result.sections, sender, change.automatic, stamp=stamp))
         if result.durable:
             self._note_durable(mark, sender, change.automatic)

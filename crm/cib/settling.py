@@ -10,7 +10,7 @@ The node that gets a request adds these steps to it. So members of every version
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, replace
 
@@ -37,11 +37,17 @@ def settled(document: etree._Element, ids: IdIndex, operation: Operation) -> Set
     if after is not None:
         wanted = deepcopy(after)
         settle(wanted, [pair for pair in _pairs(wanted) if pair.get("id") in written])
-        if steps := difference.operations(after, wanted):
-            alone = replace(operation, if_version=None, if_configuration="", stamp=())
-            first = operation.steps if operation.kind is Kind.TRANSACTION else (alone,)
-            operation = replace(operation, kind=Kind.TRANSACTION, xml="", xpath="", scope="", steps=(*first, *steps))
+        operation = followed_by(operation, difference.operations(after, wanted))
     return Settled(operation, tuple(written))
+
+
+def followed_by(operation: Operation, steps: Sequence[Operation]) -> Operation:
+    """Return one change that consists of an operation and further steps."""
+    if not steps:
+        return operation
+    alone = replace(operation, if_version=None, if_configuration="", stamp=())
+    first = operation.steps if operation.kind is Kind.TRANSACTION else (alone,)
+    return replace(operation, kind=Kind.TRANSACTION, xml="", xpath="", scope="", steps=(*first, *steps))
 
 
 def settle_edit(before: etree._Element, after: etree._Element, stated: Collection[str] = ()) -> None:

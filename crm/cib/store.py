@@ -2,7 +2,8 @@
 
 Theory of operation. `cib.xml` is the newest configuration. `cib.xml.sig` has one line of JSON with its SHA-256,
 version, serial and lineage. Before the file is replaced, it becomes `cib-SERIAL.xml` (with its `.sig`). The last `keep`
-of these earlier versions stay.
+of these earlier versions stay. Those in which only the records of agents and daemons have changed do not count. Of
+them the newest few stay, and the one before each other version, so that a difference shows exactly one change.
 
 A save has these steps, in this order: it writes and syncs both new files under other names, links the earlier version,
 renames the signature, renames the document, and syncs the folder. After a crash between the two renames, the new
@@ -26,7 +27,8 @@ import json
 import os
 import re
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from itertools import pairwise
 from pathlib import Path
 from typing import Any, Final
 
@@ -34,11 +36,14 @@ from lxml import etree
 
 from crm.cib import xml
 from crm.cib.lineage import Lineage
+from crm.cib.record_changes import content_digest, only_records
 from crm.cib.report import ReportItem, Severity
 from crm.cib.xml import Version
 
 KEEP: Final = 100
-"""Maximum number of earlier versions on disk."""
+"""Maximum number of earlier versions of the user's configuration on disk."""
+KEEP_RECORDS: Final = 5
+"""Number of the newest earlier versions that stay, even if only records have changed in them."""
 KEEP_ASIDE: Final = 50
 """Maximum number of configurations in `aside/`. If there are more, the oldest is removed."""
 KEEP_DAMAGED: Final = 10
@@ -51,12 +56,13 @@ _SAFE = re.compile(r"[^A-Za-z0-9._-]")
 
 @dataclass(frozen=True, slots=True)
 class Signature:
-    """The content of a `.sig` file: what is known about its document."""
+    """The content of a `.sig` file: what is known about its document. `content`: see `content_digest`."""
 
     sha256: str
     version: Version
     serial: int
     lineage: str = ""
+    content: str = ""
 
     def text(self) -> str:
         fields = {
@@ -64,6 +70,7 @@ class Signature:
             "version": str(self.version),
             "serial": self.serial,
             "lineage": self.lineage,
+            "content": self.content,
         }
         return json.dumps(fields) + "\n"
 
@@ -75,7 +82,8 @@ class Signature:
             serial, lineage = data["serial"], data["lineage"]
             if not isinstance(serial, int) or not isinstance(lineage, str):
                 raise ValueError("serial or lineage is of the wrong type")
-            return cls(str(data["sha256"]), Version.parse(data["version"]), serial, str(Lineage.parse(lineage)))
+            version, content = Version.parse(data["version"]), str(data.get("content", ""))
+            return cls(str(data["sha256"]), version, serial, str(Lineage.parse(lineage)), content)
         except (KeyError, TypeError, AttributeError) as error:
             raise ValueError(f"not a signature: {error}") from None
 
@@ -96,13 +104,14 @@ class Loaded:
 
 @dataclass(frozen=True, slots=True)
 class Entry:
-    """A version of the CIB on disk. The newest one is in use."""
+    """A version of the CIB on disk. The newest one is in use. `only_records`: nothing else has changed in it."""
 
     serial: int
     version: Version
     sha256: str
     path: Path
     modified_s: float
+    only_records: bool = False
 
 
 class StoreError(OSError):
@@ -121,6 +130,7 @@ class CibStore:
         self.folder = Path(folder)
         self._keep = keep
         self._serial = 0
+        self._contents: dict[int, str] = {}
 
     # Loading
 
@@ -280,7 +290,8 @@ class CibStore:
         current = self.folder / _NAME
         signature = _signature_path(current)
         self._serial += 1
-        text = Signature(digest, version, self._serial, lineage).text()
+        content = self._contents[self._serial] = content_digest(document)
+        text = Signature(digest, version, self._serial, lineage, content).text()
         _write_synced(_new(current), document, self._spares(""))
         yield "document written"
         _write_synced(_new(signature), text.encode(), self._spares(".sig"))
@@ -319,9 +330,34 @@ class CibStore:
             yield f"{target.name} linked"
 
     def _forget_old(self) -> None:
-        for _, path in sorted(self._numbered(), reverse=True)[self._keep :]:
-            path.unlink(missing_ok=True)
-            _signature_path(path).unlink(missing_ok=True)
+        earlier = sorted(self._numbered(), reverse=True)
+        is_own = [not each for each in self._only_records([(self._serial, self.folder / _NAME), *earlier])]
+        counted = 0
+        for place, (serial, path) in enumerate(earlier):
+            needed = is_own[place + 1] or is_own[place] or place < min(KEEP_RECORDS, self._keep)
+            if counted >= self._keep or not needed:
+                path.unlink(missing_ok=True)
+                _signature_path(path).unlink(missing_ok=True)
+                self._contents.pop(serial, None)
+            counted += is_own[place + 1]
+
+    def _only_records(self, versions: list[tuple[int, Path]]) -> list[bool]:
+        """Return for each of some versions, newest first, whether it differs only in records from the next one."""
+        contents = [*((serial, self._content(serial, path)) for serial, path in versions), (0, "")]
+        return [
+            only_records(old, new, adjacent=later - 1 == serial) for (later, new), (serial, old) in pairwise(contents)
+        ]
+
+    def _content(self, serial: int, path: Path) -> str:
+        """Return `content` of an earlier version; "" if it is damaged. Version 0.3.0 has not written that field."""
+        if (found := self._contents.get(serial)) is None:
+            try:
+                signature = Signature.parse(_signature_path(path).read_text(encoding="utf-8"))
+                found = signature.content or content_digest(path.read_bytes())
+            except (OSError, ValueError):
+                found = ""
+            self._contents[serial] = found
+        return found
 
     # Earlier versions and what was kept
 
@@ -335,7 +371,9 @@ class CibStore:
             except (OSError, ValueError):
                 continue
             entries.append(Entry(signature.serial, signature.version, signature.sha256, path, modified_s))
-        return sorted(entries, key=lambda entry: -entry.serial)
+        entries.sort(key=lambda entry: -entry.serial)
+        marks = self._only_records([(each.serial, each.path) for each in entries])
+        return [replace(each, only_records=mark) for each, mark in zip(entries, marks, strict=True)]
 
     def read(self, serial: int) -> etree._Element:
         """Return one version by its serial. Raise StoreError if it does not exist or is damaged."""

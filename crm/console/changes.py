@@ -55,7 +55,11 @@ class Change:
     def text(self) -> str:
         if not self.deeds:
             return "No visible change" if self.previous else "The oldest version on this node"
-        return self.what if self.deeds[0].record else f"{self.user or 'Several changes'} {self.what}"
+        return self.what if self.is_record else f"{self.user or 'Several changes'} {self.what}"
+
+    @property
+    def is_record(self) -> bool:
+        return bool(self.deeds) and self.deeds[0].record
 
     @property
     def can_be_undone(self) -> bool:
@@ -98,6 +102,7 @@ class Changes:
         if (found := _remembered.get(key)) is None:
             new, old = self._version(after["serial"]), self._version(before["serial"])
             single = _epochs(after["version"])[1] - _epochs(before["version"])[1] == 1
+            single &= not after.get("only_records")  # It has kept the author of the change before it.
             user = (new.get("update-user") or "the cluster") if single else ""
             reason = reason_in(new.get("update-client", "")) if single else ""
             at_s = after["written"]
@@ -120,7 +125,8 @@ class Changes:
     def leading_to(self, number: str, user: str = "") -> Change | None:
         """Return the change that an event names by its version, such as `0.7.0`. None if it is not on the disk."""
         steps = [step for step in self._steps if _epochs(step[0]["version"]) == _epochs(number)]
-        return next((each for each in self._each(steps) if each.user and user in ("", each.user)), None)
+        found = self._each(steps)
+        return next((each for each in found if each.is_record or (each.user and user in ("", each.user))), None)
 
     def of_cause(self, cause: str) -> Change | None:
         """Return the change that is the cause of some events. None for other causes."""

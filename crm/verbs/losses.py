@@ -1,4 +1,4 @@
-"""Say what the cluster loses by an edit of its configuration: a safeguard, or the protection of services.
+"""Say what the cluster loses by an edit of its configuration: a safeguard, a replication, or a protection.
 
 Theory of operation. `crm`, the web console and the network API show the same sentences, because all of them call
 `of_edit` before they apply a change. `crm` also asks. The web console has the sentences above its button, and the
@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from crm.policy.replicas import lifetime
 from crm.verbs import protection, redefinitions, safeguards
 
 if TYPE_CHECKING:
@@ -39,4 +40,4 @@ def of_edit(base: etree._Element, root: etree._Element) -> tuple[Loss, ...]:
     if unprotected != protection.Unprotected():
         # Maintenance is there to leave running services alone, so only what is down already is a loss at once.
         found.append(Loss(str(unprotected), now=bool(unprotected.down)))
-    return tuple(found)
+    return (*found, *map(Loss, lifetime.costs(base, root)))

@@ -16,6 +16,7 @@ from crm.cib.acl import too_costly
 from crm.cib.editor import IdIndex
 from crm.cib.operation_types import MAX_STEPS
 from crm.cib.operations import Kind, Operation, Refusal
+from crm.cib.record_changes import as_state
 from crm.cib.replica import durable_bytes
 from crm.cib.report import ReportItem
 from crm.cib.saved_copy import with_present_certificates, without_status
@@ -29,6 +30,7 @@ from crm.daemon.clock import epoch_s
 from crm.daemon.methods.base import NodeMethods
 from crm.daemon.own_thread import in_own_thread
 from crm.daemon.settings import DaemonSettings
+from crm.policy.replicas.lifetime import with_void_records
 from crm.policy.settings import Settings
 
 _KINDS: Final = tuple(str(kind) for kind in Kind)
@@ -105,6 +107,7 @@ class CibMethods(NodeMethods):
                     "version": str(entry.version),
                     "written": int(entry.modified_s),
                     "sha256": entry.sha256,
+                    "only_records": entry.only_records,
                 }
                 for entry in found
             ],
@@ -156,7 +159,8 @@ def _admit(
         or member_names.brought_by(document, operation, members)
     ):
         raise ApiError(errors.INVALID, f"{items[0].element}: {items[0].message}", [_told(item) for item in items])
-    return settled(document, ids or IdIndex(document), operation), notes
+    change = settled(document, ids or IdIndex(document), with_void_records(document, operation, epoch_s()))
+    return replace(change, operation=as_state(change.operation)), notes
 
 
 def _operation(params: dict[str, Any], stamp: tuple[tuple[str, str], ...]) -> Operation:

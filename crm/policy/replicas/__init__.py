@@ -8,6 +8,7 @@
 | `postgresql` | reads the record and the attributes of `ocf:vigil:PostgreSQL` |
 | `folders` | does the same for `ocf:vigil:Folders` |
 | `copies` | judges the copy on each node, from all of this |
+| `lifetime` | ends a record with its resource |
 | `holds` | finds the copies that no preference may promote |
 | `elections` | gives forecasts the promotion scores that agents will set |
 """

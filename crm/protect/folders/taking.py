@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final
 from agents.folders import words
 from agents.folders.scope import SHELF, Scope, is_within
 from agents.folders.survey import Stock
-from agents.replicated.record import RESTORE, TAKE_OVER
+from agents.replicated.record import RESTORE, TAKE_OVER, Record
 from crm.api.errors import ApiError
 from crm.api.node_names import spelled
 from crm.cib.settings import Reader
@@ -76,12 +76,12 @@ class Arrangement:
 
     def prepare(self, target: Target, client: str) -> None:
         """Commit the clone, and wait until the chosen node is its source."""
-        before = record_of(state_of(target), self.mirror.id)
+        before = _record(state_of(target), self.mirror.id)
         failure = WizardError(f"{self.chosen} has not become the source. See:  crm why {self.mirror.clone}")
 
         def waiting() -> str:
             state = state_of(target)
-            data, record = _copies(state, self.mirror), record_of(state, self.mirror.id)
+            data, record = _copies(state, self.mirror), _record(state, self.mirror.id)
             if self._cannot_start(state):
                 raise failure
             begun = record is not None and (before is None or record.era > before.era)
@@ -128,7 +128,7 @@ class Arrangement:
         return any(each.fail_counts.get(node, 0) >= INFINITY for each in find(state, self.mirror.clone).leaves())
 
     def _lacking(self, state: ClusterState) -> str:
-        data, record = _copies(state, self.mirror), record_of(state, self.mirror.id)
+        data, record = _copies(state, self.mirror), _record(state, self.mirror.id)
         if data is None or record is None or not data.primaries:
             return ""
         return catching_up.lacking([(data, data.standbys)]) if record.database == self.scope.digest else "the record"
@@ -206,7 +206,7 @@ def arrange(target: Target, state: ClusterState, subject: Subject, wish: FolderW
 
     data = _copies(state, before)
     primary = next((node.name for node in data.primaries), "") if data else ""
-    first = present is None or record_of(state, before.id) is None
+    first = present is None or _record(state, before.id) is None
     new = [each for each in made.scope.roots if first or each not in before.listed("paths")]
     found = stocks.ask(target, online, made.scope, named or primary or subject.home)
     source = named or primary or subject.home or max(found, key=lambda node: _files(found[node]))
@@ -313,6 +313,12 @@ def _is_held(state: ClusterState, mirror: Mirror, node: str) -> str:
     data = _copies(state, mirror)
     leading = data is not None and all(each.name == node for each in data.primaries)
     return next(filter(None, (hands_off.reason(state.cib, each, node) for each in names[: 1 if leading else 2])), "")
+
+
+def _record(state: ClusterState, name: str) -> Record | None:
+    """Return the record of a mirror; None while no source was chosen."""
+    found = record_of(state, name)
+    return found if found and found.primary else None
 
 
 def _copies(state: ClusterState, mirror: Mirror) -> Copies | None:

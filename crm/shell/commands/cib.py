@@ -202,30 +202,40 @@ def _in_order(name: str) -> tuple[str, str]:
 
 
 def _last_change(shell: Shell, live: Session) -> list[str]:
-    """Return the names of the configurations to compare: live and the shadow in use, else the last two versions."""
+    """Return the names of the configurations to compare: live and the shadow in use, else the last change."""
     if isinstance(shell.session, FileSession):
         return [LIVE, shell.session.name]
-    found = live.call("cib.history")["versions"]
-    if len(found) < 2:
+    after, before = next(iter(_changes(live.call("cib.history")["versions"])), (None, None))
+    if after is None or before is None:
         raise ShellError("there is no earlier version of the configuration on this node")
-    return [str(found[1]["serial"]), str(found[0]["serial"])]
+    return [str(before["serial"]), str(after["serial"])]
+
+
+def _changes(found: list[dict[str, Any]], *, records: bool = False) -> list[tuple[dict[str, Any], Any]]:
+    """Return each version with the one before it, or with None. `records`: also those that agents have made."""
+    pairs = zip(found, [*found[1:], None], strict=False)
+    return [(after, before) for after, before in pairs if records or not after.get("only_records")]
 
 
 @app.command()
 def history(
     context: typer.Context,
     number: Annotated[int, typer.Option("-n", min=1, help="How many to print.")] = SHOWN,
+    records: Annotated[
+        bool, typer.Option("--records", help="Also list the last versions in which only records of agents changed.")
+    ] = False,
 ) -> None:
     """List the versions of the configuration on this node's disk: when, by whom, and what changed."""
     shell = shell_of(context)
     with closing(LiveSession(shell.run_dir)) as live:
         answer = live.call("cib.history")
-        found: list[dict[str, Any]] = answer["versions"]
-        documents = [versions.named(live, str(each["serial"])) for each in found[: number + 1]]
+        found = _changes(answer["versions"], records=records)
+        serials = {each["serial"] for pair in found[:number] for each in pair if each}
+        documents = {serial: versions.named(live, str(serial)) for serial in serials}
     shell.say(f"on {answer['node']}, {len(found)} versions, the newest is the one in use:")
-    for place, each in enumerate(found[:number]):
-        document = documents[place]
-        changed = difference.changed_objects(documents[place + 1], document) if place + 1 < len(documents) else ["..."]
+    for each, before in found[:number]:
+        document = documents[each["serial"]]
+        changed = difference.changed_objects(documents[before["serial"]], document) if before else ["..."]
         what = ", ".join(changed[:MAX_NAMES]) + (
             f" and {len(changed) - MAX_NAMES} more" if len(changed) > MAX_NAMES else ""
         )
@@ -234,6 +244,8 @@ def history(
         if who != client and "(" in client:
             who += f" via {client}"  # the client's name includes the reason that was given
         where = f" on {origin}" if (origin := document.get("update-origin")) else ""
+        if each.get("only_records"):
+            who, where = "the cluster", ""
         shell.say(
             f"  {each['serial']:>5}  {versions.when(each['written'])}  {each['version']:<10} {who}{where}: "
             f"{what or 'no object'}"
