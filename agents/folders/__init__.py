@@ -13,6 +13,7 @@ puts files into a place beside the folder. The spare renames those that nobody h
 | `source`, `spare` | the two ends of a connection |
 | `link`, `rsync`, `rsh` | TLS, and rsync inside it |
 | `placing`, `shelves` | change the files of a spare, and keep those that nobody else has |
+| `kept`, `restoring`, `kept_step` | list, discard and restore the kept files, for `crm files` |
 | `agent` | the parameters and the OCF actions |
 | `keeper`, `cluster`, `service` | the background process, its view of the cluster, and of the application |
 | `survey` | what `crm protect` asks a node |

@@ -152,15 +152,26 @@ class Shelves:
         A file gets a second name on the shelf. So its own name is never missing while it is replaced. Of a file that
         changes all the time, the bin keeps the first and the last version of each minute.
         """
-        minute = time.strftime(_MINUTE, time.gmtime(self._clock()))
+        self._keep(path, name, part, self.of(parent_of(name)))
+
+    def keep_in_bin(self, batch: Batch, name: str) -> None:
+        """Give a file that is set aside a second name in the bin."""
+        with tree.folder(batch.path) as top, tree.reach(name, below=top) as path:
+            self._keep(path, name, REPLACED, batch.shelf, top, has_rights=batch.has_rights)
+
+    def _keep(self, path: str, name: str, part: str, place: str, below: str = "/", *, has_rights: bool = True) -> None:
+        now_s = self._clock()
+        begun = (
+            time.strftime(_MINUTE, time.gmtime(now_s)) if has_rights else time.strftime(_HOUR, time.localtime(now_s))
+        )
         is_folder = stat.S_ISDIR(os.lstat(path).st_mode)
-        with entered(self.of(parent_of(name))) as shelf:
+        with entered(place) as shelf:
             for number in itertools.count(1):
-                batch = f"/{part}/{minute}" + (f"-{number}" if number > 1 else "")
+                batch = f"/{part}/{begun}" + (f"-{number}" if number > 1 else "")
                 with (
                     suppress(FileExistsError, _Taken),
                     tree.folder(batch, below=shelf, create=_PRIVATE) as top,
-                    _mirrored(name if is_folder else parent_of(name), top, durable=part == ASIDE) as folder,
+                    _mirrored(name if is_folder else parent_of(name), top, below, durable=part == ASIDE) as folder,
                 ):
                     if not is_folder:
                         kept = f"{folder}/{name.rpartition('/')[2]}"
@@ -292,7 +303,7 @@ class _Taken(Exception):
 
 
 @contextmanager
-def _mirrored(name: str, top: str, *, durable: bool) -> Iterator[str]:
+def _mirrored(name: str, top: str, below: str, *, durable: bool) -> Iterator[str]:
     """Yield the folder that stands for a real one in a batch. Missing ones get the rights of the real ones.
 
     `durable`: flush it afterwards, because the caller is about to remove the only other name of a file.
@@ -303,14 +314,14 @@ def _mirrored(name: str, top: str, *, durable: bool) -> Iterator[str]:
         except NotADirectoryError:
             raise _Taken from None
         except FileNotFoundError:
-            path = _make_mirrors(name, top, held)
+            path = _make_mirrors(name, top, below, held)
         yield path
         if durable:
             os.fsync(int(path.rpartition("/")[2]))
 
 
-def _make_mirrors(name: str, top: str, held: ExitStack) -> str:
-    real, path = "/", top
+def _make_mirrors(name: str, top: str, below: str, held: ExitStack) -> str:
+    real, path = below, top
     with ExitStack() as models:
         for part in filter(None, name.split("/")):
             real = models.enter_context(tree.folder(part, below=real))

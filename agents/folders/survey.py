@@ -31,6 +31,8 @@ _DATABASES: Final = {
 }
 _SERVERS: Final = {"postgres": "PostgreSQL", "mariadbd": "MariaDB", "mysqld": "MariaDB", "redis-server": "Redis"}
 """These programs work in the folder of their data."""
+_HIDDEN: Final = re.compile(r"^/var/(lib|cache|log)/")
+"""systemd keeps the folders of dynamic users in `private` below these (systemd.exec(5))."""
 _SHARED: Final = re.compile(r"nfs4?|cifs|smb3|gfs2|ocfs2|ceph|virtiofs|9p|fuse\.(glusterfs|sshfs|ceph.*)")
 
 
@@ -56,6 +58,8 @@ class Stock:
     owners: Sequence[str] = ()
     mount_points: Sequence[str] = ()
     """Those among the folders, or in them."""
+    private: Mapping[str, str] = field(default_factory=dict)
+    """The real paths of the roots that systemd has replaced by links, for a unit with `DynamicUser=`."""
 
 
 def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
@@ -88,7 +92,10 @@ def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
     lacking = {each for pair in owners for each in tree.strangers(*pair.partition(":")[::2])}
     problems += [f"{each} is missing, and owns some of the files" for each in sorted(lacking)]
     points = sorted(printable(each) for each in mounts.mounted() if scope.has(each))
-    return Stock(contents, list(map(printable, problems)), sorted(map(printable, sqlite)), sorted(seen), points)
+    hidden = {root: _HIDDEN.sub(r"\g<0>private/", root) for root in scope.roots}
+    private = {root: real for root, real in hidden.items() if real != root and os.path.realpath(root) == real}
+    texts = list(map(printable, problems))
+    return Stock(contents, texts, sorted(map(printable, sqlite)), sorted(seen), points, private)
 
 
 def _count(content: Content, entry: Entry) -> None:

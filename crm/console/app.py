@@ -117,6 +117,7 @@ def application(console: Console) -> web.Application:
             web.post("/do", for_users(console, pages.do)),
             web.get("/history", at("history")),
             web.get("/availability", at("availability")),
+            web.get("/files/{name}", at("files")),
             web.get("/versions", at("history", "versions")),
             web.get("/history/{cause}", at("history", "story")),
             web.get("/what-if", at("what_if")),

@@ -50,6 +50,7 @@ READING: Final = frozenset(
         "application.inspect",
         "availability.record",
         "database.inspect",
+        "files.list",
         "folders.inspect",
         "guest.inspect",
         *("fencing.devices", "fencing.monitor", "fencing.ask", "fencing.inspect", "fencing.probe"),
@@ -129,6 +130,7 @@ class LiveSession:
             "database.prepare",
             "application.prepare",
             *("guest.inspect", "guest.prepare", "folders.inspect"),
+            *("files.list", "files.restore", "files.discard"),
         ):
             return self.call_patiently(method, **parameters)
         try:

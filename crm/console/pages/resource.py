@@ -20,7 +20,7 @@ from crm.console.rights import Rights
 from crm.console.stories import TOGETHER_MS
 from crm.events import words
 from crm.policy.model import ClusterState, Primitive
-from crm.verbs import constraint_sentences
+from crm.verbs import constraint_sentences, kept_files
 from crm.verbs.resources import Record, history, state_in
 from crm.verbs.status.headline import Health, health, leaves
 from crm.verbs.status.model import State
@@ -143,7 +143,8 @@ class ResourcePage:
         rules = [(each, may.edit(objects[each.id])) for each in constraint_sentences.about(cib, names)]
         settable = editable or (element is not None and may.edit(*element.iterfind("instance_attributes/nvpair")))
         description = own[0].get("description", "") if own else ""
-        head = snapshot.headline
+        head, state = snapshot.headline, state_in(cib)
+        mirror = kept_files.mirror(state, top.id)
         named = head.about == top.id and health(read) is Health.DOWN
         cause = head.reason if named else "" if explained.facts else read.reason
         found = {
@@ -153,6 +154,7 @@ class ResourcePage:
             ),
             "holds": daily.holds(holds.in_effect(snapshot, target, names, places), may),
             "replication": daily.replication([each for each in status.standbys if each.resource in names], may),
+            "kept": daily.kept_files(mirror.service if mirror.exists and editable else ""),
             "move": daily.placement("move", read.id, free, may),
             "ban": daily.placement("ban", read.id, [each.name for each in nodes], may),
             "maintenance": daily.maintenance(top.id, may),
@@ -160,7 +162,7 @@ class ResourcePage:
             "failures": view.failures(alike(failures), bool(explained.repairs)),
             "happened": view.happened(said(target, sorted(names), kinds=["resource", "configuration"])),
             "constraints": view.constraints(top.id, rules, may.add("rsc_location", "constraints")),
-            "operations": view.operations(operations(state_in(cib), self._name)),
+            "operations": view.operations(operations(state, self._name)),
             "deletion": view.deletion([*unprotect_buttons(top), delete_button(read)] if editable else []),
             "parameters": view.parameters(self._name, parameters.of_resource(element), settable),
         }

@@ -21,6 +21,7 @@ from crm.daemon.methods.databases import STEP, DatabaseMethods
 from crm.daemon.methods.equipping import EquippingMethods
 from crm.daemon.methods.fence_trials import TrialMethods
 from crm.daemon.methods.fencing import FencingMethods
+from crm.daemon.methods.files import FILES_STEP, FileMethods
 from crm.daemon.methods.folders import FOLDERS_INSPECT, FolderMethods
 from crm.daemon.methods.gateway import GatewayMethods
 from crm.daemon.methods.guests import GUEST_STEP, GuestMethods
@@ -48,7 +49,7 @@ def register(node: Node) -> None:
     report, turn = ReportMethods(node), Turn()
     equipping, trials = EquippingMethods(node, turn), TrialMethods(node)
     applications = ApplicationMethods(node)
-    folders = FolderMethods(node)
+    folders, files = FolderMethods(node), FileMethods(node)
     guests = GuestMethods(node)
     measuring = MeasuringMethods(node)
     databases = DatabaseMethods(node)
@@ -65,6 +66,9 @@ def register(node: Node) -> None:
         "application.inspect": applications.inspect,
         "application.prepare": applications.prepare,
         FOLDERS_INSPECT: folders.inspect,
+        "files.list": files.show,
+        "files.restore": files.restore,
+        "files.discard": files.discard,
         "guest.inspect": guests.inspect,
         "guest.prepare": guests.prepare,
         MEASURE: measuring.measure,
@@ -120,6 +124,7 @@ def register(node: Node) -> None:
     node.peers.handler(CURRENT, turn.current)
     node.peers.handler(APPLICATION_STEP, applications.here)
     node.peers.handler(FOLDERS_INSPECT, folders.here)
+    node.peers.handler(FILES_STEP, files.here)
     node.peers.handler(GUEST_STEP, guests.here)
     node.peers.handler(MEASURE, measuring.here)
     node.peers.handler(STEP, databases.here)

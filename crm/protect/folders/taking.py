@@ -209,6 +209,9 @@ def arrange(target: Target, state: ClusterState, subject: Subject, wish: FolderW
     first = present is None or _record(state, before.id) is None
     new = [each for each in made.scope.roots if first or each not in before.listed("paths")]
     found = stocks.ask(target, online, made.scope, named or primary or subject.home)
+    private = {root: real for each in found.values() for root, real in each.private.items() if root in wish.added}
+    if private:
+        return arrange(target, state, subject, wish.leading_to(private))
     source = named or primary or subject.home or max(found, key=lambda node: _files(found[node]))
     chooses = first or bool(named and data and _needs_choice(data, named))
     problems = [f"{node}: {text}" for node, each in found.items() for text in each.problems]

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
+
+from agents.folders.scope import is_within
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +34,16 @@ class FolderWish:
         patterns = tuple(dict.fromkeys(filter(None, exclude))) if exclude else None
         triggers = _paths(filter(None, reload_on)) if reload_on else None
         return cls(_paths(added), _paths(removed), patterns, triggers, reload_with, source)
+
+    def leading_to(self, real: Mapping[str, str]) -> FolderWish:
+        """Return the wish with the real paths of some folders, also in the paths below them."""
+
+        def moved(paths: tuple[str, ...]) -> tuple[str, ...]:
+            tops = ((path, next((top for top in real if is_within(path, top)), "")) for path in paths)
+            return tuple(dict.fromkeys(real.get(top, "") + path.removeprefix(top) for path, top in tops))
+
+        exclude, reload_on = self.exclude and moved(self.exclude), self.reload_on and moved(self.reload_on)
+        return replace(self, added=moved(self.added), exclude=exclude, reload_on=reload_on)
 
     @property
     def words(self) -> list[str]:

@@ -35,7 +35,7 @@ EXAMPLES: Final[dict[str, dict[str, dict[str, str]]]] = {
 }
 GROUPS: Final[dict[str, dict[str, str]]] = {
     "": {
-        "Every day": "status why resource node database maintenance configure cluster console",
+        "Every day": "status why resource node database files maintenance configure cluster console",
         "Checks": "verify rehearse fencing alert cib cibstatus",
         "The past": "events history availability report",
         "New services": "protect unprotect script template ra options assist",

@@ -10,6 +10,7 @@ LEVELS: Final[dict[str, str]] = {
     "resource": "crm.shell.commands.resource",
     "node": "crm.shell.commands.node",
     "database": "crm.shell.commands.database",
+    "files": "crm.shell.commands.files",
     "fencing": "crm.shell.commands.fencing",
     "maintenance": "crm.shell.commands.maintenance",
     "alert": "crm.shell.commands.alert",

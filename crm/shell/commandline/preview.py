@@ -27,6 +27,7 @@ ALLOWED: Final[Mapping[str, str]] = {
     ),
     "node": "list show server delete",
     "database": "status set reset",
+    "files": "list",
     "fencing": "check history setup",
     "alert": "add",
     "maintenance": "check",

@@ -1,0 +1,95 @@
+"""API methods for the files that mirrored folders keep: the bin, and what is set aside.
+
+These files are the application's data. So even their list needs the right to change the whole CIB
+(`crm.daemon.access`). The folders come from the CIB, never from the client.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import re
+from typing import Any, Final
+
+from crm.api import errors
+from crm.api.errors import ApiError
+from crm.api.server import Call
+from crm.cib.settings import Reader
+from crm.daemon.access import name_of
+from crm.daemon.methods.applications import LOOK_LIMIT_S
+from crm.daemon.methods.base import NodeMethods, run_step
+
+FILES_STEP: Final = "files.step"
+LIST_LIMIT_S: Final = 10 * LOOK_LIMIT_S
+WORK_LIMIT_S: Final = 24 * 3600
+_SELECTION: Final = ("resource", "node", "paths", "place", "since", "mass")
+
+
+class FileMethods(NodeMethods):
+    async def show(self, call: Call) -> dict[str, Any]:
+        call.only(*_SELECTION, "offset", "limit")
+        page = {name: max(0, call.integer(name) or 0) for name in ("offset", "limit")}
+        return await self._ask(call.need_text("node"), "list", {**_selection(call), **page})
+
+    async def discard(self, call: Call) -> dict[str, Any]:
+        call.only(*_SELECTION, "listed")
+        order, node = {**_selection(call), "listed": call.integer("listed")}, call.need_text("node")
+        self._record(call, f"discards kept files of {order['resource']} on {node}")
+        return await self._ask(node, "discard", order)
+
+    async def restore(self, call: Call) -> dict[str, Any]:
+        call.only(*_SELECTION, "holders", "overwrite", "to")
+        taker, to = self.known_node(call.need_text("node")), call.text("to") or ""
+        holders = list(dict.fromkeys(map(self.known_node, call.need_text("holders").split())))
+        order = {**_selection(call), "taker": taker, "holders": holders, "overwrite": call.boolean("overwrite")}
+        order["to"] = to and _absolute("to", to)
+        self._record(call, f"restores kept files of {order['resource']} on {taker}")
+        steps = [(taker, "restore"), *((each, "give") for each in holders if each != taker)]
+        tasks = [asyncio.ensure_future(self._ask(node, step, order)) for node, step in steps]
+        try:
+            return (await asyncio.gather(*tasks))[0]
+        finally:
+            for task in tasks:
+                task.cancel()
+
+    async def here(self, params: dict[str, Any]) -> dict[str, Any]:
+        document, me = self.node.cib.document, self.node.settings.node_name
+        reader, parameters = Reader(document), {}
+        for each in document.iterfind("configuration/resources//primitive"):
+            if each.get("id") == params["resource"] and reader.definition(each).get("type") == "Folders":
+                parameters = reader.parameters(each, me)
+        order = {**params, "node": me, "parameters": parameters}
+        return await run_step(("agents.folders.kept_step", params["step"]), order, _limit_s(params["step"]))
+
+    async def _ask(self, node: str, step: str, order: dict[str, Any]) -> dict[str, Any]:
+        try:
+            return await self.ask_member(node, FILES_STEP, {**order, "step": step}, self.here, _limit_s(step))
+        except ApiError as error:
+            if error.code == errors.UNKNOWN_METHOD:
+                raise ApiError(errors.UNAVAILABLE, f"{node} runs an earlier version of Vigil") from None
+            raise ApiError(error.code, error.message if node in error.message else f"{node}: {error.message}") from None
+
+    def _record(self, call: Call, text: str) -> None:
+        self.node.journal.record("requested", {"by": name_of(call.peer), "text": text})
+
+
+def _limit_s(step: str) -> int:
+    return LIST_LIMIT_S if step == "list" else WORK_LIMIT_S
+
+
+def _selection(call: Call) -> dict[str, Any]:
+    if not re.fullmatch(r"\w[\w.-]*", resource := call.need_text("resource")):
+        raise ApiError(errors.BAD_REQUEST, f"resource is {resource!r}; expected the id of a primitive")
+    return {
+        "resource": resource,
+        "paths": [_absolute("paths", each) for each in (call.text("paths") or "").split("\n") if each],
+        "place": call.text("place", "", choices=("", "aside", "bin")),
+        "since": call.integer("since", 0),
+        "mass": call.boolean("mass"),
+    }
+
+
+def _absolute(name: str, path: str) -> str:
+    if not path.startswith("/") or "\0" in path or ".." in path.split("/"):
+        raise ApiError(errors.BAD_REQUEST, f"{name} has {path!r}; expected an absolute path without ..")
+    return "/" + os.path.normpath(path).strip("/")
